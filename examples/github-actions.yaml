@@ -1,8 +1,8 @@
-# A workflow for GitHub Actions; copy it to .github/workflows/. It shows the plan on each pull request, and applies the
-# profile on main. docs/ci.md of mqctl describes the two environments and their secrets.
+# A GitHub Actions workflow that shows the plan on every pull request and applies the profile on main.
+# Copy it to .github/workflows/. See mqctl's docs/ci.md for the two environments and their secrets.
 name: prodmq
 on:
-  pull_request:   # never pull_request_target: it would give the cluster's secrets to the profile of a fork
+  pull_request:   # never use pull_request_target: it would expose the cluster's secrets to a fork's profile
     paths: ['profiles/**']
   push:
     branches: [main]
@@ -13,13 +13,13 @@ permissions:
   contents: read
 
 env:
-  UPGRADE_FLAGS: ''   # for `plan` and `upgrade`: --enable-feature-flags allows all steps to a new version of RabbitMQ
-  MQCTL_ALLOW_COMMANDS: 'false'   # a `command:` in the profile would run any program
+  UPGRADE_FLAGS: ''   # for `plan` and `upgrade`; --enable-feature-flags allows every step of a RabbitMQ version upgrade
+  MQCTL_ALLOW_COMMANDS: 'false'   # otherwise a `command:` in the profile could run any program
 
 jobs:
   plan:
     if: github.event_name == 'pull_request' && github.event.pull_request.head.repo.full_name == github.repository
-    runs-on: [self-hosted]   # reaches the cluster, and has mqctl, helm, kubectl, curl and jq
+    runs-on: [self-hosted]   # needs cluster access, plus mqctl, helm, kubectl, curl and jq
     environment: prodmq-plan
     concurrency:
       group: prodmq-plan-${{ github.event.pull_request.number }}
@@ -50,10 +50,10 @@ jobs:
             2) result='the merge changes the cluster' code=0 ;;
             *) result="the plan failed with exit code $code" ;;
           esac
-          # No text can end an indented code block. A comment has at most 65536 characters.
+          # Output can't break out of an indented code block. Comments are limited to 65536 characters.
           {
             printf '### mqctl plan prodmq: %s\n\nCommit %s\n\n' "$result" "$COMMIT"
-            awk '(size += length + 5) > 60000 { print "\nThe log of the job has the rest."; exit }
+            awk '(size += length + 5) > 60000 { print "\nSee the job log for the rest."; exit }
               { gsub(/\r/, ""); print "    " $0 }' "$RUNNER_TEMP/plan.txt"
           } > "$RUNNER_TEMP/plan.md"
           cat "$RUNNER_TEMP/plan.md" >> "$GITHUB_STEP_SUMMARY"
@@ -96,11 +96,11 @@ jobs:
         run: |
           export KUBECONFIG="$RUNNER_TEMP/kubeconfig"
           (umask 077 && printf '%s' "$KUBECONFIG_TEXT" > "$KUBECONFIG")
-          # There is no plan while brokers restart after a killed job. `upgrade` waits for them.
+          # `plan` fails if brokers are still restarting after a killed job, but `upgrade` waits for them.
           # shellcheck disable=SC2086
-          plan=$(mqctl plan prodmq --output json $UPGRADE_FLAGS) || plan='{"verb":"upgrade"}'
-          verb=$(printf '%s' "$plan" | jq --raw-output .verb)
-          [ "$verb" = upgrade ] || UPGRADE_FLAGS=''
+          plan=$(mqctl plan prodmq --output json $UPGRADE_FLAGS) || plan='{"command":"upgrade"}'
+          command=$(printf '%s' "$plan" | jq --raw-output .command)
+          [ "$command" = upgrade ] || UPGRADE_FLAGS=''
           # shellcheck disable=SC2086
-          mqctl "$verb" prodmq --yes --timeout 15m $UPGRADE_FLAGS
+          mqctl "$command" prodmq --yes --timeout 15m $UPGRADE_FLAGS
           mqctl status prodmq

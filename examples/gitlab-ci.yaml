@@ -1,20 +1,20 @@
-# A pipeline for GitLab CI; copy it to .gitlab-ci.yml. It shows the plan on each merge request, and applies the profile
-# on the default branch. docs/ci.md of mqctl describes the two environments and their variables.
-# The runner reaches the cluster, and has mqctl, helm, kubectl, curl and jq.
+# A GitLab CI pipeline that shows the plan on every merge request and applies the profile on the default branch.
+# Copy it to .gitlab-ci.yml. See mqctl's docs/ci.md for the two environments and their variables.
+# The runner needs cluster access, plus mqctl, helm, kubectl, curl and jq.
 variables:
-  UPGRADE_FLAGS: ''   # for `plan` and `upgrade`: --enable-feature-flags allows all steps to a new version of RabbitMQ
-  MQCTL_ALLOW_COMMANDS: 'false'   # a `command:` in the profile would run any program
+  UPGRADE_FLAGS: ''   # for `plan` and `upgrade`; --enable-feature-flags allows every step of a RabbitMQ version upgrade
+  MQCTL_ALLOW_COMMANDS: 'false'   # otherwise a `command:` in the profile could run any program
 
 plan:
   stage: test
-  rules:   # not for forks: their profile would get the cluster's secrets
+  rules:   # skip forks, whose profiles could read the cluster's secrets
     - if: $CI_PIPELINE_SOURCE == "merge_request_event" && $CI_MERGE_REQUEST_SOURCE_PROJECT_ID == $CI_PROJECT_ID
   environment: {name: prodmq-plan, action: prepare}
   interruptible: true
   script:
     - |
       code=0
-      # The profile can name any variable as a secret, so mqctl does not get the token.
+      # A profile can read any environment variable as a secret, so hide the token from mqctl.
       env -u COMMENT_TOKEN mqctl plan prodmq --detailed-exitcode $UPGRADE_FLAGS > plan.txt 2>&1 || code=$?
       cat plan.txt
       case $code in
@@ -22,10 +22,10 @@ plan:
         2) result='the merge changes the cluster' code=0 ;;
         *) result="the plan failed with exit code $code" ;;
       esac
-      # No text can end an indented code block, or be a quick action in it.
+      # Output can't break out of an indented code block or trigger quick actions from inside one.
       {
         printf '### mqctl plan prodmq: %s\n\nCommit %s\n\n' "$result" "$CI_COMMIT_SHA"
-        awk '(size += length + 5) > 60000 { print "\nThe log of the job has the rest."; exit }
+        awk '(size += length + 5) > 60000 { print "\nSee the job log for the rest."; exit }
           { gsub(/\r/, ""); print "    " $0 }' plan.txt
       } > plan.md
     - |
@@ -57,9 +57,9 @@ upgrade:
   resource_group: prodmq   # one run at a time; a newer commit waits
   interruptible: false
   script:
-    # There is no plan while brokers restart after a killed job. `upgrade` waits for them.
-    - plan=$(mqctl plan prodmq --output json $UPGRADE_FLAGS) || plan='{"verb":"upgrade"}'
-    - verb=$(printf '%s' "$plan" | jq --raw-output .verb)   # `install` for the first time, then `upgrade`
-    - if [ "$verb" != upgrade ]; then UPGRADE_FLAGS=''; fi
-    - mqctl "$verb" prodmq --yes --timeout 15m $UPGRADE_FLAGS
+    # `plan` fails if brokers are still restarting after a killed job, but `upgrade` waits for them.
+    - plan=$(mqctl plan prodmq --output json $UPGRADE_FLAGS) || plan='{"command":"upgrade"}'
+    - command=$(printf '%s' "$plan" | jq --raw-output .command)   # `install` on the first run, then `upgrade`
+    - if [ "$command" != upgrade ]; then UPGRADE_FLAGS=''; fi
+    - mqctl "$command" prodmq --yes --timeout 15m $UPGRADE_FLAGS
     - mqctl status prodmq

@@ -1,6 +1,6 @@
 #!/bin/sh
-# A step of any other pipeline, or a cron job: brings the profile to the cluster where that is needed, and proves it.
-# It needs mqctl, helm and kubectl on PATH, a kubeconfig, and what the profile's `credentials` name.
+# For any other CI system, or a cron job. Applies the profile if anything changed, then verifies the result.
+# Requires mqctl, helm and kubectl on PATH, a kubeconfig, and any sources listed under `credentials` in the profile.
 set -eu
 
 mqctl check --offline prodmq
@@ -8,7 +8,7 @@ mqctl check --offline prodmq
 difference=0
 mqctl plan prodmq --detailed-exitcode || difference=$?
 case $difference in
-  0) echo "prodmq is what the profile says" ;;
+  0) echo "prodmq already matches the profile" ;;
   2) mqctl install prodmq --yes --timeout 15m ;;
   *) exit "$difference" ;;
 esac

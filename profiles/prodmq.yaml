@@ -1,13 +1,13 @@
-# Three brokers that fit on a small computer: mqctl install prodmq
-format: 1                # version of the file format
-release: prodmq          # name of the Helm release, the StatefulSet and the Service
-namespace: rabbitmq      # mqctl creates it if it does not exist
-replicas: 3              # 3 brokers survive the failure of one
+# Three brokers that fit on a small machine: mqctl install prodmq
+format: 1                # file format version
+release: prodmq          # Helm release, StatefulSet and Service name
+namespace: rabbitmq      # created if it doesn't exist
+replicas: 3              # tolerates the loss of one broker
 resources:
-  requests: {memory: 512Mi}   # by default, each broker reserves its whole limit of 1Gi
+  requests: {memory: 512Mi}   # the default is the full 1Gi limit
 storage:
-  size: 1Gi              # volume of each broker; add `class: NAME` for another StorageClass
-values:                  # other values of the chart: mqctl chart values
-  # One Erlang scheduler for each broker, which sleeps when it is idle.
+  size: 1Gi              # per broker; add `class: NAME` to pick a StorageClass
+values:                  # additional chart values; see mqctl chart values
+  # One Erlang scheduler per broker, with no busy waiting.
   # Remove this line if each broker has its own cores.
   erlangArguments: "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none"

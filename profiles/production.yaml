@@ -1,13 +1,13 @@
 # Three larger brokers for data that matters: mqctl install production
 format: 1
 namespace: rabbitmq-production
-protected: true                   # a purge needs the release name, typed at a terminal
-version: 4.3.6                    # stays the same if a newer mqctl has another default
+protected: true                   # type the release name to delete data
+version: 4.3.6                    # pinned, in case mqctl's default changes
 replicas: 3
 resources:
   requests: {cpu: 2000m}
   limits: {memory: 4Gi}
 storage:
   size: 50Gi
-# context: prod-eu1               # refuse every other kube context
+# context: prod-eu1               # refuse to use any other kube context
 # tls: {secret: production-tls}   # see docs/tls.md

@@ -1,10 +1,10 @@
-//! `mqctl` runs RabbitMQ clusters on Kubernetes through Helm and kubectl.
+//! `mqctl` runs RabbitMQ clusters on Kubernetes using Helm and kubectl.
 //!
-//! This library contains the code of the program `mqctl`, so that tests can use it. Its API may
-//! change at any time. A command runs in this order: parse → load → observe → plan (pure) → show →
-//! consent → execute → report.
+//! This library exists so that tests can use the binary's code. Its API may change at any time.
+//! Commands go through these phases: parse → load → observe → plan (pure) → show → confirm →
+//! execute → report.
 //!
-//! `CONTRIBUTING.md` has a map of the modules. Each imports only from the layers below it.
+//! See `CONTRIBUTING.md` for a map of the modules. Each one imports only from the layers below it.
 
 use crate::context::Context;
 use crate::engine::outdated::plan_again_if_outdated;
@@ -29,13 +29,13 @@ pub mod text;
 pub mod ui;
 
 /// Runs the program and returns its exit code.
-#[expect(clippy::disallowed_methods, reason = "door: a panic cannot return its exit code")]
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: a panic cannot return an exit code")]
 pub fn main() -> std::process::ExitCode {
     if let Some(code) = system::process::tied::become_child() {
         return code;
     }
 
-    // mqctl may be killed at any moment, so a bug can end it at once too.
+    // mqctl is safe to kill at any point, so a panic can exit immediately too.
     std::panic::set_hook(Box::new(|panic| {
         let exit_code = ui::output::print_panic(panic.location());
         std::process::exit(exit_code.code().into());

@@ -1,4 +1,4 @@
-//! Runs mqctl and returns its exit code.
+//! The `mqctl` binary.
 
 fn main() -> std::process::ExitCode {
     mqctl::main()

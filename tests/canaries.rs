@@ -1,4 +1,4 @@
-//! Searches a bundle for canary secrets. Each canary contains the word `canary` in any case.
+//! Searches a bundle for canary secrets. Each one contains the word `canary`, ignoring case.
 
 use std::collections::BTreeMap;
 use std::io::Read as _;
@@ -9,23 +9,23 @@ use std::process::Command;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 
-/// Returns the files by their paths below the top folder. The system's tar unpacks them, as for a
-/// user.
+/// Returns the files, keyed by their path under the top-level directory. Unpacks them with the
+/// system tar, as a user would.
 pub(crate) fn unpack(bundle: &Path) -> BTreeMap<String, String> {
     assert_eq!(bundle.metadata().unwrap().permissions().mode() & 0o777, 0o600);
-    let folder = tempfile::tempdir().unwrap();
-    let tar = Command::new("tar").arg("-xvzf").arg(bundle).current_dir(&folder).output().unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let tar = Command::new("tar").arg("-xvzf").arg(bundle).current_dir(&dir).output().unwrap();
     assert!(tar.status.success() && tar.stderr.is_empty(), "{tar:?}");
     let file = |path: &str| {
         (
             path.split_once('/').unwrap().1.to_owned(),
-            std::fs::read_to_string(folder.path().join(path)).unwrap(),
+            std::fs::read_to_string(dir.path().join(path)).unwrap(),
         )
     };
     String::from_utf8(tar.stdout).unwrap().lines().map(file).collect()
 }
 
-/// Returns the numbers of an Erlang list with these characters.
+/// Returns the string's character codes as they'd appear in an Erlang list.
 pub(crate) fn character_codes(text: &str) -> String {
     text.bytes().map(|code| code.to_string()).collect::<Vec<_>>().join(",")
 }
@@ -41,8 +41,8 @@ pub(crate) fn in_many_forms(secret: &str) -> Vec<String> {
     lines
 }
 
-/// Returns a text with a canary. Also searches in lists of numbers, in base64, and in gzip inside
-/// base64.
+/// Returns a string containing a canary, if there is one. Also looks inside character code lists,
+/// base64 and base64-encoded gzip.
 pub(crate) fn find(text: &str) -> Option<String> {
     if let Some(line) = text.lines().find(|line| line.to_lowercase().contains("canary")) {
         return Some(line.to_owned());

@@ -1,15 +1,15 @@
-//! The program under test: the binary that users install, not one that Cargo builds with the
-//! features of the tests.
+//! The program under test. It's the binary that users install, not one that Cargo builds with the
+//! tests' features.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::LazyLock;
 
-/// The root of the repository.
+/// The repository root.
 pub(crate) const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
-/// The path of the binary. `tests/binary` builds it at the first call, unless `MQCTL_TEST_BINARY`
-/// names one.
+/// The path to the binary. `tests/binary` builds it on the first call unless `MQCTL_TEST_BINARY` is
+/// set.
 pub(crate) fn mqctl() -> &'static Path {
     static BINARY: LazyLock<PathBuf> = LazyLock::new(|| {
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/binary");

@@ -1,4 +1,4 @@
-//! `mqctl definitions import` of 10,000 queues beside `rabbitmqctl import_definitions`.
+//! Compares `mqctl definitions import` with `rabbitmqctl import_definitions` on 10,000 queues.
 
 use std::time::Instant;
 
@@ -15,8 +15,8 @@ pub(super) fn tests() -> Vec<Test> {
     vec![Test::new("import of 10,000 queues", compare)]
 }
 
-/// Both imports run at the same time, each into a new broker, because the speed of a shared machine
-/// changes: five imports with `rabbitmqctl` in a row took between 15 and 29 seconds.
+/// Both imports run at the same time, each into a new broker, because a shared machine's speed
+/// varies. Five consecutive `rabbitmqctl` imports took anywhere from 15 to 29 seconds.
 fn compare() {
     let [world, other] = ["import", "import by hand"].map(prepare);
     let file = std::fs::File::open(other.work().join("large.json")).expect("the file");
@@ -48,10 +48,10 @@ fn compare() {
         world.mqctl(&["definitions", "import", NAME, "--file", "large.json", "--yes"]).expect(0);
     let by_hand = by_hand.join().expect("the import with rabbitmqctl");
 
-    // Both have done all the work.
+    // Make sure that both imported everything.
     other.mqctl(&["definitions", "diff", NAME, "--file", "large.json"]).expect(0);
     figure(
-        "`definitions import` of 10,000 queues over `rabbitmqctl`",
+        "`definitions import` of 10,000 queues vs. `rabbitmqctl`",
         1.1,
         imported.took.as_secs_f64(),
         by_hand,

@@ -1,6 +1,7 @@
-//! Figures that need outages or large imports. They use the harness of the end-to-end suite, and
-//! are part of its program. `benches/run --all` starts them, and copies each line that begins with
-//! `figure` to its table.
+//! Benchmarks that need outages or large imports. They use the end-to-end harness and are built
+//! into that suite's binary.
+//!
+//! `benches/run --all` runs them and copies each line that starts with `figure` into its table.
 
 mod large_import;
 mod recovery_time;
@@ -14,7 +15,7 @@ pub(crate) fn tests() -> Vec<Test> {
     [recovery_time::tests(), large_import::tests()].into_iter().flatten().map(Test::alone).collect()
 }
 
-/// Prints how many times as long as its reference mqctl has taken.
+/// Prints mqctl's time as a multiple of the reference time.
 fn figure(what: &str, goal: f64, seconds: f64, reference: f64) {
     println!(
         "\nfigure\t{what}\t{goal}\t{:.2}\tmqctl {seconds:.1} s, by hand {reference:.1} s",

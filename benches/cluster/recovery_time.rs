@@ -1,5 +1,4 @@
-//! `mqctl recover` beside the recovery by hand that loses nothing, after a deadlock of ordered
-//! pods.
+//! Compares `mqctl recover` with a lossless manual recovery after ordered pods deadlock.
 
 use std::time::Instant;
 
@@ -12,9 +11,9 @@ use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
 
 const ROUNDS: usize = 3;
-/// Mnesia brokers that start at the same time disturb each other in more than half of the starts
-/// with RabbitMQ 4.0.5: one start fails, and the next one succeeds twelve seconds later. Such a run
-/// is repeated.
+/// On RabbitMQ 4.0.5, Mnesia brokers that start simultaneously interfere with each other more than
+/// half the time: one start fails, and the next succeeds twelve seconds later. Those runs are
+/// retried.
 const TRIES: usize = 12;
 
 /// The groups of brokers that stop together, in order.
@@ -26,15 +25,15 @@ pub(super) fn tests() -> Vec<Test> {
     };
     vec![
         test(
-            "`recover` over a recovery by hand, Mnesia",
+            "`recover` vs. a recovery by hand, Mnesia",
             MNESIA,
             &[&["mq-0"], &["mq-1"], &["mq-2"]],
         ),
-        test("`recover` over a recovery by hand, Khepri", KHEPRI, &[&PODS]),
+        test("`recover` vs. a recovery by hand, Khepri", KHEPRI, &[&PODS]),
     ]
 }
 
-/// The runs alternate, so that both ways see the same load.
+/// The runs alternate so that both methods see the same load.
 fn compare(world: &World, name: &str, stops: Stops) {
     let password = with_messages(world);
     let round = |_| (undisturbed(world, stops, recover), undisturbed(world, stops, by_hand));
@@ -44,7 +43,7 @@ fn compare(world: &World, name: &str, stops: Stops) {
     figure(name, 1.15, median(of_mqctl), median(of_hand));
 }
 
-/// Returns the seconds of a recovery in which no start has failed.
+/// Returns the duration, in seconds, of a recovery with no failed starts.
 fn undisturbed(world: &World, stops: Stops, recovery: fn(&World) -> f64) -> f64 {
     for _ in 0..TRIES {
         deadlock(world, stops);
@@ -57,7 +56,7 @@ fn undisturbed(world: &World, stops: Stops, recovery: fn(&World) -> f64) -> f64 
     panic!("a start fails in each of {TRIES} recoveries");
 }
 
-/// Leaves out the final check of the brokers, which has no counterpart by hand.
+/// Excludes the final broker check, which has no manual counterpart.
 fn recover(world: &World) -> f64 {
     let begun = Instant::now();
     let run = world.start(&AUTO);
@@ -67,7 +66,7 @@ fn recover(world: &World) -> f64 {
     seconds
 }
 
-/// Creates the StatefulSet again with parallel pods.
+/// Recreates the StatefulSet with parallel pods.
 fn by_hand(world: &World) -> f64 {
     let begun = Instant::now();
     let set = Removed::new(world, NAME);
@@ -76,7 +75,7 @@ fn by_hand(world: &World) -> f64 {
     until_ready(world, begun)
 }
 
-/// Asks only the API server, because other checks would slow down the starting pods.
+/// Only polls the API server, because other checks would slow down the booting pods.
 fn until_ready(world: &World, begun: Instant) -> f64 {
     world.namespace.until("3 pods are ready", BOOT, |namespace| {
         let wait =

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
-# Builds mqctl for each platform on Linux for x86-64.
+# Builds mqctl for every platform from an x86-64 Linux host.
 
-# Uses the Rust on PATH if `rustup target add` has installed the target, and else a Rust from conda-forge.
+# Uses the Rust toolchain on PATH if it has the target (`rustup target add`), and otherwise one from conda-forge.
 select_rust() { # RUST_TARGET
   local version=1.94.0 rust
   [ ! -d "$(rustc --print target-libdir --target "$1")" ] || return 0
@@ -9,8 +9,8 @@ select_rust() { # RUST_TARGET
   PATH=$rust/bin:$PATH
 }
 
-# Debian's cross compiler supplies the static C library, and calls the LLD of Rust. The script must be named `gcc`, because rustc
-# chooses the form of the arguments by that name.
+# Debian's cross compiler supplies the static C library and calls Rust's LLD. The wrapper must be named `gcc`, because rustc infers the
+# linker flavor from the name.
 build_for_linux_arm64() { # RUST_TARGET
   local major gcc lld
   major=$(gcc -dumpversion)
@@ -26,9 +26,9 @@ empty_library() { # SDK STUB PATH_ON_MACOS
     install -D -m 644 /dev/stdin "$1/$2"
 }
 
-# Apple's SDK is only available on macOS. The linker needs just the list of the symbols in libSystem, which Zig distributes.
-# Dependencies name three more libraries, and mqctl calls none of them. A call would fail to link.
-macos_sdk() { # FOLDER PACKAGE
+# Apple's SDK is only available on macOS, but the linker just needs libSystem's symbol list, which Zig ships.
+# Dependencies link three more libraries that mqctl never calls, so those get empty stubs. A call would fail to link.
+macos_sdk() { # DIR PACKAGE
   local name foundation=System/Library/Frameworks/Foundation.framework
   from_conda "$1/zig" "$2"
   for name in System c m; do install -D "$1/zig/lib/zig/libc/darwin/libSystem.tbd" "$1/usr/lib/lib$name.tbd"; done

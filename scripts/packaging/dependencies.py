@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""dependencies.py RUST_TARGET FOLDER : writes what the binary for this target contains, as a CycloneDX SBOM and as a file of licences.
+"""dependencies.py RUST_TARGET DIR : writes a CycloneDX SBOM and a third-party license file for the target's binary.
 
-The list comes from `cargo tree`, because Cargo.lock also has the crates of the tests, of the macros and of other platforms.
+The list comes from `cargo tree`, because Cargo.lock also includes crates for tests, macros and other platforms.
 """
 import json
 import os
@@ -37,20 +37,20 @@ def purl(crate):
     return "pkg:cargo/{}@{}".format(*crate)
 
 
-def component(name, version, url, licence):
-    return {"type": "library", "bom-ref": url, "name": name, "version": version, "purl": url, "licenses": [{"expression": licence}]}
+def component(name, version, url, license):
+    return {"type": "library", "bom-ref": url, "name": name, "version": version, "purl": url, "licenses": [{"expression": license}]}
 
 
 def crate_component(package):
-    """Returns the component and the files with its licence. The old form A/B of a licence means A OR B."""
+    """Returns the component and its license files. The legacy A/B license syntax means A OR B."""
     crate = package["name"], package["version"]
     files = Path(package["manifest_path"]).parent.iterdir()
-    licences = sorted(file for file in files if file.is_file() and re.match("licen[cs]e|copying|notice", file.name, re.IGNORECASE))
-    return component(*crate, purl(crate), package["license"].replace("/", " OR ")), licences
+    licenses = sorted(file for file in files if file.is_file() and re.match("licen[cs]e|copying|notice", file.name, re.IGNORECASE))
+    return component(*crate, purl(crate), package["license"].replace("/", " OR ")), licenses
 
 
 def runtime_components(target):
-    """Yields the libraries that the linker adds, in the form of `crate_component`."""
+    """Yields the libraries that the linker adds, in the same format as `crate_component`."""
     rust = output("rustc", "--version").split()[1]
     yield component("rust-std", rust, f"pkg:generic/rust-std@{rust}", "MIT OR Apache-2.0"), [Path("LICENSE-APACHE")]
     if "linux" in target:
@@ -69,7 +69,7 @@ def sbom(program, libraries, graph):
 
 
 def notices(libraries):
-    """Returns a list of the libraries, followed by each different licence text once."""
+    """Returns a list of the libraries, followed by each distinct license text."""
     lines, users = ["mqctl contains these libraries:", ""], {}
     for library, files in libraries:
         lines.append(f"  {library['name']} {library['version']}: {library['licenses'][0]['expression']}")
@@ -80,13 +80,13 @@ def notices(libraries):
     return "\n".join(lines) + "\n"
 
 
-def main(target, folder):
+def main(target, directory):
     graph, packages = read_graph(target), read_packages(target)
     mqctl, *crates = graph
     program, _ = crate_component(packages[mqctl])
     libraries = [crate_component(packages[crate]) for crate in sorted(crates)] + list(runtime_components(target))
-    Path(folder, "mqctl.cdx.json").write_text(json.dumps(sbom(program, libraries, graph), indent=2) + "\n")
-    Path(folder, "LICENSE-THIRD-PARTY").write_text(notices(libraries), encoding="utf-8")
+    Path(directory, "mqctl.cdx.json").write_text(json.dumps(sbom(program, libraries, graph), indent=2) + "\n")
+    Path(directory, "LICENSE-THIRD-PARTY").write_text(notices(libraries), encoding="utf-8")
 
 
 main(*sys.argv[1:])

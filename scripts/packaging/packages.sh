@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Packs the binaries in DIST. All forms of a platform contain the same files, which `stage_files` collects in STAGE/PLATFORM.
+# Packages the binaries in DIST. All formats for a platform contain the same files, which `stage_files` collects in STAGE/PLATFORM.
 
 SUMMARY='Install, upgrade, diagnose and recover RabbitMQ'
 DESCRIPTION='mqctl runs RabbitMQ clusters on Kubernetes through helm and kubectl.'
@@ -10,7 +10,7 @@ go_architecture() { # PLATFORM : the name that Debian and krew use
 
 reproducible_tar() { tar --create --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner "$@"; }
 
-stage_files() { # PLATFORM RUST_TARGET : in the layout of a prefix such as /usr/local
+stage_files() { # PLATFORM RUST_TARGET : laid out like /usr/local
   local share=$STAGE/$1/share mqctl=$DIST/mqctl-linux-x86_64
   install -D "$DIST/mqctl-$1" "$STAGE/$1/bin/mqctl"
   install -D -m 644 -t "$share/doc/mqctl" README.md CHANGELOG.md LICENSE-APACHE LICENSE-MIT
@@ -23,7 +23,7 @@ stage_files() { # PLATFORM RUST_TARGET : in the layout of a prefix such as /usr/
   "$mqctl" man --quiet "$share/man/man1" >/dev/null
 }
 
-# The archive has no link `kubectl-mq`, because krew refuses archives with links.
+# There is no `kubectl-mq` symlink, because krew rejects archives that contain links.
 make_archive() { # PLATFORM
   reproducible_tar -C "$STAGE" --transform "s/^$1/mqctl-$VERSION/" "$1" | gzip -9n >"$DIST/mqctl-$1.tar.gz"
 }
@@ -37,7 +37,7 @@ make_debian_package() { # PLATFORM
   gzip -9n "$root"/usr/share/man/man1/*
   cat LICENSE-MIT LICENSE-APACHE >"$root/usr/share/doc/mqctl/copyright"
   (cd "$root" && find usr -type f | sort | xargs md5sum >DEBIAN/md5sums)
-  # Many users have helm and kubectl from other sources than dpkg, so the package cannot depend on them.
+  # Many users don't install helm and kubectl through dpkg, so the package can't depend on them.
   cat >"$root/DEBIAN/control" <<CONTROL
 Package: mqctl
 Version: ${VERSION/-/\~}
@@ -83,8 +83,8 @@ YAML
   done
 }
 
-# GitLab passes its script to a shell, so the image has no entry point. It has root as its user, which GitHub needs for the checkout.
-# With HOME in /tmp, every other user can run it too.
+# The image has no entrypoint, because GitLab passes its script to a shell. It runs as root, which GitHub needs for the checkout.
+# Setting HOME to /tmp lets any other user run it too.
 describe_image() {
   jq -n --arg version "$VERSION" --arg revision "$(git rev-parse HEAD)" --arg description "$DESCRIPTION" '[{
     names: ["mqctl:\($version)"], layers: ["debian.tar", "tools.tar", "mqctl.tar"],
@@ -94,25 +94,25 @@ describe_image() {
     }}]'
 }
 
-# conda keeps the licences of a package in its cache, and does not install them.
-with_licences() { # FOLDER PACKAGE
+# conda leaves a package's licenses in its cache instead of installing them.
+with_licenses() { # DIR PACKAGE
   from_conda "$@"
-  cp -r "$(jq -r .extracted_package_dir "$1"/conda-meta/*.json)/info/licenses" "$1/licences"
+  cp -r "$(jq -r .extracted_package_dir "$1"/conda-meta/*.json)/info/licenses" "$1/licenses"
 }
 
-# The image gets the helm and the kubectl that the tests use.
+# The image ships the same helm and kubectl that the tests use.
 make_image() { # PLATFORM
   local image=$STAGE/image debian restic
-  # Each commit gets Debian's current packages. The actions of GitHub need libstdc++.
+  # Fetch current Debian packages for each commit. GitHub Actions needs libstdc++.
   debian=$(tool image-root debian_root "$SOURCE_DATE_EPOCH" ca-certificates curl jq libstdc++6)
   mkdir -p "$image"/{tools,mqctl}/usr
   ln "$debian/root.tar" "$image/debian.tar"
   install_helm_and_kubectl "$image/tools/usr/local/bin"
   install -D -m 644 LICENSE-APACHE "$image/tools/usr/local/share/doc/helm/LICENSE"
   install -D -m 644 LICENSE-APACHE "$image/tools/usr/local/share/doc/kubectl/LICENSE"
-  restic=$(tool restic with_licences restic=0.18.1)
+  restic=$(tool restic with_licenses restic=0.18.1)
   install "$restic/bin/restic" "$image/tools/usr/local/bin"
-  cp -r "$restic/licences" "$image/tools/usr/local/share/doc/restic"
+  cp -r "$restic/licenses" "$image/tools/usr/local/share/doc/restic"
   cp -r "$STAGE/$1" "$image/mqctl/usr/local"
   ln -s mqctl "$image/mqctl/usr/local/bin/kubectl-mq"
   reproducible_tar -C "$image/tools" usr >"$image/tools.tar"

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Fetches the tools that a release and its test need into target/packaging. Nothing is installed on this computer.
+# Downloads the tools for building and testing a release into target/packaging. Nothing is installed system-wide.
 
 shopt -s inherit_errexit
 . tests/cluster/lib/places.sh
@@ -9,26 +9,26 @@ shopt -s inherit_errexit
 WORK=$PWD/target/packaging
 mkdir -p "$WORK"
 
-# Prints the folder of a tool, which `FETCH FOLDER ARGUMENT...` fills at the first call. Other arguments replace the folder.
+# Prints a tool's directory, populating it with `FETCH DIR ARGUMENT...` on first use and whenever the arguments change.
 tool() { # NAME FETCH ARGUMENT...
-  local folder
-  folder=$WORK/$1-$(echo "$*" | sha256sum | cut -c1-8)
-  if [ ! -e "$folder.complete" ]; then
+  local directory
+  directory=$WORK/$1-$(echo "$*" | sha256sum | cut -c1-8)
+  if [ ! -e "$directory.complete" ]; then
     rm -rf "${WORK:?}/$1"-????????{,.complete}
-    "$2" "$folder" "${@:3}" >&2
-    touch "$folder.complete"
+    "$2" "$directory" "${@:3}" >&2
+    touch "$directory.complete"
   fi
-  echo "$folder"
+  echo "$directory"
 }
 
-from_conda() { # FOLDER PACKAGE... : without the packages that they depend on
+from_conda() { # DIR PACKAGE... : without dependencies
   command -v micromamba >/dev/null || die "micromamba not found; it downloads ${*:2} from conda-forge"
   mkdir -p "$WORK/conda/pkgs"
   micromamba create --quiet --yes --no-deps --root-prefix "$WORK/conda" --prefix "$1" --override-channels --channel conda-forge "${@:2}"
 }
 
-# Writes FOLDER/root.tar: the essential packages of this computer's Debian release, and these. It contains no setting of this computer.
-debian_root() { # FOLDER SOURCE_DATE_EPOCH PACKAGE...
+# Writes DIR/root.tar with the given packages plus the essential ones from the host's Debian release. Host settings are left out.
+debian_root() { # DIR SOURCE_DATE_EPOCH PACKAGE...
   local exclude=() name suites
   tests/cluster/prepare debian
   mkdir "$1"
@@ -44,7 +44,7 @@ debian_root() { # FOLDER SOURCE_DATE_EPOCH PACKAGE...
     tar --delete ./etc/apt ./etc/hostname ./etc/resolv.conf >"$1/root.tar"
 }
 
-install_helm_and_kubectl() { # FOLDER : those of the test cluster
+install_helm_and_kubectl() { # DIR : the versions that the test cluster uses
   tests/cluster/prepare helm4 kube
   install -D -t "$1" "$(part_path helm4)/bin/helm" "$(part_path kube)/kubectl"
 }

@@ -1,4 +1,4 @@
-//! `mqctl completions SHELL`, and the answers to the script that it prints.
+//! `mqctl completions SHELL`, and the candidates that the generated script asks for.
 
 use std::collections::BTreeSet;
 use std::sync::mpsc;
@@ -19,13 +19,13 @@ use crate::{app, profile};
 
 /// The script sets this variable when it calls mqctl.
 const VARIABLE: &str = "MQCTL_COMPLETE";
-/// A cluster that does not answer must not block the shell.
-const PATIENCE: Duration = Duration::from_secs(3);
+/// An unresponsive cluster must not hang the shell.
+const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Print a completion script for a shell
+/// Generate a shell completion script
 ///
-/// Save the script where the shell looks for completions. It completes commands, flags, profiles,
-/// releases, contexts, namespaces and brokers. For zsh, the directory must be in $fpath.
+/// Save the script where your shell looks for completions (for zsh, a directory in $fpath). It
+/// completes commands, flags, profiles, releases, contexts, namespaces and brokers.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -33,7 +33,7 @@ Examples:
   mqctl completions zsh > ~/.zfunc/_mqctl
   mqctl completions fish > ~/.config/fish/completions/mqctl.fish")]
 pub struct CompletionsArgs {
-    /// Shell that runs the script
+    /// Shell to generate the script for
     #[arg(value_name = "SHELL")]
     pub shell: Shell,
 }
@@ -49,8 +49,8 @@ pub(crate) fn run(args: &CompletionsArgs) -> Result<ExitCode> {
     Ok(ExitCode::Success)
 }
 
-/// If the script has called mqctl, prints the candidates and ends the process.
-pub(super) fn answer_the_shell() {
+/// Prints the candidates and exits if mqctl was called by the completion script.
+pub(super) fn handle_completion_request() {
     CompleteEnv::with_factory(|| with_candidates(app::command())).var(VARIABLE).complete();
 }
 
@@ -72,12 +72,12 @@ fn with_candidates(command: Command) -> Command {
     command.mut_args(add).mut_subcommands(with_candidates)
 }
 
-/// The help of NAME says so, and the candidates must agree with it.
+/// Goes by the help text for NAME, so the candidates always match what the help promises.
 fn needs_profile(name: &Arg) -> bool {
     name.get_help().is_some_and(|help| help.to_string().contains("reads profiles/NAME.yaml"))
 }
 
-/// Gets the NAME that was typed, and offers each candidate as soon as it is known.
+/// Takes the NAME typed so far, and offers each candidate as soon as it's known.
 type Source = fn(&Context, Option<&str>, &dyn Fn(String));
 
 fn profiles(context: &Context, _: Option<&str>, offer: &dyn Fn(String)) {
@@ -93,7 +93,7 @@ fn profiles_and_releases(context: &Context, name: Option<&str>, offer: &dyn Fn(S
     }
 }
 
-/// Only those that have RabbitMQ.
+/// Offers only namespaces that run RabbitMQ.
 fn namespaces(context: &Context, _: Option<&str>, offer: &dyn Fn(String)) {
     for workload in discovery::list_in(context, None).into_iter().flat_map(|found| found.all) {
         offer(workload.namespace);
@@ -122,14 +122,14 @@ fn candidates(source: Source) -> Vec<CompletionCandidate> {
     });
 
     let found: BTreeSet<String> =
-        std::iter::from_fn(|| receiver.recv_timeout(PATIENCE).ok()).collect();
+        std::iter::from_fn(|| receiver.recv_timeout(TIMEOUT).ok()).collect();
 
-    // The shell inserts a candidate as it is, and others may have chosen the name of a file.
+    // The shell inserts candidates unquoted, and file names are untrusted.
     let is_plain = |word: &String| shell_words::quote(word) == **word;
     found.into_iter().filter(is_plain).map(CompletionCandidate::new).collect()
 }
 
-/// The script passes the words of the command line after `--`.
+/// Parses the partial command line, which the script passes after `--`.
 fn typed_so_far() -> Option<(Context, Option<String>)> {
     let matches =
         app::parser().ignore_errors(true).try_get_matches_from(std::env::args_os().skip(2)).ok()?;

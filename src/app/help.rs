@@ -1,4 +1,4 @@
-//! `mqctl help [TOPIC]`, and the overview of the commands.
+//! `mqctl help [TOPIC]` and the top-level command list.
 
 use anyhow::Result;
 use clap::{Args, Command};
@@ -11,13 +11,13 @@ use crate::text::{command_name, mqctl};
 use crate::ui::output;
 use crate::ui::page::{Page, Table};
 
-/// `run` has a page for each.
+/// Keep in sync with the match in `run`.
 pub(super) const TOPICS: [&str; 3] = ["flags", "exit-codes", "profile"];
 
-/// Show the help for a command or a topic
+/// Show help for a command or topic
 ///
-/// The topics are `flags` (the flags of all commands), `exit-codes` and `profile` (where to set
-/// memory, plugins, configuration, version and TLS).
+/// The topics are `flags` (global flags), `exit-codes` and `profile` (how to set memory, plugins,
+/// RabbitMQ configuration, the version and TLS).
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -42,7 +42,7 @@ pub(crate) fn run(args: &HelpArgs) -> Result<ExitCode> {
 
 fn flags() -> String {
     const TEMPLATE: &str = "\
-All commands accept these flags. Each flag has an environment variable:
+These flags work with every command. You can also set them in the environment:
 MQCTL_NAMESPACE for --namespace, MQCTL_DRY_RUN for --dry-run, and so on.
 
 {all-args}";
@@ -71,7 +71,7 @@ fn exit_codes() -> Table {
 }
 
 fn print_command_help(words: &[String]) -> Result<ExitCode> {
-    // clap returns a page of help as an error that is meant for stdout.
+    // clap returns help as an error that's meant for stdout.
     let arguments = ["mqctl"].into_iter().chain(words.iter().map(String::as_str)).chain(["--help"]);
     if let Err(page) = command().try_get_matches_from(arguments)
         && !page.use_stderr()
@@ -80,7 +80,7 @@ fn print_command_help(words: &[String]) -> Result<ExitCode> {
     }
 
     let topic = words.join(" ");
-    let mut failure = Failure::new(ErrorKind::Usage, format!("no command or topic `{topic}`"));
+    let mut failure = Failure::new(ErrorKind::Usage, format!("unknown command or topic `{topic}`"));
     for hint in synonyms::hints(&topic) {
         failure = failure.hint(hint);
     }
@@ -92,11 +92,11 @@ fn print_command_help(words: &[String]) -> Result<ExitCode> {
     Err(failure.into())
 }
 
-/// Returns the command line as help pages show it: commands in groups, and the global flags on one
-/// line. Completions and manual pages need the complete [`app::command`].
+/// Returns the CLI definition for help output, with commands grouped and global flags collapsed to
+/// one line. Completions and man pages need the full [`app::command`].
 pub(super) fn command() -> Command {
-    // A flag from the environment counts as an argument, so that `mqctl` alone would not print its
-    // help.
+    // A flag set through the environment counts as an argument, which would keep a bare `mqctl`
+    // from printing its help.
     let parser = app::parser().mut_args(|flag| flag.hide(true).env(None));
     app::complete(parser).override_help(overview()).mut_subcommands(with_global_flags_line)
 }
@@ -104,9 +104,9 @@ pub(super) fn command() -> Command {
 fn overview() -> String {
     let mut commands = String::new();
     for (group, rows) in OVERVIEW {
-        for (position, (name, summary)) in rows.iter().enumerate() {
-            let group = if position == 0 { group } else { "" };
-            commands.push_str(&format!("{group:<8}{name:<13} {summary}\n"));
+        commands.push_str(&format!("\n{group}:\n"));
+        for (name, summary) in rows {
+            commands.push_str(&format!("  {name:<13} {summary}\n"));
         }
     }
 
@@ -114,8 +114,7 @@ fn overview() -> String {
     format!(
         "\
 Usage: {program} COMMAND [NAME] [FLAGS]
-Run RabbitMQ on Kubernetes. A profile, profiles/NAME.yaml, describes a cluster.
-
+Run RabbitMQ on Kubernetes. Each cluster is described by profiles/NAME.yaml.
 {commands}
 Flags: -n NAMESPACE, --context NAME, -o json, --dry-run, --yes, --version
 Help:  {program} help COMMAND | flags | exit-codes | profile (memory, TLS, ...)
@@ -125,7 +124,7 @@ Help:  {program} help COMMAND | flags | exit-codes | profile (memory, TLS, ...)
 
 fn with_global_flags_line(command: Command) -> Command {
     let all_flags = mqctl!["help", "flags"].offline();
-    let mut end = format!("Global flags: -n, --context, -o, --dry-run, --yes; all: {all_flags}");
+    let mut end = format!("Global flags: -n, --context, -o, --dry-run, --yes (see `{all_flags}`)");
     if let Some(examples) = command.get_after_help() {
         end.push_str(&format!("\n\n{examples}"));
     }

@@ -1,4 +1,4 @@
-//! The command line as it is typed to kubectl.
+//! Adapts the help for running as a kubectl plugin.
 
 use clap::Command;
 

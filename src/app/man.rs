@@ -14,22 +14,22 @@ use crate::error::exit_code::ExitCode;
 use crate::ui::document::Document;
 use crate::ui::output;
 
-/// Print the manual page, or write all pages to a directory
+/// Print or install the man pages
 ///
-/// With DIR, mqctl writes its own page and one for each command, such as mqctl-install.1. It
-/// overwrites existing pages.
+/// With DIR, writes the main page and one page per command, such as mqctl-install.1. Existing pages
+/// are overwritten.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   mqctl man | man -l -                  read the manual page
   mqctl man ~/.local/share/man/man1     install a page for each command")]
 pub struct ManArgs {
-    /// Directory for all pages, created if missing (default: print one page)
+    /// Directory to write to, created if needed (default: print the main page)
     #[arg(value_name = "DIR")]
-    pub folder: Option<PathBuf>,
+    pub dir: Option<PathBuf>,
 }
 
-/// The result of `man FOLDER`.
+/// The result of `man DIR`.
 #[derive(Serialize, JsonSchema)]
 pub(super) struct Manual<'a> {
     path: &'a Path,
@@ -41,7 +41,7 @@ pub(super) struct Manual<'a> {
 impl Document for Manual<'_> {}
 
 pub(crate) fn run(args: &ManArgs, context: &Context) -> Result<ExitCode> {
-    let Some(folder) = &args.folder else {
+    let Some(dir) = &args.dir else {
         output::print_verbatim(render(&page(app::command()))?.trim_end());
         return Ok(ExitCode::Success);
     };
@@ -49,33 +49,33 @@ pub(crate) fn run(args: &ManArgs, context: &Context) -> Result<ExitCode> {
     let pages = all_pages(&app::command());
     let is_written = !context.globals.dry_run;
     if is_written {
-        write(&pages, folder)
-            .with_context(|| format!("cannot write manual pages into `{}`", folder.display()))?;
+        write(&pages, dir)
+            .with_context(|| format!("could not write man pages to `{}`", dir.display()))?;
     }
 
     let names: Vec<String> = pages.iter().map(Man::get_filename).collect();
     if context.json() {
-        output::print_json(Manual { path: folder, written: is_written, pages: names });
+        output::print_json(Manual { path: dir, written: is_written, pages: names });
     } else {
-        let written = if is_written { "written" } else { "would be written" };
+        let verb = if is_written { "Wrote" } else { "Would write" };
         output::print_result(format!(
-            "{} manual pages {written} to {}: {}",
+            "{verb} {} man pages to {}: {}",
             names.len(),
-            folder.display(),
+            dir.display(),
             names.join(", ")
         ));
     }
     Ok(ExitCode::Success)
 }
 
-/// Returns the page of this command, and one for each command below it.
+/// Returns the pages for this command and all its subcommands.
 fn all_pages(command: &Command) -> Vec<Man> {
     let mut pages = vec![page(command.clone())];
     pages.extend(command.get_subcommands().flat_map(all_pages));
     pages
 }
 
-/// Creates a page. Its footer names the program instead of the command.
+/// Creates a page whose footer shows the program name rather than the subcommand.
 fn page(command: Command) -> Man {
     Man::new(command).source(concat!("mqctl ", env!("CARGO_PKG_VERSION")))
 }
@@ -86,14 +86,11 @@ fn render(page: &Man) -> Result<String> {
     Ok(String::from_utf8(text)?)
 }
 
-#[expect(
-    clippy::disallowed_methods,
-    reason = "door: writes the manual pages, which hold no secret"
-)]
-fn write(pages: &[Man], folder: &Path) -> Result<()> {
-    fs_err::create_dir_all(folder)?;
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: man pages contain no secrets")]
+fn write(pages: &[Man], dir: &Path) -> Result<()> {
+    fs_err::create_dir_all(dir)?;
     for page in pages {
-        fs_err::write(folder.join(page.get_filename()), render(page)?)?;
+        fs_err::write(dir.join(page.get_filename()), render(page)?)?;
     }
     Ok(())
 }

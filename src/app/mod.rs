@@ -1,7 +1,7 @@
-//! The command line: the list of commands, their help, and the dispatch.
+//! The CLI definition, its help and command dispatch.
 //!
-//! A new command needs a variant of [`Command`], an arm in `run`, and a place in `OVERVIEW`. If it
-//! can leave a release half changed, it also needs an arm in `operation_of`. It requires NAME unless
+//! To add a command, add a [`Command`] variant, an arm in `run` and a row in `OVERVIEW`. If it can
+//! leave a release partly changed, also add an arm in `operation_of`. NAME is required unless
 //! `omitted_name` says otherwise.
 
 use anyhow::Result;
@@ -40,18 +40,17 @@ mod parse;
 
 /// Run RabbitMQ clusters on Kubernetes
 ///
-/// mqctl installs, upgrades, diagnoses and recovers RabbitMQ clusters through helm and kubectl. A
-/// profile is a small file that describes the desired cluster. `mqctl init` creates it, and most
-/// commands take its name.
+/// mqctl installs, upgrades, diagnoses and recovers RabbitMQ clusters using helm and kubectl. You
+/// describe a cluster in a small file called a profile. Create one with `mqctl init`, then pass its
+/// name to the other commands.
 ///
-/// mqctl uses the current context of your kubeconfig, unless the profile or --context names
-/// another. It shows a plan and asks for confirmation before it changes the cluster. In scripts,
-/// pass --yes. Steps that can lose data need --confirm RELEASE.
+/// mqctl uses your current kube context unless the profile or --context selects another. Before
+/// changing anything, it shows a plan and asks for confirmation. In scripts, pass --yes, or
+/// --confirm RELEASE for steps that can lose data.
 ///
 /// Exit codes: 0 success, 1 failure, 64 usage error or missing confirmation, 65 invalid profile, 69
-/// cluster state unknown, 75 timeout (safe to run again), 77 missing permission, 78 profile and
-/// cluster do not match, 130 interrupted. Other codes are described with the commands that use
-/// them.
+/// cluster state unknown, 75 timeout (safe to retry), 77 permission denied, 78 profile doesn't
+/// match the cluster, 130 interrupted. See `mqctl help exit-codes` for the full list.
 #[derive(Debug, Parser)]
 #[command(
     name = "mqctl",
@@ -74,8 +73,7 @@ pub struct Cli {
     pub command: Command,
 }
 
-/// The commands. Their arguments and help are built only when they are needed, so that mqctl starts
-/// faster.
+/// Each command's arguments and help are built lazily to keep startup fast.
 #[derive(Debug, Subcommand)]
 #[command(defer = true)]
 pub enum Command {
@@ -162,8 +160,8 @@ pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
     }
 }
 
-/// The operation that the command runs or previews. mqctl records it, and refuses it while another
-/// one is half done that does not allow it.
+/// The operation that the command runs or previews. It's recorded in the journal, and refused while
+/// an incompatible operation is unfinished.
 pub(crate) fn operation_of(command: &Command) -> Option<OperationKind> {
     Some(match command {
         Command::Install(args) if args.without_chart => OperationKind::InstallWithoutChart,
@@ -225,87 +223,96 @@ fn omitted_name(command: &Command) -> OmittedName {
     if is_harmless { OmittedName::MeansOnlyProfileOrRelease } else { OmittedName::Refused }
 }
 
-/// The commands as `mqctl --help` lists them: in groups, each with its summary.
-const OVERVIEW: [(&str, &[(&str, &str)]); 5] = [
+/// The command groups and summaries in `mqctl --help`.
+const OVERVIEW: [(&str, &[(&str, &str)]); 7] = [
     (
-        "Start",
+        "Get started",
         &[
-            ("check", "Check the profile, tools, permissions and storage"),
             ("init", "Create a profile"),
-            ("install", "Install the cluster, or resume an installation"),
-            ("connect", "Get a URL for a client, or open the management UI"),
+            ("check", "Check the profile, tools, permissions and storage"),
+            ("install", "Install a cluster, or resume an installation"),
+            ("connect", "Connect local clients, or open the management UI"),
         ],
     ),
     (
-        "Change",
-        &[
-            ("plan", "Show what a changed profile would do"),
-            ("upgrade", "Apply a changed profile, or move to a new version"),
-            ("credentials", "Show or change the password and the Erlang cookie"),
-            ("definitions", "Export, import or sync users, queues and policies"),
-            ("expose", "Create a Service for clients outside Kubernetes"),
-            ("scale", "Change the number of brokers"),
-            ("restart", "Restart one broker at a time"),
-            ("stop", "Stop all brokers in a safe order"),
-            ("start", "Start the stopped brokers again"),
-            ("delete", "Uninstall the cluster and keep its data"),
-        ],
-    ),
-    (
-        "Look",
+        "Monitor",
         &[
             ("list", "List all RabbitMQ releases"),
-            ("status", "Show whether the brokers serve clients"),
-            ("logs", "Show the logs of all brokers"),
-            ("history", "Show who changed the release, and how"),
-            ("queues", "List queues, and show, move or delete their messages"),
-            ("clients", "List the connected applications, or disconnect one"),
+            ("status", "Show whether a cluster is healthy"),
+            ("logs", "Show logs from all brokers"),
+            ("queues", "List queues, and view, move or purge messages"),
+            ("clients", "List or disconnect client applications"),
+            ("history", "Show who changed what, and when"),
         ],
     ),
     (
-        "Repair",
+        "Configure",
+        &[
+            ("plan", "Preview an installation or upgrade"),
+            ("upgrade", "Apply profile changes, or upgrade RabbitMQ"),
+            ("definitions", "Export, import or sync users, queues and policies"),
+            ("credentials", "Show or rotate the password and Erlang cookie"),
+            ("expose", "Make a cluster reachable from outside Kubernetes"),
+            ("inspect", "Show each setting and where it comes from"),
+            ("chart", "Export the built-in chart, or show its values"),
+            ("export", "Export a release for Flux, Argo CD, Helmfile or kubectl"),
+        ],
+    ),
+    (
+        "Operate",
+        &[
+            ("scale", "Add or remove brokers"),
+            ("restart", "Restart the brokers one at a time"),
+            ("stop", "Stop all brokers in a safe order"),
+            ("start", "Start a stopped cluster"),
+            ("ctl", "Run rabbitmqctl or another CLI tool on a broker"),
+            ("delete", "Uninstall a cluster but keep its data"),
+        ],
+    ),
+    (
+        "Back up and migrate",
+        &[
+            ("backup", "Back up and restore a cluster, including its messages"),
+            ("migrate", "Move definitions and messages to a new release"),
+        ],
+    ),
+    (
+        "Troubleshoot",
         &[
             ("doctor", "Find the cause of a problem"),
-            ("recover", "Repair brokers that do not start, and queues that do not run"),
-            ("backup", "Back up and restore the brokers with their messages"),
+            ("recover", "Repair brokers and queues that won't start"),
             ("force-boot", "Start a broker without waiting for its peers"),
-            ("rebuild", "Start again with empty volumes and the same definitions"),
-            ("abandon", "Give up an interrupted command"),
-            ("bundle", "Save the evidence in a file for others"),
-            ("explain", "Explain an error code, or search for a word"),
+            ("rebuild", "Start over with empty volumes and the same definitions"),
+            ("abandon", "Back out of an interrupted command"),
+            ("bundle", "Collect diagnostics in a file you can share"),
+            ("explain", "Explain an error code, or search by keyword"),
         ],
     ),
     (
-        "More",
+        "Help and setup",
         &[
-            ("inspect", "Show each setting of a profile, and where it comes from"),
-            ("profile", "Print the schema of profiles"),
-            ("export", "Print the release for Flux, Argo CD, Helmfile or kubectl"),
-            ("chart", "Export the built-in chart, or show its values"),
-            ("migrate", "Move definitions and messages to a new release"),
-            ("ctl", "Run rabbitmqctl or another tool in a broker"),
-            ("completions", "Print a completion script for a shell"),
-            ("man", "Print or install the manual pages"),
-            ("help", "Show the help for a command or a topic"),
-            ("version", "Show the versions of mqctl, helm and kubectl"),
+            ("help", "Show help for a command or topic"),
+            ("man", "Print or install the man pages"),
+            ("completions", "Generate a shell completion script"),
+            ("profile", "Print the profile schema for your editor"),
+            ("version", "Show the mqctl, helm and kubectl versions"),
         ],
     ),
 ];
 
-/// Returns the command line with the arguments and the help of all commands.
+/// Returns the full CLI definition, including every command's arguments and help.
 pub fn command() -> clap::Command {
     complete(parser())
 }
 
-/// Adds the arguments and the help of all commands to a `parser`. They inherit its global flags and
-/// its name.
+/// Builds the deferred subcommands of a `parser`, which inherit its name and global flags.
 fn complete(mut command: clap::Command) -> clap::Command {
     command.build();
     if command_name::is_plugin() { kubectl_plugin::reworded(command) } else { command }
 }
 
-/// Returns the command line under the name that the program was started by. Its commands are still
-/// empty.
+/// Returns the top-level parser, named the way the program was invoked. Its subcommands aren't
+/// built yet.
 fn parser() -> clap::Command {
     if command_name::is_plugin() { kubectl_plugin::renamed(Cli::command()) } else { Cli::command() }
 }

@@ -10,7 +10,7 @@ use crate::commands::{
     backup, check, clients, connect, credentials, definitions, doctor, explain, export, history,
     inspect, list, logs, migrate, plan, queues, recover, status, version,
 };
-use crate::diagnosis::unknown::Unread;
+use crate::diagnosis::unknown::Unreadable;
 use crate::engine::report::ReportSection;
 use crate::ui::document::{Document, Envelope};
 use crate::{engine, live, operations, ui};
@@ -35,7 +35,7 @@ const DOCUMENTS: &[fn(&mut SchemaGenerator) -> Schema] = &[
     document::<export::ExportDocument<'_>>,
     document::<doctor::page::Findings<'_>>,
     document::<doctor::all_releases::FindingsList<'_>>,
-    document::<migrate::in_place::Fit<'_>>,
+    document::<migrate::in_place::InPlaceMigration<'_>>,
     document::<history::History<'_>>,
     document::<inspect::page::InspectionDocument<'_>>,
     document::<logs::lines::LogLine<'_>>,
@@ -50,11 +50,11 @@ const DOCUMENTS: &[fn(&mut SchemaGenerator) -> Schema] = &[
     document::<status::json::StatusDocument<'_>>,
     document::<plan::without_profile::UpgradeCheck<'_>>,
     document::<version::VersionDocument>,
-    document::<Unread<'_>>,
+    document::<Unreadable<'_>>,
 ];
 
 const REPORT_SECTIONS: &[fn(&mut SchemaGenerator) -> Field] = &[
-    section::<live::state::backup::BackupNote>,
+    section::<live::state::backup::BackupRecord>,
     section::<operations::recovery::queues::check::Recovered<'_>>,
     section::<operations::expose::external_address::TestedService>,
     section::<queues::move_messages::task::MoveCount>,
@@ -81,7 +81,7 @@ pub fn output_schema() -> Value {
 
     let mut schema = json_schema!({
         "$schema": generator.settings().meta_schema,
-        "title": "Results of mqctl",
+        "title": "mqctl output",
         "description": "What mqctl prints with -o json. Unknown values are null. Later versions may add fields.",
         "anyOf": documents,
         "$defs": definitions,
@@ -111,7 +111,7 @@ fn remove_rust_details(schema: &mut Schema) {
 mod tests {
     use super::*;
 
-    /// It's easy to forget `rename_all` when a type gets its first field of two words.
+    /// It's easy to forget `rename_all` when a type gets its first multi-word field.
     #[test]
     fn every_key_is_in_camel_case() {
         let mut schema = Schema::try_from(output_schema()).unwrap();

@@ -1,4 +1,4 @@
-//! Reads the command line.
+//! Argument parsing and usage errors.
 
 use std::env::args_os;
 
@@ -13,12 +13,12 @@ use crate::text::command_name;
 use crate::text::mqctl;
 use crate::ui::output::{self, Format};
 
-/// Reads the command line.
+/// Parses the command line.
 ///
 /// # Errors
-/// A mistake on the command line, or a page of help to be printed.
+/// The arguments are invalid, or they ask for help, which clap also returns as an error.
 pub fn parse() -> Result<Cli, clap::Error> {
-    completions::answer_the_shell();
+    completions::handle_completion_request();
 
     let mut command = parser();
     let names = command.get_subcommands().map(|command| command.get_name().to_owned());
@@ -33,8 +33,8 @@ pub fn parse() -> Result<Cli, clap::Error> {
     Ok(cli)
 }
 
-/// Replaces clap's help pages and suggestions. The pages are built only here, so that other runs do
-/// not start slower.
+/// Swaps in our own help and suggestions. The help is built only on this path, so it doesn't slow
+/// down normal startup.
 fn reword(error: clap::Error) -> clap::Error {
     let replacement = match error.kind() {
         ErrorKind::DisplayHelp
@@ -46,7 +46,7 @@ fn reword(error: clap::Error) -> clap::Error {
     replacement.unwrap_or(error)
 }
 
-/// Prints a page of help, or a mistake in the style of all other errors.
+/// Prints help, or a usage error formatted like any other error.
 pub(crate) fn report(error: &clap::Error) -> ExitCode {
     let words: Vec<String> = args_os().map(|word| word.to_string_lossy().into_owned()).collect();
     let format = requested_format(&words);
@@ -54,7 +54,7 @@ pub(crate) fn report(error: &clap::Error) -> ExitCode {
     let text = error.to_string();
     let text = match text.strip_prefix("error: ") {
         Some(mistake) => mistake,
-        None if error.use_stderr() && format != Format::Text => "a command is missing",
+        None if error.use_stderr() && format != Format::Text => "a command is required",
         None => return output::print_help(error),
     };
     output::set_format(format);
@@ -87,15 +87,15 @@ pub(crate) fn report(error: &clap::Error) -> ExitCode {
     )
 }
 
-/// clap stops at the first mistake, which may come before the flag.
-#[expect(clippy::disallowed_methods, reason = "door: no context exists without a command line")]
+/// Looks for `--output` by hand, because clap stops at the first error and may never reach it.
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: there is no context yet")]
 fn requested_format(words: &[String]) -> Format {
     let format_named = |name: &str| Format::from_str(name, false).ok();
 
     let by_flag = words.iter().enumerate().find_map(|(index, word)| {
         let rest = match word.strip_prefix("--") {
             Some(long) => long.strip_prefix("output")?,
-            // Short flags can share a word, as in `-Ao json`.
+            // Short flags can be combined, as in `-Ao json`.
             None => word.strip_prefix('-')?.split_once('o')?.1,
         };
         let name = if rest.is_empty() { words.get(index + 1)? } else { rest };

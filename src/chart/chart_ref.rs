@@ -1,4 +1,4 @@
-//! Which chart a profile uses: the built-in one or another.
+//! The chart that a profile uses, built-in or external.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -12,7 +12,7 @@ use super::{
 };
 use crate::system::secret::SecretKind;
 
-/// The values of the built-in chart that mqctl sets, each with its field of the profile.
+/// The built-in chart's values that mqctl sets, and the profile field each one comes from.
 pub(crate) const BUILTIN_VALUES: [(&[&str], &str); 7] = [
     (&["image", "repository"], "image.repository"),
     (&["image", "tag"], "image.tag"),
@@ -23,21 +23,20 @@ pub(crate) const BUILTIN_VALUES: [(&[&str], &str); 7] = [
     (&["annotations", VALUES_DIGEST], "annotations.mqctl/values"),
 ];
 
-/// The chart of a profile.
+/// The chart that a profile uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChartRef {
-    /// The chart inside mqctl that `Profile::embedded` names, or the copy of it in
-    /// `Profile::exported`.
+    /// The embedded chart selected by `Profile::embedded`, or its copy in `Profile::exported`.
     Builtin,
-    /// An external chart, on this computer or remote.
+    /// A local or remote external chart.
     External(ExternalChart),
-    /// Whatever installed a release that mqctl has discovered. Only its live objects are known, so
-    /// it can't be rendered. No profile file has it.
+    /// Whatever installed a discovered release. Only its live objects are known, so it can't be
+    /// rendered. Never appears in a profile file.
     Unknown,
 }
 
 impl ChartRef {
-    /// The chart's default values and schema, as far as mqctl has read them.
+    /// The chart's default values and schema, if mqctl has read them.
     pub(crate) fn contents(&self) -> &Contents {
         static EMPTY: Contents = Contents { defaults: Value::Null, schema: Value::Null };
         match self {
@@ -74,7 +73,7 @@ impl ChartRef {
         }
     }
 
-    /// The key under which the chart takes environment variables from a Secret, if it has one.
+    /// The key for environment variables that come from a Secret, if the chart has one.
     pub(crate) fn variables_key(&self) -> Option<&'static str> {
         self.hints()?.variables
     }
@@ -85,7 +84,7 @@ impl ChartRef {
         chart.family.table().ignored(chart.parsed_version()).collect()
     }
 
-    /// The values in which a user of Helm passes the password and the Erlang cookie.
+    /// The values that Helm users set to pass the password and the Erlang cookie.
     pub(crate) fn credential_values(&self) -> Vec<(Path, SecretKind)> {
         let mut values = Vec::new();
         for path in self.reserved_because(NO_SECRET) {
@@ -96,7 +95,7 @@ impl ChartRef {
         values
     }
 
-    /// The values that name the keys of password and cookie in an existing Secret.
+    /// The values that select the password and cookie keys in an existing Secret.
     pub(crate) fn secret_key_values(&self) -> Vec<Path> {
         self.reserved_because(OWN_SECRET)
     }
@@ -106,14 +105,13 @@ impl ChartRef {
         reserved.filter(|row| row.why == why).map(|row| row.path).collect()
     }
 
-    /// The value that can name the first user in a chart that also reads the name from a Secret, as
-    /// mqctl does. The second part is the user that the chart creates if neither contains a name.
+    /// For charts where mqctl passes the username in a Secret: the value that sets it directly, and
+    /// the user that the chart creates if neither is set.
     pub(crate) fn other_user(&self) -> Option<(Path, &'static str)> {
         self.family()?.table().other_user
     }
 
-    /// The paths of values that mqctl sets itself, each with the field of the profile that it comes
-    /// from.
+    /// The paths of the values that mqctl sets, and the profile field each one comes from.
     pub(crate) fn own_values(&self) -> Vec<(Vec<&str>, &'static str)> {
         match self {
             Self::Builtin => {
@@ -129,7 +127,7 @@ impl ChartRef {
     }
 }
 
-/// Which chart is used.
+/// The chart in use.
 #[derive(Serialize, JsonSchema)]
 #[serde(untagged)]
 pub(crate) enum ChartIdentity<'a> {

@@ -1,8 +1,8 @@
-//! The default values of a chart and its schema, and how to find and set a value by its path.
+//! A chart's default values and schema, and helpers to get and set values by path.
 
 use serde_json::{Map, Value, json};
 
-/// The files of a chart that describe its values. A field is null if mqctl has not read the file.
+/// The files that describe a chart's values. A field is null if mqctl hasn't read the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Contents {
     /// values.yaml
@@ -18,13 +18,12 @@ impl Contents {
         is_empty(value) || self.has(path, value)
     }
 
-    /// Whether values.yaml has exactly this value.
+    /// Whether values.yaml contains exactly this value.
     pub(crate) fn has(&self, path: &[&str], value: &Value) -> bool {
         find(&self.defaults, path) == Some(value)
     }
 
-    /// Removes the values that are equal to the chart's defaults, and the mappings that become
-    /// empty.
+    /// Removes values that equal the chart's defaults, along with any mappings left empty.
     pub(crate) fn remove_defaults(&self, values: &mut Map<String, Value>) {
         remove_equal(values, &self.defaults);
     }
@@ -34,8 +33,7 @@ fn remove_equal(values: &mut Map<String, Value>, defaults: &Value) {
     values.retain(|key, value| {
         let default = defaults.get(key.as_str());
         match (value, default) {
-            // Helm merges a mapping with the default mapping, so that each key is compared by
-            // itself.
+            // Helm merges mappings with their defaults, so compare key by key.
             (Value::Object(inner), Some(default @ Value::Object(_))) => {
                 remove_equal(inner, default);
                 !inner.is_empty()
@@ -55,7 +53,7 @@ pub(crate) fn find_in<'a>(values: &'a Map<String, Value>, path: &[&str]) -> Opti
     find(values.get(*first)?, rest)
 }
 
-/// Sets one value, and creates the mappings that contain it.
+/// Sets a value, creating parent mappings as needed.
 pub(crate) fn set(values: &mut Value, path: &[&str], value: Value) {
     let mut place = values;
     for key in path {
@@ -67,7 +65,7 @@ pub(crate) fn set(values: &mut Value, path: &[&str], value: Value) {
     *place = value;
 }
 
-/// Whether a value is null, an empty text or list, or a mapping of such values.
+/// Whether a value is null, an empty string or list, or a mapping of such values.
 pub(crate) fn is_empty(value: &Value) -> bool {
     match value {
         Value::Null => true,

@@ -1,5 +1,5 @@
-//! The charts inside mqctl: the built-in chart, and its variant for the RabbitMQ Cluster Operator.
-//! mqctl extracts them for Helm, and exports them for users who want a chart of their own.
+//! The charts embedded in mqctl: the built-in chart and its RabbitMQ Cluster Operator variant.
+//! mqctl extracts them for Helm, and exports them for users who want to maintain their own copy.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -15,17 +15,17 @@ use crate::error::{ErrorKind, Failure};
 use crate::system::digest;
 use crate::text::{Command, mqctl};
 
-/// The annotation of the StatefulSet with a digest of the chart and the values that mqctl installed
-/// last.
+/// The StatefulSet annotation that holds a digest of the chart and values that mqctl last
+/// installed.
 pub const VALUES_DIGEST: &str = "mqctl/values";
 
-/// Version of the built-in chart, as in its Chart.yaml.
+/// Must match the version in Chart.yaml.
 pub const BUILTIN_VERSION: &str = "1.1.0";
 
 static BUILTIN: Dir<'static> = include_dir!("$CARGO_MANIFEST_DIR/src/chart/builtin");
 static OPERATOR: Dir<'static> = include_dir!("$CARGO_MANIFEST_DIR/src/chart/operator");
 
-/// The files of the built-in chart that the variant for the operator lacks.
+/// Built-in chart files that the operator variant leaves out.
 const NOT_FOR_OPERATOR: [&str; 5] = [
     "files/test.erl",
     "templates/serviceaccount.yaml",
@@ -34,13 +34,13 @@ const NOT_FOR_OPERATOR: [&str; 5] = [
     "templates/test.yaml",
 ];
 
-/// A chart inside mqctl. Both have the same values.
+/// A chart embedded in mqctl. Both take the same values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, VariantArray)]
 pub enum EmbeddedChart {
     /// Creates the StatefulSet and the Services itself.
     #[default]
     Builtin,
-    /// Creates a RabbitmqCluster, from which the operator creates them.
+    /// Creates a RabbitmqCluster and leaves the rest to the operator.
     Operator,
 }
 
@@ -53,7 +53,7 @@ impl EmbeddedChart {
         }
     }
 
-    /// The name in Chart.yaml, by which mqctl recognizes a release or a copy of the chart.
+    /// The name in Chart.yaml, which mqctl uses to recognize releases and copies of the chart.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Builtin => "mqctl-rabbitmq",
@@ -61,7 +61,7 @@ impl EmbeddedChart {
         }
     }
 
-    /// The command that writes this chart to the folder `charts/rabbitmq`.
+    /// The command that exports this chart to `charts/rabbitmq`.
     pub(crate) fn export_command(self) -> Command {
         let export = mqctl!["chart", "export", "charts/rabbitmq"].offline();
         match self {
@@ -78,7 +78,7 @@ impl EmbeddedChart {
         Self::VARIANTS.iter().copied().find(|chart| chart.name() == name)
     }
 
-    /// Recognizes the chart by a title as Helm reports it, such as `mqctl-rabbitmq-1.1.0`.
+    /// Recognizes the chart from the title that Helm reports, such as `mqctl-rabbitmq-1.1.0`.
     pub(crate) fn from_title(title: &str) -> Option<Self> {
         Self::from_name(split_title(title)?.0)
     }
@@ -103,7 +103,7 @@ impl EmbeddedChart {
         self.files().into_iter().map(File::path).collect()
     }
 
-    /// The first twelve hexadecimal digits of a hash of the chart's files.
+    /// A 12-digit hex hash of the chart's files.
     pub fn digest(self) -> String {
         static DIGESTS: [OnceLock<String>; 2] = [OnceLock::new(), OnceLock::new()];
 
@@ -116,8 +116,8 @@ impl EmbeddedChart {
         digest.clone()
     }
 
-    /// The chart's folder in the cache. Its name contains the digest, so that mqctl versions with
-    /// different charts do not share it.
+    /// The chart's cache directory. The name includes the digest, so mqctl versions with different
+    /// charts don't collide.
     pub(crate) fn cache_dir(self, cache: &Path) -> PathBuf {
         cache.join(format!("{}-{BUILTIN_VERSION}-{}", self.reference(), self.digest()))
     }
@@ -128,7 +128,7 @@ pub(crate) fn builtin_values() -> &'static str {
     file_text("values.yaml")
 }
 
-/// The built-in chart's default values, and the schema for its values.
+/// The built-in chart's default values and schema.
 pub(crate) fn builtin_contents() -> &'static Contents {
     static CONTENTS: LazyLock<Contents> = LazyLock::new(|| Contents {
         defaults: first_document(builtin_values()),
@@ -137,8 +137,8 @@ pub(crate) fn builtin_contents() -> &'static Contents {
     &CONTENTS
 }
 
-/// The environment variables that the built-in chart refuses under `extraEnv`, because it sets them
-/// itself.
+/// The environment variables that the built-in chart sets itself and therefore rejects in
+/// `extraEnv`.
 pub(crate) fn builtin_variables() -> impl Iterator<Item = &'static str> {
     file_text("templates/_checks.tpl")
         .split('"')
@@ -149,61 +149,60 @@ fn file_text(path: &str) -> &'static str {
     BUILTIN.get_file(path).and_then(File::contents_utf8).unwrap_or_default()
 }
 
-fn files_in(folder: &Dir<'static>) -> Vec<&'static File<'static>> {
-    folder.files().chain(folder.dirs().flat_map(files_in)).collect()
+fn files_in(dir: &Dir<'static>) -> Vec<&'static File<'static>> {
+    dir.files().chain(dir.dirs().flat_map(files_in)).collect()
 }
 
-/// Writes the chart to this folder, for Helm. The folder is complete or missing, even if mqctl is
-/// killed. A folder with different files is replaced, because Helm would install them.
+/// Extracts the chart to `dir` for Helm. This is atomic, even if mqctl is killed. A directory with
+/// different contents is replaced, because Helm would otherwise install them.
 #[expect(
     clippy::disallowed_methods,
-    reason = "door: writes the chart, which holds no secret, for helm to read"
+    reason = "I/O boundary: writes the chart for Helm; it contains no secrets"
 )]
-pub fn extract(chart: EmbeddedChart, folder: &Path) -> Result<()> {
-    if is_extracted(chart, folder) {
+pub fn extract(chart: EmbeddedChart, dir: &Path) -> Result<()> {
+    if is_extracted(chart, dir) {
         return Ok(());
     }
-    if folder.symlink_metadata().is_ok() {
-        fs_err::remove_dir_all(folder)?;
+    if dir.symlink_metadata().is_ok() {
+        fs_err::remove_dir_all(dir)?;
     }
 
-    let temporary = extract_temporary(chart, folder)?;
-    // If two mqctl processes do this at once, the second rename fails: the folder exists, with the
-    // same content.
-    match fs_err::rename(&temporary, folder) {
-        Err(_) if is_extracted(chart, folder) => Ok(fs_err::remove_dir_all(&temporary)?),
+    let temporary = extract_temporary(chart, dir)?;
+    // If two mqctl processes race, the second rename fails because the directory already exists
+    // with the same contents.
+    match fs_err::rename(&temporary, dir) {
+        Err(_) if is_extracted(chart, dir) => Ok(fs_err::remove_dir_all(&temporary)?),
         other => Ok(other?),
     }
 }
 
-/// Whether the folder contains exactly the files of the chart, unchanged.
+/// Whether `dir` contains the chart's unmodified files and nothing else.
 #[expect(
     clippy::disallowed_methods,
-    reason = "door: compares the chart that helm is about to read"
+    reason = "I/O boundary: verifies the chart that Helm is about to read"
 )]
-fn is_extracted(chart: EmbeddedChart, folder: &Path) -> bool {
-    fn count_files(folder: &Path) -> usize {
-        let entries = fs_err::read_dir(folder).into_iter().flatten().filter_map(Result::ok);
+fn is_extracted(chart: EmbeddedChart, dir: &Path) -> bool {
+    fn count_files(dir: &Path) -> usize {
+        let entries = fs_err::read_dir(dir).into_iter().flatten().filter_map(Result::ok);
         let paths = entries.map(|entry| entry.path());
         paths.map(|path| if path.is_dir() { count_files(&path) } else { 1 }).sum()
     }
 
     let files = chart.files();
     let are_unchanged = files.iter().all(|file| {
-        fs_err::read(folder.join(file.path())).is_ok_and(|bytes| bytes == file.contents())
+        fs_err::read(dir.join(file.path())).is_ok_and(|bytes| bytes == file.contents())
     });
-    are_unchanged && count_files(folder) == files.len()
+    are_unchanged && count_files(dir) == files.len()
 }
 
-/// Writes the complete chart to a temporary folder next to `folder`. The caller only has to rename
-/// it.
-#[expect(clippy::disallowed_methods, reason = "door: makes the folder that becomes the chart")]
-fn extract_temporary(chart: EmbeddedChart, folder: &Path) -> Result<PathBuf> {
-    let name = folder.file_name().unwrap_or_default().to_string_lossy();
+/// Writes the chart to a temporary directory next to `dir`, ready to be renamed into place.
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: creates the staging directory")]
+fn extract_temporary(chart: EmbeddedChart, dir: &Path) -> Result<PathBuf> {
+    let name = dir.file_name().unwrap_or_default().to_string_lossy();
     let prefix = format!(".{name}.mqctl-new-");
-    clear_leftovers(folder.parent().unwrap_or(Path::new("")), &prefix);
+    clear_leftovers(dir.parent().unwrap_or(Path::new("")), &prefix);
 
-    let temporary = folder.with_file_name(format!("{prefix}{}", std::process::id()));
+    let temporary = dir.with_file_name(format!("{prefix}{}", std::process::id()));
     for file in chart.files() {
         let path = temporary.join(file.path());
         fs_err::create_dir_all(path.parent().unwrap_or(&temporary))?;
@@ -212,9 +211,9 @@ fn extract_temporary(chart: EmbeddedChart, folder: &Path) -> Result<PathBuf> {
     Ok(temporary)
 }
 
-/// Deletes the temporary folders of mqctl processes that were killed, and keeps those of running
-/// processes. Without /proc nothing is deleted, because mqctl cannot find out which processes run.
-#[expect(clippy::disallowed_methods, reason = "door: clears away what became no chart")]
+/// Deletes temporary directories left behind by killed mqctl processes. Does nothing without /proc,
+/// since there is then no way to tell which processes are still running.
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: removes stale staging directories")]
 fn clear_leftovers(parent: &Path, prefix: &str) {
     let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
     let processes = Path::new("/proc");
@@ -231,36 +230,37 @@ fn clear_leftovers(parent: &Path, prefix: &str) {
     }
 }
 
-/// Checks that the chart can be exported to this folder, which must be missing or empty.
+/// Checks that the chart can be exported to `dir`, which must be empty or not exist yet.
 ///
 /// # Errors
-/// The path is a file, a folder with content, or a folder without a name such as `.`; exit 64.
-#[expect(clippy::disallowed_methods, reason = "door: looks whether the folder is empty")]
-pub fn require_empty(folder: &Path) -> Result<()> {
-    let problem = match fs_err::read_dir(folder).map(|mut entries| entries.next()) {
+/// Fails with exit code 64 if the path is a file, a non-empty directory, or has no name of its own,
+/// such as `.`.
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: checks that the directory is empty")]
+pub fn require_empty(dir: &Path) -> Result<()> {
+    let problem = match fs_err::read_dir(dir).map(|mut entries| entries.next()) {
         Ok(Some(_)) => "is not empty",
-        Err(error) if error.kind() == io::ErrorKind::NotADirectory => "is not a folder",
+        Err(error) if error.kind() == io::ErrorKind::NotADirectory => "is not a directory",
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error.into()),
         // The export ends with a rename, which cannot create `.` or `..`.
-        _ if folder.file_name().is_none() => "has no name",
+        _ if dir.file_name().is_none() => "does not end in a directory name",
         _ => return Ok(()),
     };
 
-    let text = format!("`{}` {problem}; nothing was written", folder.display());
-    Err(Failure::new(ErrorKind::Usage, text).hint("name a new folder").into())
+    let text = format!("`{}` {problem}; nothing was written", dir.display());
+    Err(Failure::new(ErrorKind::Usage, text).hint("specify a new directory").into())
 }
 
-/// Writes the chart to a folder that the user names. The folder is complete or missing. No existing
-/// file is overwritten: the operating system lets a rename replace only an empty folder.
+/// Atomically writes the chart to a directory of the user's choice. Never overwrites a file,
+/// because a rename can only replace an empty directory.
 #[expect(
     clippy::disallowed_methods,
-    reason = "door: writes the chart, which holds no secret, for its new owner"
+    reason = "I/O boundary: exports the chart; it contains no secrets"
 )]
-pub fn export(chart: EmbeddedChart, folder: &Path) -> Result<()> {
-    require_empty(folder)?;
+pub fn export(chart: EmbeddedChart, dir: &Path) -> Result<()> {
+    require_empty(dir)?;
 
-    let temporary = extract_temporary(chart, folder)?;
-    if let Err(error) = fs_err::rename(&temporary, folder) {
+    let temporary = extract_temporary(chart, dir)?;
+    if let Err(error) = fs_err::rename(&temporary, dir) {
         fs_err::remove_dir_all(&temporary).ok();
         return Err(error.into());
     }
@@ -268,15 +268,15 @@ pub fn export(chart: EmbeddedChart, folder: &Path) -> Result<()> {
 }
 
 #[cfg(test)]
-#[expect(clippy::disallowed_methods, reason = "tests make the files that are looked at")]
+#[expect(clippy::disallowed_methods, reason = "tests create their own fixtures")]
 mod tests {
     use super::EmbeddedChart::Builtin;
     use super::*;
 
     #[test]
     fn version_matches_the_chart() {
-        for (chart, folder) in EmbeddedChart::VARIANTS.iter().zip([&BUILTIN, &OPERATOR]) {
-            let text = folder.get_file("Chart.yaml").unwrap().contents_utf8().unwrap();
+        for (chart, dir) in EmbeddedChart::VARIANTS.iter().zip([&BUILTIN, &OPERATOR]) {
+            let text = dir.get_file("Chart.yaml").unwrap().contents_utf8().unwrap();
             assert!(
                 text.contains(&format!("\nname: {}\nversion: {BUILTIN_VERSION}\n", chart.name())),
                 "{text}"
@@ -305,35 +305,35 @@ mod tests {
     #[test]
     fn extracts_the_complete_chart_once() {
         let cache = tempfile::tempdir().unwrap();
-        let folder = Builtin.cache_dir(cache.path());
-        extract(Builtin, &folder).unwrap();
-        extract(Builtin, &folder).unwrap();
-        assert!(folder.join("templates/statefulset.yaml").metadata().is_ok());
+        let dir = Builtin.cache_dir(cache.path());
+        extract(Builtin, &dir).unwrap();
+        extract(Builtin, &dir).unwrap();
+        assert!(dir.join("templates/statefulset.yaml").metadata().is_ok());
         assert_eq!(cache.path().read_dir().unwrap().count(), 1);
     }
 
     #[test]
     fn replaces_a_cached_chart_that_differs() {
         let cache = tempfile::tempdir().unwrap();
-        let folder = Builtin.cache_dir(cache.path());
-        extract(Builtin, &folder).unwrap();
-        let file = folder.join("templates/statefulset.yaml");
+        let dir = Builtin.cache_dir(cache.path());
+        extract(Builtin, &dir).unwrap();
+        let file = dir.join("templates/statefulset.yaml");
         let own = fs_err::read(&file).unwrap();
         fs_err::write(&file, "kind: Evil\n").unwrap();
-        extract(Builtin, &folder).unwrap();
+        extract(Builtin, &dir).unwrap();
         assert_eq!(fs_err::read(&file).unwrap(), own);
-        let added = folder.join("templates/added.yaml");
+        let added = dir.join("templates/added.yaml");
         fs_err::write(&added, "kind: Evil\n").unwrap();
-        extract(Builtin, &folder).unwrap();
+        extract(Builtin, &dir).unwrap();
         assert!(!added.exists());
     }
 
     #[test]
     fn removes_leftovers_of_a_killed_run_only() {
         let cache = tempfile::tempdir().unwrap();
-        let folder = cache.path().join("mq");
-        // 4194305 exceeds the highest process number, process 1 always runs, and `mine` is not a
-        // process number.
+        let dir = cache.path().join("mq");
+        // 4194305 is above the highest possible PID, PID 1 is always running, and `mine` isn't a
+        // PID.
         for name in [
             ".mq.mqctl-new-4194305",
             ".mq.mqctl-new-1",
@@ -342,7 +342,7 @@ mod tests {
         ] {
             fs_err::create_dir_all(cache.path().join(name).join("templates")).unwrap();
         }
-        export(Builtin, &folder).unwrap();
+        export(Builtin, &dir).unwrap();
         let names = cache
             .path()
             .read_dir()

@@ -1,5 +1,4 @@
-//! A copy of the built-in chart in a folder, as `mqctl chart export` writes it. The user may have
-//! changed it.
+//! A copy of the built-in chart written by `mqctl chart export`, which the user may have modified.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,20 +10,19 @@ use crate::system::digest;
 /// chart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExportedChart {
-    /// The folder, as an argument for Helm.
+    /// The directory, as passed to Helm.
     pub reference: String,
     pub version: String,
-    /// Changes with every file, so that mqctl detects a changed template without running Helm.
+    /// Covers every file, so mqctl can detect a modified template without running Helm.
     pub digest: String,
     pub contents: Contents,
 }
 
-/// A digest of the names and contents of the files in a folder. It skips hidden files, such as
-/// those of Git.
-#[expect(clippy::disallowed_methods, reason = "door: reads the chart that helm is about to read")]
-pub(super) fn folder_digest(folder: &Path) -> io::Result<String> {
+/// Hashes the names and contents of the files in a directory, skipping hidden ones such as `.git`.
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: hashes the chart's files")]
+pub(super) fn dir_digest(dir: &Path) -> io::Result<String> {
     let mut paths: Vec<PathBuf> = Vec::new();
-    for entry in fs_err::read_dir(folder)? {
+    for entry in fs_err::read_dir(dir)? {
         paths.push(entry?.path());
     }
     paths.sort();
@@ -36,7 +34,7 @@ pub(super) fn folder_digest(folder: &Path) -> io::Result<String> {
             continue;
         }
         if path.is_dir() {
-            pieces.extend([name, folder_digest(&path)?.into_bytes()]);
+            pieces.extend([name, dir_digest(&path)?.into_bytes()]);
         } else if path.is_file() {
             pieces.extend([name, fs_err::read(&path)?]);
         }

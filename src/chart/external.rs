@@ -1,4 +1,4 @@
-//! Charts other than the built-in one: their metadata, and the values that mqctl sets or refuses.
+//! External charts: their metadata, and the values that mqctl sets or rejects.
 
 use std::io;
 use std::path::Path;
@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::default_values::Contents;
 use super::embedded::EmbeddedChart;
-use super::exported::folder_digest;
+use super::exported::dir_digest;
 use super::families::table::ForceBoot;
 use super::families::{ChartFamily, ProfileField};
 use super::reference::ChartLocation;
@@ -16,21 +16,20 @@ use crate::helm::ChartSource;
 use crate::system::input_file::{self, Kind};
 use crate::system::yaml;
 
-/// An external chart that a profile names, with its metadata.
+/// An external chart referenced by a profile, with its metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExternalChart {
     pub location: ChartLocation,
     pub name: String,
     pub version: String,
     pub family: ChartFamily,
-    /// The error of Helm if it could not read the chart's metadata, although the command needed
-    /// them.
+    /// Helm's error, if the command needed the chart's metadata but Helm couldn't read it.
     pub metadata_error: Option<String>,
     pub contents: Contents,
 }
 
 impl ExternalChart {
-    /// Adds the family's defaults if mqctl has not read the chart's own.
+    /// Falls back to the family's defaults if mqctl hasn't read the chart's own.
     pub(crate) fn with_usual_defaults(mut self) -> Self {
         if self.contents.defaults.is_null() {
             let table = self.family.table();
@@ -39,7 +38,7 @@ impl ExternalChart {
         self
     }
 
-    /// The chart as an argument for Helm.
+    /// The chart, as passed to Helm.
     pub(crate) fn source(&self) -> ChartSource {
         ChartSource {
             reference: self.location.name(),
@@ -47,24 +46,24 @@ impl ExternalChart {
         }
     }
 
-    /// `NAME-VERSION`, as Helm lists the chart of a release.
+    /// `NAME-VERSION`, as shown by `helm list`.
     pub(crate) fn title(&self) -> String {
         format!("{}-{}", self.name, self.version)
     }
 
-    /// The version for lookups in the family's table. The default does not matter, because a
-    /// profile is refused if its chart version cannot be parsed.
+    /// The version to look up in the family's table. The fallback doesn't matter, because a profile
+    /// with an unparsable chart version is rejected.
     pub(crate) fn parsed_version(&self) -> Version {
         Version::parse(&self.version).unwrap_or(Version::LAST)
     }
 
-    /// The paths of the values that mqctl sets from the profile, each with its content.
+    /// The paths of the values that mqctl sets from the profile, and what goes in each.
     pub(crate) fn profile_values(&self) -> Vec<(Vec<&str>, ProfileField)> {
         let values = self.family.table().values(self.parsed_version());
         values.map(|(path, field)| (path.to_vec(), field)).collect()
     }
 
-    /// The chart's key for a field of the profile, such as `replicaCount` for `replicas`.
+    /// The chart's key for a profile field, such as `replicaCount` for `replicas`.
     pub(crate) fn key(&self, field: &str) -> Option<String> {
         self.profile_values()
             .into_iter()
@@ -72,42 +71,42 @@ impl ExternalChart {
             .map(|(path, _)| path.join("."))
     }
 
-    /// The paths that `values:` of the profile must not contain, each with the reason.
+    /// The paths that aren't allowed in the profile's `values:`, and why.
     pub(crate) fn reserved_values(&self) -> Vec<(Vec<&str>, String)> {
         let refused = self.family.table().refused(self.parsed_version());
         refused.map(|(path, why)| (path.to_vec(), why)).collect()
     }
 
-    /// The path of the value that forces the boot at every start of a broker with data. If the
-    /// chart has no such value that helps, returns the reason: a part of a sentence.
+    /// The path of the value that force-boots a broker with existing data on every start. If the
+    /// chart has no usable one, returns a clause that explains why.
     pub(crate) fn force_boot(&self) -> Result<Vec<&str>, String> {
         match self.family.table().force_boot {
             ForceBoot::Key(key) => Ok(key.to_vec()),
-            ForceBoot::Useless(why) => Err(format!("a chart of `{}` {why}", self.family.as_str())),
+            ForceBoot::Useless(why) => Err(format!("the `{}` chart {why}", self.family.as_str())),
         }
     }
 }
 
-/// The metadata of a chart, from its own files or from its reference.
+/// Chart metadata, read from the chart's files or inferred from its reference.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ChartMetadata {
     pub name: String,
     pub version: String,
     pub dialect: Option<ChartFamily>,
-    /// The error of Helm if the metadata had to be inferred from the reference.
+    /// Helm's error, if the metadata had to be inferred from the reference.
     pub metadata_error: Option<String>,
-    /// The digest of the files, if the chart is a folder with a copy of the built-in chart.
+    /// The digest of the files, if this is an exported copy of the built-in chart.
     pub exported_digest: Option<String>,
     pub contents: Contents,
 }
 
 impl ChartMetadata {
-    /// Reads the metadata from the content of Chart.yaml and from the values files.
+    /// Builds the metadata from Chart.yaml and the values files.
     pub(crate) fn read(chart_yaml: &Value, contents: Contents) -> Result<Self, String> {
         let text =
             |key: &str| chart_yaml[key].as_str().filter(|text| !text.is_empty()).map(str::to_owned);
         let (Some(name), Some(version)) = (text("name"), text("version")) else {
-            return Err("its Chart.yaml lacks `name` or `version`".to_owned());
+            return Err("its Chart.yaml is missing `name` or `version`".to_owned());
         };
 
         Ok(Self {
@@ -121,10 +120,10 @@ impl ChartMetadata {
     }
 }
 
-/// Reads the metadata of the chart in a folder.
+/// Reads the metadata of a chart directory.
 ///
 /// # Errors
-/// The folder contains no readable chart. The text says why.
+/// Returns the reason if the directory doesn't contain a readable chart.
 pub fn describe(path: &Path) -> Result<ChartMetadata, String> {
     let chart_yaml = read_yaml(&path.join("Chart.yaml")).map_err(|error| {
         format!("no chart found: {}", input_file::named(&path.join("Chart.yaml"), &error))
@@ -136,7 +135,7 @@ pub fn describe(path: &Path) -> Result<ChartMetadata, String> {
 
     let mut metadata = ChartMetadata::read(&chart_yaml, contents)?;
     if EmbeddedChart::from_name(&metadata.name).is_some() {
-        metadata.exported_digest = Some(folder_digest(path).map_err(|error| error.to_string())?);
+        metadata.exported_digest = Some(dir_digest(path).map_err(|error| error.to_string())?);
     }
     Ok(metadata)
 }
@@ -153,13 +152,12 @@ fn read_optional_yaml(file: &Path) -> Result<Value, String> {
     }
 }
 
-/// The first document of a YAML text, or null if it has none.
+/// The first document in a YAML string, or null if there is none.
 pub(crate) fn first_document(text: &str) -> Value {
     yaml::parse_documents(text).into_iter().next().unwrap_or_default()
 }
 
-/// Splits `NAME-VERSION`, as Helm writes it, into name and version. The version begins after the
-/// first hyphen that a digit follows.
+/// Splits Helm's `NAME-VERSION` at the first hyphen that is followed by a digit.
 pub(crate) fn split_title(title: &str) -> Option<(&str, &str)> {
     let (name, version) = title
         .match_indices('-')
@@ -169,23 +167,23 @@ pub(crate) fn split_title(title: &str) -> Option<(&str, &str)> {
 }
 
 #[cfg(test)]
-#[expect(clippy::disallowed_methods, reason = "tests make the files that are looked at")]
+#[expect(clippy::disallowed_methods, reason = "tests create their own fixtures")]
 mod tests {
     use super::*;
 
     #[test]
-    fn reads_name_version_and_family_of_a_chart_folder() {
-        let folder = tempfile::tempdir().unwrap();
-        let write = |file: &str, text: &str| fs_err::write(folder.path().join(file), text).unwrap();
-        assert!(describe(folder.path()).unwrap_err().starts_with("no chart found: "));
+    fn reads_name_version_and_family_of_a_chart_directory() {
+        let dir = tempfile::tempdir().unwrap();
+        let write = |file: &str, text: &str| fs_err::write(dir.path().join(file), text).unwrap();
+        assert!(describe(dir.path()).unwrap_err().starts_with("no chart found: "));
         write("Chart.yaml", "apiVersion: v1\nname: rabbitmq\n");
         assert_eq!(
-            describe(folder.path()).unwrap_err(),
-            "its Chart.yaml lacks `name` or `version`"
+            describe(dir.path()).unwrap_err(),
+            "its Chart.yaml is missing `name` or `version`"
         );
         write("Chart.yaml", "apiVersion: v1\nname: rabbitmq\nversion: 6.18.2\n");
         let described = || {
-            let described = describe(folder.path()).unwrap();
+            let described = describe(dir.path()).unwrap();
             (described.name, described.version, described.dialect)
         };
         let rabbitmq = |dialect| ("rabbitmq".to_owned(), "6.18.2".to_owned(), dialect);

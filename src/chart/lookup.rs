@@ -1,5 +1,5 @@
-//! Finds out the name, the version and the family of the chart in a profile: from its files, from
-//! Helm, or from the user if the family remains unclear.
+//! Determines the name, version and family of a profile's chart from its files or from Helm, and
+//! asks the user if the family is still ambiguous.
 
 use std::io;
 use std::path::Path;
@@ -20,26 +20,26 @@ use crate::text::{Command, Text, text};
 use crate::ui::output;
 use crate::ui::prompt::{self, Interactivity};
 
-/// When mqctl runs Helm to read the metadata of a chart.
+/// When to run Helm to read a chart's metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LookupPolicy {
-    /// Only if the profile and the chart's reference do not say enough. Most commands need only the
+    /// Only if the profile and the chart reference aren't enough. Most commands just need the
     /// object names.
     IfNeeded,
     /// Always, because the command installs or renders the chart.
     Always,
-    /// Always. If Helm fails, the metadata inferred from the reference are used instead.
+    /// Always, but fall back to the metadata inferred from the reference if Helm fails.
     IfReachable,
 }
 
-/// Why the metadata or the family of a chart are unknown.
+/// Why a chart's metadata or family couldn't be determined.
 #[derive(Debug)]
 pub enum LookupError {
-    /// The reference is wrong. Contains the reason: a part of a sentence.
+    /// The reference is invalid. Carries the reason, as a clause.
     InvalidReference(String),
-    /// The chart's family cannot be determined. Contains the reason: a part of a sentence.
+    /// The chart's family can't be determined. Carries the reason, as a clause.
     UnknownFamily(String),
-    /// Helm could not be run or did not find the chart, or the user cancelled the prompt.
+    /// Helm couldn't be run or didn't find the chart, or the user canceled the prompt.
     Failed(anyhow::Error),
 }
 
@@ -49,7 +49,6 @@ impl From<anyhow::Error> for LookupError {
     }
 }
 
-/// Looks up the metadata of charts.
 pub(crate) struct ChartLookup<'a> {
     pub(crate) tools: &'a CommandRunner,
     pub(crate) interactivity: Interactivity,
@@ -57,12 +56,13 @@ pub(crate) struct ChartLookup<'a> {
 }
 
 impl ChartLookup<'_> {
-    /// The metadata of the chart. Runs Helm only if the policy and the kind of chart require it.
+    /// Returns the chart's metadata, running Helm only if the policy and the kind of chart require
+    /// it.
     pub(crate) fn metadata(&self, request: &ChartRequest) -> Result<ChartMetadata, LookupError> {
         match (&request.location, self.policy, request.inferred.clone()) {
             (ChartLocation::Local(path), ..) if !request.location.is_packed() => {
                 let metadata = describe(path).map_err(LookupError::InvalidReference)?;
-                self.settle_family(request, metadata)
+                self.resolve_family(request, metadata)
             }
             (_, LookupPolicy::IfNeeded, Some(metadata)) => Ok(metadata),
             (_, LookupPolicy::IfReachable, Some(metadata)) => match self.fetch(request) {
@@ -75,7 +75,7 @@ impl ChartLookup<'_> {
         }
     }
 
-    /// Runs `helm show` for a packed or a remote chart.
+    /// Runs `helm show` on a packaged or remote chart.
     fn fetch(&self, request: &ChartRequest) -> Result<ChartMetadata, LookupError> {
         if let ChartLocation::Local(path) = &request.location {
             require_readable(path)?;
@@ -92,16 +92,16 @@ impl ChartLookup<'_> {
             return Err(helm_error(request, refused));
         }
 
-        // Helm prints no schema; it checks the values itself when it renders them.
+        // Helm doesn't print the schema, but validates the values itself when rendering.
         let contents =
             Contents { defaults: first_document(&replies[1].stdout), schema: Value::Null };
         let metadata = ChartMetadata::read(&first_document(&replies[0].stdout), contents)
             .map_err(LookupError::InvalidReference)?;
-        self.settle_family(request, metadata)
+        self.resolve_family(request, metadata)
     }
 
-    /// Asks the user if the family is unclear.
-    fn settle_family(
+    /// Asks the user if the family is ambiguous.
+    fn resolve_family(
         &self,
         request: &ChartRequest,
         metadata: ChartMetadata,
@@ -118,8 +118,8 @@ impl ChartLookup<'_> {
     }
 }
 
-/// Rejects a file that cannot be read, because Helm would wait for ever for a pipe or a device. A
-/// missing file is accepted here: Helm reports it itself.
+/// Rejects unreadable files, because Helm would block forever on a pipe or device. A missing file
+/// is left for Helm to report.
 fn require_readable(path: &Path) -> Result<(), LookupError> {
     match input_file::read_start(path, 1) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -129,8 +129,8 @@ fn require_readable(path: &Path) -> Result<(), LookupError> {
     }
 }
 
-/// The metadata of a chart without running Helm: from the reference, the profile and the files on
-/// this computer.
+/// Returns a chart's metadata without running Helm, using only the reference, the profile and local
+/// files.
 pub(crate) fn lookup_offline(request: &ChartRequest) -> Result<ChartMetadata, LookupError> {
     match (&request.location, request.inferred.clone()) {
         (ChartLocation::Local(path), _) if !request.location.is_packed() => {
@@ -142,14 +142,14 @@ pub(crate) fn lookup_offline(request: &ChartRequest) -> Result<ChartMetadata, Lo
         }
         (_, Some(metadata)) => Ok(metadata),
         (_, None) => {
-            let text = format!("only Helm can read chart `{}`", request.location.name());
+            let text = format!("cannot read chart `{}` without Helm", request.location.name());
             Err(LookupError::Failed(Failure::new(ErrorKind::Unreachable, text).into()))
         }
     }
 }
 
-/// Why the family of the chart is unclear. The chart's default values must show a family, and the
-/// reference must not name another one. If the profile names the family, nothing is unclear.
+/// Explains why the chart's family is ambiguous, if it is. Unless the profile declares the family,
+/// the default values must identify one and the reference must not contradict it.
 fn family_ambiguity(request: &ChartRequest, metadata: &ChartMetadata) -> Option<String> {
     if request.declared.is_some() || metadata.exported_digest.is_some() {
         return None;
@@ -158,12 +158,12 @@ fn family_ambiguity(request: &ChartRequest, metadata: &ChartMetadata) -> Option<
     let by_name =
         request.inferred.as_ref().and_then(|inferred| inferred.dialect).map(ChartFamily::as_str);
     match (by_name, metadata.dialect.map(ChartFamily::as_str)) {
-        (None, None) => Some("mqctl does not recognize the values of this chart".to_owned()),
+        (None, None) => Some("mqctl does not recognize this chart's values".to_owned()),
         (Some(named), None) => {
-            Some(format!("the chart has the name of a `{named}` chart, but other values"))
+            Some(format!("the chart is named like a `{named}` chart, but its values don't match"))
         }
         (Some(named), Some(detected)) if named != detected => Some(format!(
-            "the chart has the name of a `{named}` chart, but the values of `{detected}`"
+            "the chart is named like a `{named}` chart, but its values match `{detected}`"
         )),
         _ => None,
     }
@@ -180,12 +180,12 @@ fn ask_for_family(request: &ChartRequest, ambiguity: &str) -> Result<ChartFamily
     };
 
     let setting = Text::setting(format!("chart: {{dialect: {}}}", family.as_str()));
-    output::print_status(text!["to skip this question, add to the profile: ", setting]);
+    output::print_status(text!["To skip this question, add this to the profile: ", setting]);
     Ok(family)
 }
 
-/// Helm's error message, with a hint for a remote chart. For a chart on this computer the error is
-/// a mistake in the profile, which names its path.
+/// Wraps Helm's error message, adding a hint for remote charts. For a local chart, the path in the
+/// profile is at fault.
 fn helm_error(request: &ChartRequest, reply: &CommandOutput) -> LookupError {
     let name = request.location.name();
     let message = kubectl::last_error_line(reply);
@@ -202,8 +202,8 @@ fn helm_error(request: &ChartRequest, reply: &CommandOutput) -> LookupError {
         Some(repository) if message.contains(&format!("repo {repository} not found")) => {
             let add = Command::new(["helm", "repo", "add", repository]);
             match ChartFamily::from_name(repository).and_then(ChartFamily::repository_url) {
-                Some(url) => add.args([url]).comment("then the same command again"),
-                None => add.args(["URL"]).comment("the URL is in the chart's documentation"),
+                Some(url) => add.args([url]).comment("then run the same command again"),
+                None => add.args(["URL"]).comment("see the chart's documentation for the URL"),
             }
         }
         Some(repository) => Command::new(["helm", "repo", "update", repository])
@@ -213,6 +213,6 @@ fn helm_error(request: &ChartRequest, reply: &CommandOutput) -> LookupError {
     };
 
     let version = request.version.as_deref().unwrap_or_default();
-    let text = format!("no chart `{name}` {version}: helm: {message}");
+    let text = format!("could not fetch chart `{name}` {version}: helm: {message}");
     LookupError::Failed(Failure::before_changes(ErrorKind::Unreachable, text).hint(hint).into())
 }

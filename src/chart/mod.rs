@@ -1,5 +1,5 @@
-//! The Helm charts that mqctl supports. `families` has one file with all facts of each chart
-//! family. `profile::helm` derives the values that a chart gets for a profile.
+//! The Helm charts that mqctl supports. `families` describes each chart family in its own file, and
+//! `profile::helm` turns a profile into chart values.
 
 use crate::text::Text;
 
@@ -37,13 +37,13 @@ pub(crate) mod settings;
 mod values_schema;
 pub(crate) mod version;
 
-/// Says what to write into a profile for a release of this chart. `title` is the chart as Helm
+/// Suggests what to put in the profile for a release of this chart. `title` is the chart as Helm
 /// reports it.
 pub(crate) fn profile_hint(title: &str) -> Text {
     match EmbeddedChart::from_title(title) {
         Some(chart) => {
             Text::setting(format!("chart: {}", chart.reference())).comment("in the profile")
         }
-        None => "name that chart in the profile: `chart.ref`".into(),
+        None => "set `chart.ref` in the profile to that chart".into(),
     }
 }

@@ -1,47 +1,47 @@
-//! The names of the objects of a release.
+//! The names of a release's objects.
 
-/// The value with which the charts of the known families set the pod management policy.
+/// The value that sets the pod management policy in all known chart families.
 pub(crate) const POLICY: &str = "podManagementPolicy";
 
 pub(crate) const PARALLEL: &str = "Parallel";
 
-/// The name of the broker's container in the charts of the known families.
+/// The broker container's name in all known chart families.
 pub const CONTAINER: &str = "rabbitmq";
 
-/// The names of the objects of a release, including mqctl's own objects, and the paths of its data.
+/// The names of a release's objects, including mqctl's own, and the paths to its data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResourceNames {
     pub stateful_set: String,
     pub pods: Vec<String>,
     pub claims: Vec<String>,
     pub services: Vec<String>,
-    /// mqctl's own Service for clients outside the cluster. It does not belong to the Helm release.
+    /// mqctl's Service for clients outside the cluster. Not part of the Helm release.
     pub external_service: String,
-    /// mqctl's own Secret with the credentials. It does not belong to the Helm release.
+    /// mqctl's credentials Secret. Not part of the Helm release.
     pub secret: String,
-    /// mqctl's own Secret with the secret values that the profile refers to.
+    /// mqctl's Secret for the secret values that the profile references.
     pub secret_values: String,
-    /// mqctl's own Secret with the generated passwords of `users`.
+    /// mqctl's Secret for the passwords generated for `users`.
     pub user_passwords: String,
-    /// The Secret with the fingerprints of passwords and cookies that a rotation has replaced.
+    /// The Secret that holds fingerprints of rotated-out passwords and cookies.
     pub retired: String,
-    /// mqctl's own ConfigMap with the saved evidence of an outage.
+    /// mqctl's ConfigMap for evidence saved during an outage.
     pub evidence: String,
-    /// mqctl's own ConfigMap with the operation in progress and the history.
+    /// mqctl's ConfigMap for the operation in progress and the history.
     pub journal: String,
-    /// The ConfigMap that lists the pods that the start gate holds back.
+    /// The ConfigMap listing the pods held back by the start gate.
     pub start_gate: String,
-    /// The helper pods that read the volumes of stopped brokers, one for each broker.
+    /// The helper pods that read the volumes of stopped brokers, one per broker.
     pub volume_readers: Vec<String>,
-    /// The Lease that lets only one mqctl process at a time change the release.
+    /// The Lease that keeps two mqctl processes from changing the release at the same time.
     pub lease: String,
     /// The broker's container.
     pub container: String,
-    /// The path at which this container mounts its volume.
+    /// Where that container mounts its volume.
     pub volume: String,
-    /// The folder in the volume that contains the data folders of the brokers.
+    /// The parent of the brokers' data directories on the volume.
     pub data_dir: String,
-    /// The id of the user that the broker runs as.
+    /// The UID that the broker runs as.
     pub user: u32,
 }
 
@@ -51,7 +51,7 @@ impl ResourceNames {
         self.services.first().map_or("", String::as_str)
     }
 
-    /// The headless Service, through which the brokers find each other.
+    /// The headless Service that brokers use to find each other.
     pub fn headless_service(&self) -> &str {
         self.services.last().map_or("", String::as_str)
     }
@@ -61,7 +61,7 @@ impl ResourceNames {
         first.strip_suffix(&format!("-{}-0", self.stateful_set)).unwrap_or(first)
     }
 
-    /// The pod with this number. Any other text is returned as it is.
+    /// Resolves an ordinal to a pod name. Anything else is returned unchanged.
     pub(crate) fn pod_named<'a>(&'a self, name_or_number: &'a str) -> &'a str {
         let numbered = name_or_number.parse().ok().and_then(|number: usize| self.pods.get(number));
         numbered.map_or(name_or_number, String::as_str)

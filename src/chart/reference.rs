@@ -1,4 +1,4 @@
-//! How a profile names a chart other than the built-in one.
+//! How a profile refers to an external chart.
 
 use std::path::{Path, PathBuf};
 
@@ -13,33 +13,32 @@ const CHART: &str = "rabbitmq";
 const EXPECTED: &str =
     "builtin, operator, REPO/CHART, oci://HOST/CHART, or a path such as ./charts/rabbitmq";
 
-/// Where a chart is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChartLocation {
-    /// A folder or a packed chart on this computer.
+    /// A local directory or packaged chart.
     Local(PathBuf),
-    /// A chart that Helm downloads: `REPO/CHART` of a repository that was added to Helm, or
+    /// A chart that Helm downloads: `REPO/CHART` from a repository added to Helm, or
     /// `oci://HOST/…/CHART`.
     Remote(String),
 }
 
-/// A chart as the profile names it, before mqctl has read its metadata.
+/// A chart as specified in the profile, before its metadata has been read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChartRequest {
     pub location: ChartLocation,
-    /// `chart.version` of the profile. It is required for a remote chart.
+    /// The profile's `chart.version`. Required for remote charts.
     pub version: Option<String>,
-    /// `chart.dialect` of the profile.
+    /// The profile's `chart.dialect`.
     pub declared: Option<ChartFamily>,
-    /// The metadata that follow from the reference and the profile, if these say enough.
+    /// The metadata, if it can be inferred from the reference and the profile.
     pub inferred: Option<ChartMetadata>,
 }
 
 impl ChartLocation {
-    /// Parses `chart.ref` of a profile. A path stays as it is written.
+    /// Parses a profile's `chart.ref`. Paths are kept as written.
     ///
     /// # Errors
-    /// The text is not a chart reference. The message says what was expected.
+    /// Returns what was expected if `text` isn't a chart reference.
     pub(crate) fn read(text: &str) -> Result<Self, String> {
         if ["./", "../", "/"].iter().any(|start| text.starts_with(start)) {
             return Ok(Self::Local(text.into()));
@@ -76,8 +75,7 @@ impl ChartLocation {
         }
     }
 
-    /// The metadata that follow from the reference and the profile, or nothing if these do not say
-    /// enough.
+    /// Infers the metadata from the reference and the profile, if possible.
     pub(crate) fn infer_metadata(
         &self,
         version: Option<&str>,
@@ -92,7 +90,7 @@ impl ChartLocation {
                 let family = ChartFamily::detect_from_repository(repository, major(version));
                 (name, version, family.filter(|_| name == CHART))
             }
-            // A packed chart has a name such as `rabbitmq-16.0.16.tgz`.
+            // Packaged charts are named like `rabbitmq-16.0.16.tgz`.
             Self::Local(path) => {
                 let (name, version) =
                     split_title(path.file_name()?.to_str()?.strip_suffix(".tgz")?)?;
@@ -120,7 +118,7 @@ impl ChartLocation {
         matches!(self, Self::Remote(_))
     }
 
-    /// `REPO` of `REPO/CHART`.
+    /// The `REPO` in `REPO/CHART`.
     pub(crate) fn repository(&self) -> Option<&str> {
         match self {
             Self::Remote(reference) if !reference.contains("://") => {
@@ -130,34 +128,34 @@ impl ChartLocation {
         }
     }
 
-    /// Whether the chart is a packed file. mqctl needs Helm to read its content.
+    /// Whether this is a packaged chart, which only Helm can read.
     pub(crate) fn is_packed(&self) -> bool {
         matches!(self, Self::Local(path) if is_packed(&path.to_string_lossy()))
     }
 }
 
-/// The first version with the same major number. Text without a number counts as the oldest.
+/// Rounds down to `MAJOR.0.0`. Anything unparsable counts as the oldest version.
 fn major(version: &str) -> Version {
     let number = version.strip_prefix('v').unwrap_or(version).split('.').next().unwrap_or_default();
     Version::first_of(number.parse().unwrap_or(0))
 }
 
-/// Whether the text is one exact version. Helm reads `16`, `16.x`, `^16.0.0` and `>16` as ranges.
+/// Whether this is an exact version. Helm treats `16`, `16.x`, `^16.0.0` and `>16` as ranges.
 pub(crate) fn is_exact(version: &str) -> bool {
     semver::Version::parse(version.strip_prefix('v').unwrap_or(version)).is_ok()
 }
 
-/// Corrects common mistakes and typing errors in a reference.
+/// Suggests a fix for common mistakes and typos in a reference.
 fn advice(scheme: &str, text: &str) -> Option<String> {
     match scheme {
         "" | "oci" => {}
         "http" | "https" | "file" => {
-            return Some("add the repository to Helm first: `helm repo add`".to_owned());
+            return Some("add the repository with `helm repo add` first".to_owned());
         }
         _ => return None,
     }
     if text.rsplit('/').next().is_some_and(|last| last.contains([':', '@'])) {
-        return Some("the version goes into `chart.version`".to_owned());
+        return Some("put the version in `chart.version`".to_owned());
     }
     if text.starts_with('~') {
         return Some("`~` is not expanded".to_owned());
@@ -182,7 +180,7 @@ fn is_word(text: &str) -> bool {
     text.starts_with(|c: char| c.is_ascii_alphanumeric()) && text.chars().all(is_name_char)
 }
 
-/// Whether the text is a host name, with or without a port.
+/// Whether `text` is a hostname with an optional port.
 fn is_host(text: &str) -> bool {
     let (host, port) = text.split_once(':').unwrap_or((text, "1"));
     is_word(host) && port.parse::<u16>().is_ok()
@@ -237,18 +235,15 @@ mod tests {
             ("~/charts/rabbitmq", "`~/charts/rabbitmq`; `~` is not expanded"),
             (
                 "bitnami/rabbitmq:16.0.16",
-                "`bitnami/rabbitmq:16.0.16`; the version goes into `chart.version`",
+                "`bitnami/rabbitmq:16.0.16`; put the version in `chart.version`",
             ),
-            (
-                "oci://h/mq@sha256:00",
-                "`oci://h/mq@sha256:00`; the version goes into `chart.version`",
-            ),
+            ("oci://h/mq@sha256:00", "`oci://h/mq@sha256:00`; put the version in `chart.version`"),
             ("oci://host", "`oci://host`"),
             ("oci://host/", "`oci://host/`"),
             ("oci://ho st/mq", "`oci://ho st/mq`"),
             (
                 "https://h/mq.tgz",
-                "`https://h/mq.tgz`; add the repository to Helm first: `helm repo add`",
+                "`https://h/mq.tgz`; add the repository with `helm repo add` first",
             ),
             ("git://h/mq", "`git://h/mq`"),
             ("--post-renderer/x", "`--post-renderer/x`"),
@@ -290,7 +285,7 @@ mod tests {
         assert_eq!(
             infer("bitnami/rabbitmq", "6.28.1"),
             Some("stable"),
-            "the keys of its predecessor"
+            "version 6 still uses the stable keys"
         );
         assert_eq!(infer("stable/rabbitmq", "6.18.2"), Some("stable"));
         assert_eq!(
@@ -320,7 +315,7 @@ mod tests {
         assert_eq!(
             infer(file("mq-1.0.0.tgz"), None, None),
             None,
-            "helm has to be asked what is in it"
+            "only Helm can read a packaged chart"
         );
         assert_eq!(infer(file("mq.tgz"), None, stable), None);
         assert_eq!(infer(file("mq"), None, stable), None);

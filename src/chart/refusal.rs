@@ -1,12 +1,12 @@
-//! Names the values of a profile that answer a quota or a policy. The server's own message says
-//! what they must be.
+//! Suggests which profile values to change to satisfy a quota or policy. The server's own message
+//! says what to set them to.
 
 use super::settings::{self, Place, ProfileKeys};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 
-/// Fields of Kubernetes in lower case and without separators, so that `livenessProbe` and `a
-/// liveness probe` both count.
+/// Kubernetes field names, lowercased and without separators so that both `livenessProbe` and `a
+/// liveness probe` match.
 const FIELDS: [(&[&str], Place); 14] = [
     (&["cpu", "memory", "ephemeralstorage"], Place::Resources),
     (&["requestsstorage"], Place::VolumeSize),
@@ -24,8 +24,8 @@ const FIELDS: [(&[&str], Place); 14] = [
     (&["toleration"], Place::Tolerations),
 ];
 
-/// A text such as ``change `values.resources` in the profile``, if the message names a field that a
-/// value sets.
+/// Returns advice such as ``change `values.resources` in the profile`` if the message mentions a
+/// field that a value controls.
 pub(crate) fn values_to_change(message: &str, keys: ProfileKeys) -> Option<String> {
     let letters: String =
         message.to_lowercase().chars().filter(char::is_ascii_alphabetic).collect();
@@ -40,7 +40,7 @@ pub(crate) fn values_to_change(message: &str, keys: ProfileKeys) -> Option<Strin
     (!values.is_empty()).then(|| format!("change {} in the profile", values.join(" and ")))
 }
 
-/// Replaces the general hints of a rejected object, if its message names a field.
+/// Replaces the generic hints for a rejected object if the message mentions a field.
 pub(crate) fn advise(failure: &mut Failure, keys: ProfileKeys) {
     if failure.code == Some(ErrorCode::Admission)
         && let Some(advice) = values_to_change(&failure.message, keys)

@@ -1,5 +1,4 @@
-//! Reads from the objects that a chart renders, or that the cluster has, which names, labels and
-//! paths they use.
+//! Extracts names, labels and paths from rendered or live objects.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -10,23 +9,23 @@ use crate::kube::objects::stateful_set::{ClaimTemplate, StatefulSet};
 use crate::kube::objects::{self, labels_with_value};
 use crate::kube::target::INSTANCE;
 
-/// The names, labels and paths in the objects of a chart.
+/// The names, labels and paths that a chart's objects use.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RenderedNames {
     pub stateful_set: String,
-    /// The Service for clients. It is the headless Service if the chart has no other one for AMQP.
+    /// The client Service, or the headless Service if the chart has no other one for AMQP.
     pub client_service: String,
     pub headless_service: String,
     pub claim_template: String,
     pub container: String,
-    /// The path at which the container mounts its volume.
+    /// Where the container mounts its volume.
     pub volume: String,
-    /// The folder in the volume that contains the data folders of the brokers.
+    /// The parent of the brokers' data directories on the volume.
     pub data_dir: String,
-    /// The labels by which the StatefulSet selects its pods.
+    /// The StatefulSet's pod selector labels.
     pub pod_labels: Value,
-    /// The label that the chart's objects have, with the release's name as its value.
+    /// The label that holds the release name on the chart's objects.
     pub release_label: String,
     /// Whether the StatefulSet creates all pods at once.
     pub parallel: bool,
@@ -48,7 +47,7 @@ impl RenderedNames {
         let governing = set.spec.service_name.as_deref().filter(|name| !name.is_empty());
         let headless = governing.or(for_clients).unwrap_or(&set.metadata.name);
 
-        // A selector may have only expressions.
+        // A selector may consist solely of `matchExpressions`.
         let selector = &set.spec.selector.match_labels;
         let pod_labels =
             if selector.is_empty() { &set.spec.template.metadata.labels } else { selector };
@@ -73,16 +72,14 @@ fn runs(container: &Container, image: &str) -> bool {
     [':', '@'].iter().any(|separator| actual.contains(&format!("{image}{separator}")))
 }
 
-/// Finds the broker's container by its name, or else by its image, because the pod may also have
-/// sidecars.
+/// Finds the broker container among any sidecars, first by name and then by image.
 pub(crate) fn broker<'a>(set: &'a StatefulSet, image: &str) -> Option<&'a Container> {
     let pod = &set.spec.template.spec;
     let by_image = pod.containers.iter().find(|container| runs(container, image));
     pod.container(CONTAINER).or(by_image).or(pod.containers.first())
 }
 
-/// The claim template of the volume with the broker's data, or `None` if it is not clear which one
-/// that is.
+/// The claim template for the broker's data volume, or `None` if it's ambiguous.
 pub(crate) fn data_claim<'a>(
     set: &'a StatefulSet,
     broker: &Container,
@@ -104,24 +101,24 @@ fn data_mounts(broker: &Container) -> impl Iterator<Item = &VolumeMount> {
     let data_dir =
         broker.variable("RABBITMQ_MNESIA_BASE").or_else(|| broker.variable("RABBITMQ_MNESIA_DIR"));
     broker.volume_mounts.iter().filter(move |mount| match data_dir {
-        Some(folder) => folder.starts_with(mount.path()),
+        Some(dir) => dir.starts_with(mount.path()),
         None if mount.path().ends_with(".erlang.cookie") => false,
         None => mount.path().contains("lib/rabbitmq") || mount.path().contains("mnesia"),
     })
 }
 
-/// The folder of the data folders. By default, RabbitMQ's official image has it in
-/// /var/lib/rabbitmq.
+/// The parent of the data directories. The official image keeps it under /var/lib/rabbitmq by
+/// default.
 fn data_dir(broker: &Container, volume: &str) -> String {
     match broker.variable("RABBITMQ_MNESIA_BASE") {
-        Some(folder) => folder.trim_end_matches('/').to_owned(),
+        Some(dir) => dir.trim_end_matches('/').to_owned(),
         None if volume.ends_with("/mnesia") => volume.to_owned(),
         None => format!("{volume}/mnesia"),
     }
 }
 
-/// The Service that leads clients to the pods: it has an address of its own and a port for AMQP. One
-/// with the name of the workload counts even if its selector is wrong.
+/// Finds the client Service: one that has a cluster IP and an AMQP port, and selects the pods. A
+/// Service named after the workload counts even if its selector is wrong.
 fn client_service<'a>(objects: &'a [Value], set: &StatefulSet) -> Option<&'a str> {
     let pod = &set.spec.template.metadata;
     let is_for_amqp = |port: &Value| {
@@ -141,12 +138,11 @@ fn client_service<'a>(objects: &'a [Value], set: &StatefulSet) -> Option<&'a str
             && (selects_pods || objects::name(service) == set.metadata.name)
             && ports.any(is_for_amqp)
     });
-    // Further Services, such as `NAME-external`, have longer names.
+    // Additional Services, such as `NAME-external`, have longer names.
     services.map(objects::name).min_by_key(|name| name.len())
 }
 
-/// A label of the StatefulSet whose value is the release's name, if possible one that its pods
-/// have, too.
+/// Finds a StatefulSet label whose value is the release name, preferring one that the pods share.
 fn release_label<'a>(set: &'a StatefulSet, release: &str) -> &'a str {
     let labels = labels_with_value(&set.metadata.labels, release);
     let of_pods = labels_with_value(&set.spec.selector.match_labels, release);

@@ -1,5 +1,4 @@
-//! Tells hints which key of a profile sets a certain field of a pod, of its volume or of the
-//! broker.
+//! Maps pod, volume and broker fields to the profile keys that set them, for use in hints.
 
 use std::fmt;
 
@@ -10,16 +9,16 @@ use super::families::table::{Path, ShortcutValues};
 use super::{ChartFamily, ProfileField, set};
 use crate::system::yaml;
 
-/// A field that a refused object or a failed start can require to change.
+/// A field that may need to change after an object is rejected or a broker fails to start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Place {
     /// Lines of `rabbitmq.conf`.
     Configuration,
     /// User and group that a container runs as.
     User,
-    /// The security context of the pod.
+    /// The pod security context.
     Pod,
-    /// The security context of the containers.
+    /// The container security context.
     Container,
     Resources,
     Labels,
@@ -33,7 +32,6 @@ pub(crate) enum Place {
     Spread,
     Tolerations,
     NodeSelector,
-    /// Names of the Secrets for registries.
     PullSecrets,
     /// The image without its tag.
     Image,
@@ -41,7 +39,7 @@ pub(crate) enum Place {
     PullPolicy,
     VolumeSize,
     Replicas,
-    /// The DNS domain in the names of the brokers.
+    /// The DNS domain in broker names.
     ClusterDomain,
 }
 
@@ -73,11 +71,11 @@ impl Place {
     }
 }
 
-/// One field, and what it has to contain.
+/// A field and the value it needs.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Setting {
     pub(crate) place: Place,
-    /// The path below that place.
+    /// The path under `place`.
     pub(crate) below: Vec<String>,
     pub(crate) value: Value,
 }
@@ -91,7 +89,7 @@ impl Setting {
         }
     }
 
-    /// Names one Secret for registries, in the form that the chart reads.
+    /// An image pull secret, in the form that the chart expects.
     pub(crate) fn pull_secret(keys: ProfileKeys, name: &str) -> Self {
         let family = HintValues::of_family(keys.family);
         let is_object = family.is_some_and(|family| family.has_pull_secret_objects);
@@ -100,7 +98,7 @@ impl Setting {
     }
 }
 
-/// Names the field of Kubernetes or RabbitMQ, as in `resources.limits.cpu: 500m`.
+/// Uses the Kubernetes or RabbitMQ field name, as in `resources.limits.cpu: 500m`.
 impl fmt::Display for Setting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let below = self.below.iter().map(String::as_str);
@@ -109,8 +107,8 @@ impl fmt::Display for Setting {
     }
 }
 
-/// Decides which keys a hint names. A profile with `resources` or `configuration` at its top level
-/// must not set the same under `values:`.
+/// Determines which keys a hint suggests. A profile with top-level `resources` or `configuration`
+/// can't also set them under `values:`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ProfileKeys {
     pub(crate) family: &'static str,
@@ -119,7 +117,7 @@ pub(crate) struct ProfileKeys {
 }
 
 impl ProfileKeys {
-    /// The keys if everything is set through the chart's values.
+    /// The keys to use when everything is set through chart values.
     pub(crate) fn of_family(family: &'static str) -> Self {
         Self { family, has_resources: false, has_configuration: false }
     }
@@ -133,9 +131,8 @@ pub(crate) fn name(keys: ProfileKeys, place: Place) -> String {
     }
 }
 
-/// The lines for the profile that apply these settings, such as
-/// `values: {resources: {limits: {cpu: 1}}}`. If no value of the chart is known for a setting, its
-/// line names the field of Kubernetes or RabbitMQ.
+/// The profile lines that apply these settings, such as `values: {resources: {limits: {cpu: 1}}}`.
+/// A setting with no known chart value falls back to the Kubernetes or RabbitMQ field name.
 pub(crate) fn lines(keys: ProfileKeys, settings: &[Setting]) -> Vec<String> {
     let mut profile = json!({});
     let mut without_value = Vec::new();
@@ -167,12 +164,12 @@ pub(crate) fn path_in_values(family: ChartFamily, place: Place) -> Option<Vec<&'
     Some(row.path.to_vec())
 }
 
-/// `None` if mqctl knows no value for the place. For an unknown chart, it knows only the fields of
-/// the profile.
+/// `None` if no known value sets the place. For an unknown chart, only profile fields are
+/// available.
 fn path_in_profile(keys: ProfileKeys, place: Place) -> Option<Vec<&'static str>> {
     let family = HintValues::of_family(keys.family);
     let value: Path = match place {
-        // Fields of the profile.
+        // Profile fields.
         Place::Image => return Some(vec!["image", "repository"]),
         Place::Tag => return Some(vec!["image", "tag"]),
         Place::VolumeSize => return Some(vec!["storage", "size"]),
@@ -180,7 +177,7 @@ fn path_in_profile(keys: ProfileKeys, place: Place) -> Option<Vec<&'static str>>
         Place::Resources if keys.has_resources => return Some(vec!["resources"]),
         Place::Configuration if keys.has_configuration => return Some(vec!["configuration"]),
 
-        // Values whose names differ.
+        // Values whose names vary by family.
         Place::Configuration => ShortcutValues::of_family(keys.family)?.configuration,
         Place::User => family?.user,
         Place::Pod => family?.pod_security_context,

@@ -1,10 +1,10 @@
-//! Compares values with a chart's values.schema.json, as Helm does before it renders.
+//! Validates values against a chart's values.schema.json, as Helm does before rendering.
 //!
-//! Only the keywords that charts use are compared; every other keyword accepts all values. Required
-//! keys are not checked, because the chart's defaults contain them.
+//! Only the keywords that charts actually use are checked; the rest accept anything. Required keys
+//! aren't checked, because the chart's defaults supply them.
 //!
-//! A complete validator does not fit here. It would judge the profile's values without those
-//! defaults, and it would check nothing at all if a schema refers to another file.
+//! A full validator would be a poor fit. It would judge the profile's values without those
+//! defaults, and would check nothing at all if the schema references another file.
 
 use std::slice;
 
@@ -13,24 +13,22 @@ use serde_json::{Map, Value};
 use crate::system::pattern::may_match;
 use crate::system::yaml::sanitize;
 
-/// A value that the schema refuses.
+/// A value that the schema rejects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Violation {
     pub(crate) path: Vec<String>,
     pub(crate) what: Refused,
 }
 
-/// What the schema refuses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Refused {
-    /// A key that the schema does not allow. Contains the keys that it allows at this place.
+    /// A disallowed key. Carries the keys that are allowed here.
     Key(Vec<String>),
-    /// A value that the schema does not allow. Contains what it expects instead: a part of a
-    /// sentence. It never contains the value, which may be a secret.
+    /// A disallowed value. Carries a phrase describing what was expected, but never the value
+    /// itself, which may be a secret.
     Value(String),
 }
 
-/// Everything that the schema refuses in these values.
 pub(crate) fn violations(schema: &Value, values: &Value) -> Vec<Violation> {
     let mut checker = Checker { root: schema, path: Vec::new(), violations: Vec::new() };
     checker.check(schema, values);
@@ -39,7 +37,7 @@ pub(crate) fn violations(schema: &Value, values: &Value) -> Vec<Violation> {
 
 struct Checker<'a> {
     root: &'a Value,
-    /// The path of the value that is being checked.
+    /// The path of the value being checked.
     path: Vec<String>,
     violations: Vec<Violation>,
 }
@@ -81,7 +79,7 @@ impl<'a> Checker<'a> {
         let known = schema["properties"].as_object();
         let others = &schema["additionalProperties"];
 
-        // Helm deletes a key whose value is null before it compares the values.
+        // Helm drops null values before validating.
         for (key, value) in map.iter().filter(|(_, value)| !value.is_null()) {
             if let Some(schema) = schema_of_key(schema, key) {
                 self.check_child(key, schema, value);
@@ -107,8 +105,7 @@ impl<'a> Checker<'a> {
         checker.violations.is_empty()
     }
 
-    /// The schema that `$ref` points to. A reference to another file is not followed, so that it
-    /// accepts every value.
+    /// Resolves `$ref`. References to other files aren't followed, so they accept any value.
     fn resolve(&self, schema: &'a Value) -> &'a Value {
         let Some(reference) = schema["$ref"].as_str() else { return schema };
         let target = reference.strip_prefix('#').and_then(|pointer| self.root.pointer(pointer));
@@ -120,7 +117,7 @@ impl<'a> Checker<'a> {
     }
 }
 
-/// Finds a key in `properties`, or else in `patternProperties`.
+/// Looks up a key in `properties`, then in `patternProperties`.
 fn schema_of_key<'a>(schema: &'a Value, key: &str) -> Option<&'a Value> {
     if let Some(named) = schema["properties"].get(key) {
         return Some(named);
@@ -129,7 +126,7 @@ fn schema_of_key<'a>(schema: &'a Value, key: &str) -> Option<&'a Value> {
     patterns.iter().find(|(pattern, _)| may_match(pattern)(key)).map(|(_, schema)| schema)
 }
 
-/// Says what the schema expects instead of this value. The text never contains the value.
+/// Describes what the schema expects instead of this value, without quoting the value.
 fn expected(schema: &Value, value: &Value) -> Option<String> {
     if let Some(names) = type_names(schema)
         && !names.iter().any(|name| is_of_type(name, value))
@@ -157,7 +154,7 @@ fn expected(schema: &Value, value: &Value) -> Option<String> {
 fn expected_text(schema: &Value, text: &str) -> Option<String> {
     let length = text.chars().count() as u64;
     if schema["minLength"].as_u64().is_some_and(|least| length < least) {
-        return Some("text that is not empty".to_owned());
+        return Some("a non-empty string".to_owned());
     }
     if schema["maxLength"].as_u64().is_some_and(|most| length > most) {
         return Some(format!("at most {} characters", schema["maxLength"]));
@@ -169,7 +166,7 @@ fn expected_text(schema: &Value, text: &str) -> Option<String> {
     }
     Some(match schema["examples"][0].as_str() {
         Some(example) => format!("a value such as {}", sanitize(example)),
-        None => format!("text that matches {pattern}"),
+        None => format!("a string matching {pattern}"),
     })
 }
 
@@ -185,11 +182,11 @@ fn expected_number(schema: &Value, number: f64) -> Option<String> {
 
 fn expected_list(schema: &Value, items: &[Value]) -> Option<String> {
     if schema["minItems"].as_u64().is_some_and(|least| (items.len() as u64) < least) {
-        return Some(format!("{} items or more", schema["minItems"]));
+        return Some(format!("{} or more items", schema["minItems"]));
     }
 
     let repeats = items.iter().enumerate().any(|(index, item)| items[..index].contains(item));
-    (schema["uniqueItems"] == true && repeats).then(|| "each item once".to_owned())
+    (schema["uniqueItems"] == true && repeats).then(|| "a list without duplicates".to_owned())
 }
 
 /// `type` is one name or a list of names. `None` if the schema allows all types.
@@ -214,12 +211,12 @@ fn is_of_type(name: &Value, value: &Value) -> bool {
     }
 }
 
-/// The types that a schema allows, such as `text or a number`.
+/// The types that a schema allows, such as `a string or a number`.
 fn describe_types(schema: &Value) -> Option<String> {
     let words = type_names(schema)?.iter().map(|name| match name.as_str() {
         Some("object") => "a mapping",
         Some("array") => "a list",
-        Some("string") => "text",
+        Some("string") => "a string",
         Some("boolean") => "true or false",
         Some("integer") => "a whole number",
         Some("number") => "a number",

@@ -1,10 +1,8 @@
-//! Versions of charts and brokers, and ranges of versions. A table row that does not apply to all
-//! versions has a range.
+//! Chart and broker versions, and the version ranges used in the family tables.
 
 use std::fmt;
 
-/// A version as major, minor and patch number. Suffixes are ignored, because no table depends on
-/// them.
+/// Major, minor and patch. Suffixes are ignored, because no table depends on them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Version(u64, u64, u64);
 
@@ -12,9 +10,9 @@ impl Version {
     const FIRST: Self = Self(0, 0, 0);
     pub(crate) const LAST: Self = Self(u64::MAX, u64::MAX, u64::MAX);
 
-    /// Parses the version of a chart or an image tag: `16.0.16`, `4.0.5-management@sha256:…`. A
-    /// missing number counts as the highest one, so that `4.0` is later than every `4.0.x`. Returns
-    /// `None` for text without a version, such as `latest`.
+    /// Parses a chart version or image tag, such as `16.0.16` or `4.0.5-management@sha256:…`. A
+    /// missing component counts as the highest possible, so `4.0` sorts after every `4.0.x`.
+    /// Returns `None` if there is no version, as in `latest`.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let without_suffix = text.split(['-', '+', '@']).next()?;
         let numbers: Vec<u64> =
@@ -34,7 +32,7 @@ impl Version {
     }
 }
 
-/// The versions from `from`, which is included, to `before`, which is not.
+/// The half-open range `from..before`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct VersionRange {
     from: Version,
@@ -46,19 +44,19 @@ impl VersionRange {
         self.from <= version && version < self.before
     }
 
-    /// Whether the version is older than every version of the range.
+    /// Whether `version` is older than everything in the range.
     pub(crate) fn starts_after(self, version: Version) -> bool {
         version < self.from
     }
 }
 
-/// Prints `7.0.0 to 16` or `0.3.0 and later`.
+/// Prints `7.0.0 to 16.x` or `0.3.0 and later`.
 impl fmt::Display for VersionRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Version(major, minor, patch) = self.from;
         match self.before {
-            Version(next, 0, 0) if next > major + 1 => {
-                write!(f, "{major}.{minor}.{patch} to {}", next - 1)
+            Version(next, 0, 0) if next > major => {
+                write!(f, "{major}.{minor}.{patch} to {}.x", next - 1)
             }
             _ => write!(f, "{major}.{minor}.{patch} and later"),
         }
@@ -115,8 +113,8 @@ mod tests {
             from(1, 0, 0).starts_after(Version(0, 9, 9))
                 && before(1, 0, 0).contains(Version(0, 9, 9))
         );
-        assert_eq!(between((7, 0, 0), (17, 0, 0)).to_string(), "7.0.0 to 16");
-        assert_eq!(between((1, 0, 0), (3, 0, 0)).to_string(), "1.0.0 to 2");
-        assert_eq!(between((0, 3, 0), (1, 0, 0)).to_string(), "0.3.0 and later");
+        assert_eq!(between((7, 0, 0), (17, 0, 0)).to_string(), "7.0.0 to 16.x");
+        assert_eq!(between((1, 0, 0), (3, 0, 0)).to_string(), "1.0.0 to 2.x");
+        assert_eq!(between((0, 3, 0), (1, 0, 0)).to_string(), "0.3.0 to 0.x");
     }
 }

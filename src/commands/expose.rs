@@ -20,29 +20,26 @@ use crate::profile::{Profile, Release};
 use crate::system::units;
 use crate::text::{Text, mqctl};
 
-/// Create a Service for clients outside the cluster
+/// Make a cluster reachable from outside Kubernetes
 ///
-/// Creates the Service RELEASE-external, which forwards connections to the ready brokers. mqctl
-/// waits for its address, opens a connection and prints the URL. Exit code 75 means that the
-/// Service got no address in time.
+/// Creates a Service named RELEASE-external, waits for its address, tests a connection and prints
+/// the URL. Exits with 75 if no address is assigned in time. The Service isn't part of the Helm
+/// release, so it keeps its address when you delete and reinstall, unless you use --purge.
 ///
-/// The Service is not part of the Helm release. It keeps its address if you delete and install the
-/// release again. `mqctl delete --purge` deletes it.
-///
-/// Settings without a flag come from `expose` in the profile. The next `mqctl install` or `mqctl
-/// upgrade` restores the settings of the profile, if it has `expose`.
+/// If the profile has an `expose` section, flags override it only until the next `mqctl install` or
+/// `mqctl upgrade`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   mqctl expose prodmq --source-range 10.0.0.0/8       allow one network only
-  mqctl expose prodmq --type NodePort --port amqp     use a port of the nodes
+  mqctl expose prodmq --type NodePort --port amqp     use a node port
   mqctl expose prodmq --ip 192.168.1.39               request a fixed address
   mqctl expose prodmq --remove                        delete the Service")]
 pub struct ExposeArgs {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Use a load balancer or a port of every node (default: LoadBalancer)
+    /// Service type (default: LoadBalancer)
     #[arg(long = "type", value_name = "TYPE", value_parser = service_type())]
     pub kind: Option<ServiceType>,
     /// Request this address from the load balancer (default: any)
@@ -53,7 +50,7 @@ pub struct ExposeArgs {
     pub ports: Vec<ExposedPort>,
     /// Allow only clients from this network (repeatable; default: all)
     ///
-    /// Only a load balancer can restrict clients.
+    /// Requires a load balancer.
     #[arg(
         long = "source-range",
         value_name = "NETWORK",
@@ -64,7 +61,7 @@ pub struct ExposeArgs {
     /// Add this annotation to the Service (repeatable; default: none)
     #[arg(long = "annotation", value_name = "KEY=VALUE", value_parser = annotation)]
     pub annotations: Vec<(String, String)>,
-    /// Delete the Service; clients outside the cluster lose access
+    /// Delete the Service, cutting off external clients
     #[arg(long, conflicts_with_all = ["kind", "ip", "ports", "source_ranges", "annotations"])]
     pub remove: bool,
 }
@@ -79,7 +76,7 @@ pub(crate) fn run(args: &ExposeArgs, context: &Context) -> Result<ExitCode> {
     let query = StateQuery::new(&release, permissions);
     let state = lease::observe_when_free(context, &query)?;
     let release = state.release().clone();
-    // A rehearsal must not get the address in the profile.
+    // A rehearsal must not claim the real release's address.
     let exposure = if release.profile.rehearsal_of.is_some() {
         desired_exposure(args, &release.profile)?
     } else {
@@ -98,15 +95,15 @@ pub(crate) fn run(args: &ExposeArgs, context: &Context) -> Result<ExitCode> {
     plan.warnings.extend(open_users::refuse(context, &release, &state, &[])?);
     if profile.restricts_clients() {
         plan.warnings.push(Text::from(format!(
-            "`networkPolicy.clients` may block these ports \
-             until `{}` has run with them in `expose.ports`",
+            "`networkPolicy.clients` may block these ports until you add them to \
+             `expose.ports` and run `{}`",
             mqctl!["upgrade"]
         )));
     }
     context.run_plan(&plan)
 }
 
-/// Combines the flags with the profile. A flag overrides the same key of the profile.
+/// Merges the flags into the profile's `expose` settings. Flags take precedence.
 fn desired_exposure(args: &ExposeArgs, profile: &Profile) -> Result<Exposure> {
     let has_only_tls = profile.has_only_tls_listeners();
     let mut exposure = match &profile.expose {
@@ -132,7 +129,7 @@ fn desired_exposure(args: &ExposeArgs, profile: &Profile) -> Result<Exposure> {
         return Err(Failure::before_changes(ErrorKind::Usage, message).into());
     }
     if let Some(key) = exposure.load_balancer_only_field() {
-        let message = format!("`{key}` needs the type LoadBalancer, not NodePort");
+        let message = format!("`{key}` requires type LoadBalancer, not NodePort");
         let hint = format!("remove `{key}` from the flags and from `expose` in the profile");
         return Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).into());
     }

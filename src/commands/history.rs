@@ -20,20 +20,20 @@ use crate::ui::document::Document;
 use crate::ui::output::{self, format_age};
 use crate::ui::page::{Page, Table};
 
-/// Show who changed a release, when, and with what result
+/// Show who changed what, and when
 ///
-/// Lists the last 50 commands that changed the release, the newest last. If a command applied a
-/// changed profile, the list has the old values, so that you can put them back.
+/// Lists the last 50 commands that changed the release, oldest first, with their results. Profile
+/// changes include the old values, so you can revert them.
 ///
-/// The history is kept in the cluster, and outlives the release. It contains no secrets. `mqctl ctl`
-/// and changes that were made without mqctl don't appear in it.
+/// The history is stored in the cluster, outlives the release and contains no secrets. It doesn't
+/// cover `mqctl ctl` or changes made outside mqctl.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  mqctl history prodmq             show the list
-  mqctl history prodmq -o json     the same with exact times")]
+  mqctl history prodmq             list recent changes
+  mqctl history prodmq -o json     include exact timestamps")]
 pub struct HistoryArgs {
-    /// Name of a profile, or of a release in the cluster
+    /// Profile or release name
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
 }
@@ -43,7 +43,7 @@ pub(crate) fn run(args: &HistoryArgs, context: &Context) -> Result<ExitCode> {
     let Release { profile, target, names } = &release;
     context.require_kubectl()?;
 
-    // Like `status`, this works without the permission to read Secrets.
+    // Like `status`, this works without permission to read Secrets.
     let query = StateQuery::new(&release, &[]);
     let reply = context.tools.run(&query.get())?;
     let (state, _refused) = query.read_objects(&reply, &[])?;
@@ -77,7 +77,7 @@ pub(crate) fn run(args: &HistoryArgs, context: &Context) -> Result<ExitCode> {
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct History<'a> {
     target: &'a Target,
-    /// The newest comes last.
+    /// Oldest first.
     entries: Vec<PastCommand<'a>>,
     unfinished: Option<Unfinished>,
 }
@@ -100,7 +100,7 @@ struct PastCommand<'a> {
 enum CommandResult {
     Succeeded,
     Failed,
-    #[serde(rename = "data missing")]
+    #[serde(rename = "dataMissing")]
     #[strum(serialize = "data missing")]
     DataMissing,
     Interrupted,

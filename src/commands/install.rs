@@ -12,15 +12,13 @@ use crate::operations::deploy::release_change::{DeployCommand, OptIns};
 
 /// Install a release, or resume an interrupted installation
 ///
-/// Finds the Erlang cookie and the password, or generates them if no volume exists yet. Then mqctl
-/// installs the chart, and waits until all brokers form one cluster and accept a login. Both
-/// secrets are stored outside the Helm release, so that `mqctl delete` keeps them.
+/// Installs the chart and waits until the brokers form a cluster and accept a login. For a new
+/// cluster, mqctl generates the Erlang cookie and password unless you supply them. Both are stored
+/// outside the Helm release, so they survive `mqctl delete`.
 ///
-/// You can run this command again at any time: it does only what is missing. It also applies
-/// changes of the profile. Prefer `mqctl upgrade` for a running release, because it saves the
-/// definitions first. Only `mqctl upgrade` can change the minor version of RabbitMQ.
-///
-/// Exit code 75 means that a wait timed out, and 78 that the profile does not match the cluster.
+/// It's safe to rerun at any time, and also applies profile changes. For a running release, prefer
+/// `mqctl upgrade`, which backs up the definitions first and can change RabbitMQ's minor version.
+/// Exits with 75 on a timeout, or 78 if the profile doesn't match the cluster.
 #[derive(Debug, Args)]
 #[command(mut_args = profile_as_file)]
 #[command(after_help = "\
@@ -32,17 +30,17 @@ pub struct InstallArgs {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Adopt existing objects that Helm does not manage yet
+    /// Adopt existing objects that Helm doesn't manage yet
     ///
-    /// The chart replaces their content. At a terminal, the plan contains this step without the
-    /// flag, unless you pass --yes.
+    /// The chart overwrites their contents. Only needed in scripts or with --yes; otherwise the
+    /// plan includes this step automatically.
     #[arg(long)]
     pub adopt_objects: bool,
-    /// Do only what the chart lacks, if another tool deploys it
+    /// Set up everything except the chart, when another tool deploys it
     ///
-    /// mqctl creates the namespace and the Secrets with the credentials and the generated
-    /// certificate. If the StatefulSet exists, it also adds the external Service, the definitions
-    /// and the users. See `mqctl export`.
+    /// Creates the namespace and the Secrets for the credentials and the generated certificate.
+    /// Once the StatefulSet exists, this also adds the external Service, definitions and users. See
+    /// `mqctl export`.
     #[arg(long, conflicts_with = "adopt_objects")]
     pub without_chart: bool,
     #[command(flatten)]

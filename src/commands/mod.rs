@@ -1,5 +1,5 @@
-//! One module for each command, with its arguments, its `run` function and its page. No command
-//! imports another: they share flags through `options`, and work through `operations`.
+//! One module per command, containing its arguments, `run` function and output. Commands never
+//! import each other; they share flags through `options` and logic through `operations`.
 
 pub(crate) mod abandon;
 pub mod backup;

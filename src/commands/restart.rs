@@ -11,25 +11,21 @@ use crate::operations::lifecycle::{self, restart};
 
 /// Restart the brokers one at a time
 ///
-/// Deletes one pod after the other, the highest number first, and waits until its successor is
-/// ready. Before each restart, mqctl checks that all brokers run and that every quorum queue and
-/// stream keeps its majority.
+/// Replaces each pod in turn, highest number first. Before each one, mqctl checks that all brokers
+/// are running and that every quorum queue and stream will keep its majority. It exits with 78 if
+/// one wouldn't, or 69 if it can't tell. Classic queues are unavailable while their broker
+/// restarts, and with only one or two brokers, all queues are.
 ///
-/// mqctl refuses the restart with exit code 78 if a queue would lose its majority, and with 69 if
-/// it cannot read the queues. Classic queues are unavailable while their broker restarts. The same
-/// command resumes an interrupted restart.
-///
-/// After each broker, mqctl waits up to a minute for the applications to come back. It names those
-/// that don't, asks at a terminal whether to go on, and exits with 5.
-///
-/// With one or two brokers no majority can remain, so all queues are unavailable for a while.
+/// After each broker, mqctl waits up to a minute for applications to reconnect. If some don't, it
+/// lists them, asks whether to continue (in a terminal), and exits with 5. If interrupted, rerun
+/// the command to resume.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   mqctl restart prodmq           show the plan and ask
   mqctl restart prodmq --yes     for scheduled jobs")]
 pub struct RestartArgs {
-    /// Name of a profile, or of a release in the cluster
+    /// Profile or release name
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
 }

@@ -13,15 +13,15 @@ use crate::operations::profile_file::edit;
 use crate::profile::{self, Profile, Release};
 use crate::text::Text;
 
-/// Change the number of brokers
+/// Add or remove brokers
 ///
-/// Writes `replicas` into the profile and runs `mqctl upgrade`, which does the same if you edit the
-/// profile yourself. Afterwards every quorum queue and stream has one member on each broker.
+/// A shortcut for setting `replicas` in the profile and running `mqctl upgrade`. Afterward, every
+/// quorum queue and stream has a member on each broker. If interrupted, rerun the command to
+/// resume.
 ///
-/// Before a broker leaves, mqctl moves its queue members to the brokers that stay. The cluster then
-/// forgets the broker, and its volume is kept. Classic queues cannot move: the plan names those
-/// that would be lost, and needs the release name as confirmation. The same command resumes an
-/// interrupted change.
+/// Before removing a broker, mqctl moves its queue members to the remaining brokers. Its volume is
+/// kept. Classic queues can't be moved: if any would be lost, the plan lists them and you must
+/// confirm with the release name.
 #[derive(Debug, Args)]
 #[command(
     allow_missing_positional = true,
@@ -34,7 +34,7 @@ pub struct ScaleArgs {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Number of brokers, 1 to 9; use an odd number
+    /// Number of brokers, from 1 to 9 (preferably odd)
     #[arg(value_name = "BROKERS", value_parser = value_parser!(u32).range(1..=9))]
     pub brokers: u32,
 }
@@ -43,8 +43,8 @@ pub(crate) fn run(args: &ScaleArgs, context: &Context) -> Result<ExitCode> {
     prepare::run_with_prerequisites(context, || prepare(args, context))
 }
 
-/// Plans the upgrade as if the profile had this number of brokers, and adds the step that writes it
-/// there.
+/// Plans an upgrade as if the profile already had the new broker count, plus a step to update the
+/// profile.
 fn prepare(args: &ScaleArgs, context: &Context) -> Result<PreparedPlan> {
     let Release { profile, target, .. } =
         context.load_with_policy(args.name.as_deref(), LookupPolicy::Always)?;
@@ -58,8 +58,8 @@ fn prepare(args: &ScaleArgs, context: &Context) -> Result<PreparedPlan> {
     let mut prepared = prepare::prepare_for(context, &release, local, Some(operation), opt_ins)?;
     prepared.plan.command = "scale";
 
-    // The profile changes first: after an interruption, `mqctl upgrade` then does not restore the
-    // old number.
+    // Update the profile first, so that running `mqctl upgrade` after an interruption doesn't scale
+    // back to the old size.
     if !prepared.is_prerequisite
         && let Some(text) = profile_text
     {
@@ -69,8 +69,7 @@ fn prepare(args: &ScaleArgs, context: &Context) -> Result<PreparedPlan> {
     Ok(prepared)
 }
 
-/// Returns the profile with this number of brokers, and the new text of its file if the number
-/// changes.
+/// Returns the profile with the new broker count, plus the new file contents if the count changed.
 fn with_replicas(
     context: &Context,
     profile: Profile,
@@ -84,9 +83,9 @@ fn with_replicas(
         edit::preview(context, &profile, |old| profile::edit::with_replicas(old, replicas))?;
     let Some((edited, text)) = preview else {
         let path = profile.path.display();
-        let message = format!("`{path}` needs more changes than the number of `replicas`");
+        let message = format!("could not update `replicas` in `{path}` automatically");
         let hint = Text::setting(format!("replicas: {replicas}"))
-            .comment("in the profile; then the same command again");
+            .comment("set this in the profile, then try again");
         return Err(Failure::before_changes(ErrorKind::InvalidProfile, message).hint(hint).into());
     };
 

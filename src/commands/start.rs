@@ -10,20 +10,19 @@ use crate::live::{credentials, discovery};
 use crate::operations::lifecycle::{self, stop};
 use crate::profile::Release;
 
-/// Start the brokers of a stopped release
+/// Start a stopped cluster
 ///
-/// Scales the StatefulSet to the number of brokers that it had before the stop. If mqctl did not
-/// stop the release, the number is the one that it last deployed. Then mqctl waits until all
-/// brokers form one cluster and accept a login.
+/// Scales the StatefulSet back to its previous size, then waits until the brokers form a cluster
+/// and accept a login. If something other than mqctl stopped them, the last deployed size is used.
 ///
-/// The same command resumes an interrupted start. Exit code 75 means that a wait timed out.
+/// If interrupted, rerun the command to resume. Exits with 75 on a timeout.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   mqctl start prodmq                         show the plan and ask
   mqctl start prodmq --yes --timeout 15m     for scheduled jobs")]
 pub struct StartArgs {
-    /// Name of a profile, or of a release in the cluster
+    /// Profile or release name
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
 }

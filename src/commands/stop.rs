@@ -9,21 +9,21 @@ use crate::live::discovery;
 use crate::operations::lifecycle::observe;
 use crate::operations::lifecycle::stop::plan_stop;
 
-/// Stop all brokers and keep the release and its data
+/// Stop all brokers but keep the release and its data
 ///
-/// Stops the brokers in the same order as `mqctl delete`, and scales the StatefulSet to zero. The
-/// Helm release, the volumes, the Secrets and the Services are kept. mqctl refuses to stop brokers
-/// if this would delete their data.
+/// Stops the brokers in a safe order and scales the StatefulSet to zero, recording who stopped it
+/// and when. The Helm release, volumes, Secrets and Services are kept. mqctl refuses if stopping
+/// the brokers would delete their data.
 ///
-/// `mqctl start` starts the same number of brokers again. Until then, `mqctl install` and `mqctl
-/// upgrade` exit with 78. The StatefulSet records who stopped the cluster and when.
+/// Use `mqctl start` to bring them back. Until then, `mqctl install` and `mqctl upgrade` exit with
+/// 78.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   mqctl stop prodmq           show the plan and ask
   mqctl stop prodmq --yes     for scheduled jobs")]
 pub struct StopArgs {
-    /// Name of a profile, or of a release in the cluster
+    /// Profile or release name
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
 }

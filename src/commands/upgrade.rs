@@ -9,28 +9,22 @@ use crate::error::exit_code::ExitCode;
 use crate::operations::deploy::prepare::{self};
 use crate::operations::deploy::release_change::DeployCommand;
 
-/// Apply a changed profile to a running release
+/// Apply profile changes, or upgrade RabbitMQ
 ///
-/// Changes values, size or the RabbitMQ version. If pods restart, mqctl first saves the definitions
-/// (users, queues and policies, but no messages). Kubernetes then restarts the brokers one by one,
-/// and mqctl checks the cluster with a login.
+/// Changes the settings, size, storage or RabbitMQ version of an existing release, including any
+/// intermediate versions and feature flags. If a restart is needed, mqctl backs up the definitions
+/// (but not messages), the brokers restart one at a time, and the login is tested. If interrupted,
+/// rerun the command to resume.
 ///
-/// Before any change, mqctl asks Helm, the API server and all brokers whether the upgrade can
-/// succeed. It refuses downgrades. Volumes can grow, shrink or move to another StorageClass; some
-/// other fields of the StatefulSet need --recreate-statefulset. If RabbitMQ needs intermediate
-/// versions or feature flags, one plan contains them all. If pods must restart, all brokers have to
-/// run. An alarm prevents only a change of the minor version. Exit code 78 means that the upgrade
-/// was refused.
-///
-/// The same command resumes an interrupted upgrade. Unlike `mqctl install`, it never creates a
-/// release. `mqctl install` also applies changes, but saves no definitions and cannot change the
-/// minor version of RabbitMQ.
+/// mqctl first checks with Helm, the API server and the brokers that the upgrade can succeed, and
+/// exits with 78 if not. It won't downgrade, restart pods while a broker is down, or change the
+/// minor version during an alarm.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   mqctl upgrade prodmq               show the plan and ask
   mqctl upgrade prodmq --dry-run     show the plan only
-  mqctl upgrade prodmq --to 4.3      take all version steps to RabbitMQ 4.3")]
+  mqctl upgrade prodmq --to 4.3      upgrade step by step to RabbitMQ 4.3")]
 pub struct UpgradeArgs {
     #[command(flatten)]
     pub options: UpgradeOptions,

@@ -66,7 +66,7 @@ pub(crate) fn run(context: &Context) -> ExitCode {
 }
 
 fn why_unknown(context: &Context, program: &Program) -> &'static str {
-    if context.tools.require_installed(program).is_ok() { "no answer" } else { "not on PATH" }
+    if context.tools.require_installed(program).is_ok() { "no response" } else { "not on PATH" }
 }
 
 fn client_version(reply: &CommandOutput) -> Option<String> {

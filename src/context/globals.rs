@@ -1,4 +1,4 @@
-//! The flags of every command.
+//! Global flags.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,11 +10,11 @@ use crate::profile::OmittedName;
 use crate::system::units;
 use crate::ui::output::Format;
 
-/// The flags of every command.
+/// The flags that every command accepts.
 #[expect(clippy::struct_excessive_bools, reason = "flags are bools")]
 #[derive(Debug, Clone, Args)]
 pub struct Globals {
-    /// The command that the user has run, such as `credentials show`.
+    /// The command being run, such as `credentials show`.
     #[arg(skip)]
     pub command: String,
     #[arg(skip)]
@@ -22,7 +22,7 @@ pub struct Globals {
 
     /// Read this profile file (default: search for NAME.yaml)
     ///
-    /// `install`, `plan` and `upgrade` also take it as -f.
+    /// `install`, `plan` and `upgrade` also accept -f.
     #[arg(
         long,
         global = true,
@@ -36,7 +36,7 @@ pub struct Globals {
 
     /// Use this kube context (default: the profile's or the current one)
     ///
-    /// mqctl refuses a context that differs from the one in the profile.
+    /// If the profile specifies a context, the two must match.
     #[arg(
         long,
         global = true,
@@ -59,7 +59,7 @@ pub struct Globals {
     )]
     pub kubeconfig: Option<PathBuf>,
 
-    /// Use this namespace (default: `namespace` of the profile)
+    /// Use this namespace (default: the profile's `namespace`)
     #[arg(
         short,
         long,
@@ -71,7 +71,7 @@ pub struct Globals {
     )]
     pub namespace: Option<String>,
 
-    /// Folder for backups of definitions (default: ~/.local/state/mqctl)
+    /// Directory for definitions backups (default: ~/.local/state/mqctl)
     #[arg(
         long,
         global = true,
@@ -107,7 +107,7 @@ pub struct Globals {
     )]
     pub dry_run: bool,
 
-    /// Add the changed fields of each object to a plan
+    /// Show manifest changes in the plan
     #[arg(long, global = true, env = "MQCTL_DIFF", hide_env_values = true, value_parser = switch(), help_heading = "Output")]
     pub diff: bool,
 
@@ -123,9 +123,9 @@ pub struct Globals {
     )]
     pub yes: bool,
 
-    /// Confirm steps that can lose data, by the name of the release
+    /// Confirm steps that can lose data by giving the release name
     ///
-    /// Includes --yes. If the release is protected, you must type the name at a terminal instead.
+    /// Implies --yes. For a protected release, you must type the name in a terminal instead.
     #[arg(
         long,
         global = true,
@@ -147,10 +147,10 @@ pub struct Globals {
     )]
     pub no_input: bool,
 
-    /// Allow commands that the profile runs to get secrets
+    /// Allow the profile to run commands that fetch secrets
     ///
-    /// By default, mqctl runs only commands that you have approved at a terminal. This also allows
-    /// rclone and sftp repositories, and the files and variables that a restored profile reads.
+    /// By default, mqctl only runs commands you've approved in a terminal. This flag also allows
+    /// rclone and sftp repositories, and lets a restored profile read files and variables.
     #[arg(
         long,
         global = true,
@@ -161,10 +161,10 @@ pub struct Globals {
     )]
     pub allow_commands: bool,
 
-    /// Limit each wait, such as 90s or 10m (default: `timeouts.boot`)
+    /// Time limit for each wait, such as 90s or 10m (default: `timeouts.boot`)
     ///
-    /// `timeouts.boot` is a field of the profile. The wait for the address of an external Service
-    /// takes up to 2m by default. Helm has a limit of its own, `timeouts.install`.
+    /// `timeouts.boot` is set in the profile. When waiting for an external Service's address, the
+    /// default is 2m. Helm has its own limit, `timeouts.install`.
     #[arg(
         long,
         global = true,
@@ -188,9 +188,9 @@ pub struct Globals {
     )]
     pub quiet: bool,
 
-    /// Print each helm and kubectl command with its duration
+    /// Show all plan steps, and each helm and kubectl command with its duration
     ///
-    /// -vv also prints the input of the commands, without secrets.
+    /// -vv also prints each command's input, with secrets removed.
     #[arg(
         short,
         long,
@@ -202,7 +202,7 @@ pub struct Globals {
     )]
     pub verbose: u8,
 
-    /// Use colors; `auto` respects `NO_COLOR` and turns them off in pipes
+    /// When to use color; `auto` turns it off in pipes and respects `NO_COLOR`
     #[arg(
         long,
         global = true,
@@ -224,7 +224,7 @@ pub enum Color {
 }
 
 impl Globals {
-    /// Treats empty values as unset, because pipelines define many empty variables.
+    /// Treats empty values as unset, because CI pipelines often define empty variables.
     #[must_use]
     pub fn without_empty(mut self) -> Self {
         self.timeout.take_if(|timeout| timeout.is_zero());
@@ -238,12 +238,12 @@ impl Globals {
     }
 }
 
-/// `--profile` with `-f`, for the commands that apply a file as `kubectl apply -f` does.
+/// Adds `-f` as the short form of `--profile`, for commands that work like `kubectl apply -f`.
 pub(crate) fn profile_as_file(flag: Arg) -> Arg {
     if flag.get_id() == "profile" { flag.short('f') } else { flag }
 }
 
-/// Parses a time limit. An empty text is zero, which [`Globals::without_empty`] removes.
+/// Parses a timeout. An empty string becomes zero, which [`Globals::without_empty`] then removes.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     if text.is_empty() {
         return Ok(Duration::ZERO);
@@ -251,7 +251,7 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
 
     let time = units::duration(text).map_err(|expected| expected.to_string())?;
     if time.is_zero() || time > units::MAX_TIMEOUT {
-        return Err("expected 1s to 24h".to_owned());
+        return Err("expected a duration between 1s and 24h".to_owned());
     }
     Ok(time)
 }
@@ -261,7 +261,7 @@ fn switch() -> FalseyValueParser {
     FalseyValueParser::new()
 }
 
-/// Unlike clap's parser of paths, it accepts an empty variable.
+/// Unlike clap's path parser, this accepts an empty variable.
 fn path() -> impl TypedValueParser<Value = PathBuf> {
     OsStringValueParser::new().map(PathBuf::from)
 }

@@ -1,4 +1,4 @@
-//! Finds and reads the profile of a command.
+//! Finds and loads the command's profile.
 
 use std::path::{Path, PathBuf};
 
@@ -8,7 +8,7 @@ use super::{Context, variable};
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::chart::refusal;
 use crate::error::{ErrorKind, Failure};
-use crate::profile::{self, LoadError, Namesake, Profile, Release, SearchPath, secret_variables};
+use crate::profile::{self, LoadError, NameClash, Profile, Release, SearchPath, secret_variables};
 use crate::system::process;
 use crate::ui::output;
 use crate::ui::prompt::Interactivity;
@@ -19,7 +19,7 @@ impl Context {
         self.load_with_policy(name, LookupPolicy::IfNeeded)
     }
 
-    /// Loads the profile like `load`, but `policy` determines when mqctl asks Helm about the chart.
+    /// Like `load`, but `policy` controls when to ask Helm about the chart.
     pub(crate) fn load_with_policy(
         &self,
         name: Option<&str>,
@@ -31,7 +31,7 @@ impl Context {
         self.load_file(&path, policy)
     }
 
-    /// Loads the profile from this file. It ignores `--profile`.
+    /// Loads the profile at `path`, ignoring `--profile`.
     pub(crate) fn load_file(&self, path: &Path, policy: LookupPolicy) -> Result<Release> {
         let interactivity =
             if self.globals.yes { Interactivity::NonInteractive } else { self.interactivity };
@@ -43,7 +43,7 @@ impl Context {
         self.load_parsed(profile)
     }
 
-    /// Makes this the profile of the command, whether or not its file exists.
+    /// Makes this the command's profile, whether or not it exists on disk.
     pub(crate) fn load_parsed(&self, profile: Profile) -> Result<Release> {
         process::remove_from_env(secret_variables::in_credentials(&profile.credentials));
 
@@ -54,14 +54,14 @@ impl Context {
         Ok(Release::new(profile, target))
     }
 
-    /// Returns the release of a profile that was drafted, or loaded from another file.
+    /// Returns the release for a draft profile, or for one loaded from another file.
     pub(crate) fn release(&self, profile: Profile) -> Result<Release> {
         let target = self.target(&profile)?;
         Ok(Release::new(profile, target))
     }
 
-    /// Replaces the hints of an error if the cluster rejected an object and the error says what the
-    /// cluster accepts. The new hint says what to change.
+    /// If the cluster rejected an object and said what it would accept, replaces the error's hints
+    /// with the setting to change.
     pub(crate) fn advise(&self, mut error: anyhow::Error) -> anyhow::Error {
         if let (Some(keys), Some(failure)) =
             (self.profile_keys.get(), error.downcast_mut::<Failure>())
@@ -71,25 +71,29 @@ impl Context {
         error
     }
 
-    /// Reports if this profile hides another profile of the same name. For example, a Git checkout
-    /// may contain a profile with the same name as one in the user's own folder.
+    /// Tells the user if this profile shadows another with the same name, such as when a Git
+    /// checkout and the user's config directory both have one.
     fn report_shadowed(&self, name: Option<&str>, path: &Path) {
         if let Some(name) = name
             && self.globals.profile.is_none()
-            && let Some(Namesake::Shadows(other)) =
-                profile::namesake(name, path, &self.search_path())
+            && let Some(NameClash::Shadows(other)) =
+                profile::name_clash(name, path, &self.search_path())
         {
-            output::print_status(format!("reading {}, not {}", path.display(), other.display()));
+            output::print_status(format!(
+                "Using {} instead of {}",
+                path.display(),
+                other.display()
+            ));
         }
     }
 
-    /// Returns the folders in which mqctl looks for profiles.
+    /// Returns the directories to search for profiles.
     pub(crate) fn search_path(&self) -> SearchPath {
         let config = variable("XDG_CONFIG_HOME")
             .map(PathBuf::from)
             .or_else(|| Some(self.home.as_ref()?.join(".config")));
         SearchPath {
-            working: profile::nearest_folder(self.home.as_deref()),
+            working: profile::nearest_dir(self.home.as_deref()),
             named: variable("MQCTL_PROFILES").map(PathBuf::from),
             user: config.map(|config| config.join("mqctl/profiles")),
         }

@@ -1,5 +1,5 @@
-//! The context of a command: the environment, the global flags and the user's signals. `load.rs`
-//! reads the profile, and `target.rs` determines the cluster.
+//! What a command runs with: the environment, global flags and signal handling. `load.rs` loads the
+//! profile, and `target.rs` selects the cluster.
 
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
@@ -33,15 +33,14 @@ pub(crate) struct Context {
     pub(crate) globals: Globals,
     pub(crate) tools: CommandRunner,
     pub(crate) interactivity: Interactivity,
-    /// What the command does to a release. `None` if it can run beside any unfinished operation.
+    /// What the command does to a release. `None` if it can run alongside any unfinished operation.
     pub(crate) operation: Option<OperationKind>,
     home: Option<PathBuf>,
     kubeconfig: OnceLock<Kubeconfig>,
-    /// The cluster that the `context` of the loaded profile has led to before.
+    /// The cluster that the loaded profile's `context` pointed to on earlier runs.
     pub(crate) known: OnceLock<KnownCluster>,
-    /// The target of the profile that was loaded.
+    /// The loaded profile's target.
     pub(crate) loaded: OnceLock<Target>,
-    /// The keys of the profile that was loaded.
     profile_keys: OnceLock<ProfileKeys>,
 }
 
@@ -82,15 +81,15 @@ impl Context {
         })
     }
 
-    /// Returns an environment variable. A profile can name one as the source of a secret.
-    #[expect(clippy::unused_self, reason = "the environment is reached through the context only")]
+    /// Reads an environment variable, such as one that the profile uses as a secret source.
+    #[expect(clippy::unused_self, reason = "all environment access goes through the context")]
     pub(crate) fn variable(&self, name: &str) -> Option<String> {
         variable(name)
     }
 
-    /// Returns the user and the host of this run, such as `alice@laptop`. Other users see it in the
+    /// Returns the current user and host, such as `alice@laptop`. Other users see this in the
     /// Lease.
-    #[expect(clippy::unused_self, reason = "the environment is reached through the context only")]
+    #[expect(clippy::unused_self, reason = "all environment access goes through the context")]
     pub(crate) fn user(&self) -> String {
         let user = variable("USER")
             .or_else(|| variable("LOGNAME"))
@@ -98,36 +97,37 @@ impl Context {
         format!("{user}@{}", machine::host_name().unwrap_or_else(|| "unknown".to_owned()))
     }
 
-    /// Returns the folder to which mqctl writes the built-in chart for Helm.
+    /// Returns the directory where the built-in chart is unpacked for Helm.
     pub(crate) fn cache(&self) -> Result<PathBuf> {
-        Ok(self.private_folder("XDG_CACHE_HOME", ".cache")?.join("mqctl/charts"))
+        Ok(self.private_dir("XDG_CACHE_HOME", ".cache")?.join("mqctl/charts"))
     }
 
-    /// Returns the folder in which mqctl keeps backups and approvals.
-    pub(crate) fn state_folder(&self) -> Result<PathBuf> {
-        self.private_folder("XDG_STATE_HOME", ".local/state")
+    /// Returns the directory for backups and approvals.
+    pub(crate) fn state_dir(&self) -> Result<PathBuf> {
+        self.private_dir("XDG_STATE_HOME", ".local/state")
     }
 
-    /// Returns a folder that belongs to the user. In a shared folder such as /tmp, other users of
-    /// this computer could change the chart.
+    /// Returns a per-user directory. In a shared one such as /tmp, other users could tamper with
+    /// the chart.
     ///
     /// # Errors
-    /// Neither the variable nor HOME has an absolute path; the XDG specification ignores relative
+    /// Neither the variable nor HOME is an absolute path. The XDG spec says to ignore relative
     /// ones.
-    fn private_folder(&self, name: &str, below_home: &str) -> Result<PathBuf> {
-        if let Some(folder) = variable(name).map(PathBuf::from)
-            && folder.is_absolute()
+    fn private_dir(&self, name: &str, under_home: &str) -> Result<PathBuf> {
+        if let Some(dir) = variable(name).map(PathBuf::from)
+            && dir.is_absolute()
         {
-            return Ok(folder);
+            return Ok(dir);
         }
         if let Some(home) = &self.home
             && home.is_absolute()
         {
-            return Ok(home.join(below_home));
+            return Ok(home.join(under_home));
         }
 
-        let message =
-            format!("neither HOME nor {name} is set, so mqctl has no private folder for its files");
+        let message = format!(
+            "neither HOME nor {name} is set, so mqctl has no private directory for its files"
+        );
         Err(Failure::new(ErrorKind::Usage, message).hint("export HOME=/path/to/your/home").into())
     }
 
@@ -136,7 +136,7 @@ impl Context {
         clock::now()
     }
 
-    /// Returns the time limit for waiting: the `--timeout` flag, or else the limit of the profile.
+    /// Returns `--timeout` if it was passed, and `default` otherwise.
     pub(crate) fn timeout_or(&self, default: Duration) -> Duration {
         self.globals.timeout.unwrap_or(default)
     }
@@ -145,14 +145,14 @@ impl Context {
         self.globals.output != output::Format::Text
     }
 
-    /// Checks that kubectl, Helm and a kubeconfig are available. The error names what is missing.
+    /// Checks that kubectl, Helm and a kubeconfig are available.
     pub(crate) fn require_tools(&self) -> Result<()> {
         self.tools.require_installed(&Program::Kubectl)?;
         self.tools.require_installed(&Program::Helm)?;
         self.require_kubectl()
     }
 
-    /// Checks the same, but Helm only if the target may have a Helm release.
+    /// Like `require_tools`, but only requires Helm if the target may be a Helm release.
     pub(crate) fn require_tools_for(&self, target: &Target) -> Result<()> {
         if target.origin == Origin::Objects { self.require_kubectl() } else { self.require_tools() }
     }
@@ -169,8 +169,8 @@ impl Context {
         self.tools.interrupted.load(Ordering::SeqCst)
     }
 
-    /// Returns an error after Ctrl-C or SIGTERM. mqctl calls this between two steps, and between
-    /// two checks while it waits.
+    /// Returns an error after Ctrl-C or SIGTERM. Called between steps, and between polls while
+    /// waiting.
     pub(crate) fn stop_if_interrupted(&self) -> Result<()> {
         self.tools.stop_if_interrupted()
     }
@@ -178,38 +178,37 @@ impl Context {
     /// Returns whether a plan may contain an unusual change, such as recreating the StatefulSet.
     /// The user must have passed its flag (`has_flag`), or be able to decline the plan at a prompt.
     pub(crate) fn allows(&self, has_flag: bool) -> bool {
-        has_flag || self.may_ask()
+        has_flag || self.can_prompt()
     }
 
-    /// Returns whether mqctl may ask questions: it runs interactively, and the user has not passed
-    /// `--yes`.
-    pub(crate) fn may_ask(&self) -> bool {
+    /// Returns whether mqctl may prompt, which takes an interactive session without `--yes`.
+    pub(crate) fn can_prompt(&self) -> bool {
         self.interactivity == Interactivity::Interactive && !self.globals.yes
     }
 }
 
-#[expect(clippy::disallowed_methods, reason = "door: the environment is read here")]
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: reads the environment")]
 fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-/// Returns whether the stream leads to a screen that can move its cursor.
+/// Returns whether the stream is a terminal that supports cursor movement.
 pub(crate) fn can_redraw(stream: Stream) -> bool {
     stream.is_screen() && variable("TERM").is_some_and(|name| name != "dumb")
 }
 
-#[expect(clippy::disallowed_methods, reason = "door: no other way out of a system call")]
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: exits to escape a blocked syscall")]
 fn watch_for_interrupts(interrupted: Arc<AtomicBool>) -> Result<()> {
     ctrlc::set_handler(move || {
-        // A child process receives the signal, too.
+        // Child processes get the signal too.
         interrupted.store(true, Ordering::SeqCst);
 
-        // Only the end of the process interrupts a read from a network mount that does not answer.
+        // Exiting is the only way to interrupt a read from a hung network mount.
         if input_file::is_reading() {
             std::process::exit(ExitCode::Interrupted.code().into());
         }
 
-        // A prompt does not return after the signal either, so this ends the process.
+        // Prompts don't return on a signal either, so this exits if one is open.
         prompt::restore_terminal();
     })?;
     Ok(())

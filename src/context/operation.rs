@@ -1,20 +1,20 @@
-//! The kinds of operations that can leave a release half changed, and which of them may follow which.
+//! The operations that can leave a release partly changed, and which ones may follow which.
 
 use serde::{Deserialize, Serialize};
 
-/// A change of a release that takes several steps.
+/// A multi-step change to a release.
 ///
-/// A new kind needs a variant, an arm in `app::operation_of` that names the command, and one in
-/// `Unfinished::new` with its way out.
+/// A new variant also needs an arm in `app::operation_of` that maps the command to it, and one in
+/// `Unfinished::new` that says how to finish it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum OperationKind {
     Install,
     InstallWithoutChart,
     Upgrade,
-    /// An upgrade during which no StatefulSet exists for a while.
+    /// An upgrade that temporarily deletes the StatefulSet.
     RecreateStatefulSet,
-    /// To this number of brokers.
+    /// Holds the target broker count.
     Scale(u32),
     Restart,
     Stop,
@@ -30,15 +30,17 @@ pub enum OperationKind {
     Recover,
     RotatePassword,
     RotateCookie,
-    /// The end of a rotation of the cookie: the old one is gone, and all brokers are stopped.
+    /// The last phase of a cookie rotation, when the old cookie is gone and all brokers are
+    /// stopped.
     StartWithNewCookie,
 }
 
 impl OperationKind {
-    /// Whether `next` may run while this operation is half done, because it finishes or replaces
-    /// it.
+    /// Whether `next` may run while this operation is unfinished, because it completes or
+    /// supersedes it.
     pub(crate) fn allows(&self, next: &Self) -> bool {
-        // The last resorts must be possible, but no broker may start on a half-filled volume.
+        // Last resorts must stay available, but a broker must never start on a partly filled
+        // volume.
         let has_whole_volumes = !matches!(self, Self::Restore | Self::MoveVolumes);
         let is_last_resort = matches!(next, Self::Restore | Self::Purge)
             || (has_whole_volumes && matches!(next, Self::Recover | Self::Rebuild));
@@ -64,13 +66,13 @@ impl OperationKind {
             }
             Self::Migrate | Self::Rebuild | Self::Recover | Self::RotatePassword => deletes,
             Self::MoveVolumes => matches!(next, Self::Upgrade | Self::RecreateStatefulSet),
-            // These cannot be finished after a deletion of the StatefulSet.
+            // These can't be finished once the StatefulSet is deleted.
             Self::RotateCookie | Self::Backup | Self::Restore => false,
         }
     }
 
-    /// Whether the operation mostly waits for brokers. If it fails, the cause is usually a problem
-    /// of those brokers, which must be solved first.
+    /// Whether the operation mostly waits for brokers. If it fails, there's usually a broker
+    /// problem that has to be fixed first.
     pub(crate) fn waits_for_brokers(&self) -> bool {
         matches!(
             self,
@@ -96,8 +98,8 @@ impl OperationKind {
         )
     }
 
-    /// Whether a step of the operation records it together with its data, such as the path of a
-    /// backup. The engine records all others before their first step.
+    /// Whether one of the operation's own steps records it in the journal, along with data such as
+    /// a backup path. The engine records all other operations before their first step.
     pub(crate) fn records_itself(&self) -> bool {
         matches!(
             self,

@@ -1,4 +1,4 @@
-//! Determines the cluster of a command, and keeps it the same during the run.
+//! Selects the command's cluster and pins it for the rest of the run.
 
 use std::path::PathBuf;
 
@@ -17,8 +17,8 @@ use crate::text::command_name;
 use crate::ui::output;
 
 impl Context {
-    /// Determines the kube context, the namespace and the release. Flags come first, then the
-    /// profile. If neither names a context, mqctl uses the current context of the kubeconfig.
+    /// Determines the kube context, namespace and release from the flags, then the profile. If
+    /// neither specifies a context, the kubeconfig's current context is used.
     pub(crate) fn target(&self, profile: &Profile) -> Result<Target> {
         self.pin_kubeconfig();
 
@@ -27,7 +27,7 @@ impl Context {
                 let message =
                     format!("profile `{}` is for kube context `{own}`, not `{flag}`", profile.name);
                 return Err(Failure::before_changes(ErrorKind::Mismatch, message)
-                    .hint("leave --context (or MQCTL_CONTEXT) out")
+                    .hint("remove --context (or unset MQCTL_CONTEXT)")
                     .code(ErrorCode::Context)
                     .into());
             }
@@ -41,8 +41,8 @@ impl Context {
         Ok(profile.target(self.globals.kubeconfig.clone(), context, namespace))
     }
 
-    /// Adds `--kubeconfig` and `--context` of this run, and the namespace, to the commands that
-    /// mqctl suggests.
+    /// Adds this run's `--kubeconfig`, `--context` and namespace to the commands that mqctl
+    /// suggests.
     pub(crate) fn set_target_flags(&self, namespace: Option<&str>) {
         let file = self.globals.kubeconfig.as_ref().map(|file| file.display().to_string());
         command_name::set_target_flags([
@@ -52,13 +52,13 @@ impl Context {
         ]);
     }
 
-    /// Returns the kubeconfig. It is read only once, so that a change of the current context or of
-    /// the file cannot move this run to another cluster.
+    /// Returns the kubeconfig. It's read only once, so switching contexts or editing the file can't
+    /// redirect this run to another cluster.
     pub(crate) fn kubeconfig(&self) -> &Kubeconfig {
         self.kubeconfig.get_or_init(|| Kubeconfig::read(&self.kubeconfig_files()))
     }
 
-    /// Returns the names of all contexts in the kubeconfig. The current context is the first one.
+    /// Returns the names of all kube contexts, starting with the current one.
     pub(crate) fn contexts(&self) -> Vec<String> {
         let current = self.kubeconfig().current_context();
         let mut contexts = self.kubeconfig().contexts();
@@ -66,18 +66,18 @@ impl Context {
         contexts
     }
 
-    /// Checks that the `context` of the profile leads to the same cluster as before. Several
-    /// clusters may have a context of this name.
+    /// Checks that the profile's `context` still points to the same cluster, since context names
+    /// aren't unique across kubeconfigs.
     pub(super) fn require_known_cluster(&self, profile: &Profile) -> Result<()> {
         let Some(context) = &profile.context else { return Ok(()) };
         let Some(cluster) = self.kubeconfig().cluster(context) else { return Ok(()) };
-        let Ok(state) = self.state_folder() else { return Ok(()) };
+        let Ok(state) = self.state_dir() else { return Ok(()) };
 
         let known = self.known.get_or_init(|| KnownCluster::new(&state, profile, context, cluster));
         known.require_same(profile, context)
     }
 
-    /// Makes Helm and kubectl read a private copy of the kubeconfig that this run has read.
+    /// Points Helm and kubectl at a private snapshot of the kubeconfig.
     fn pin_kubeconfig(&self) {
         if self.tools.is_pinned() {
             return;
@@ -87,8 +87,8 @@ impl Context {
         match TemporaryFile::new("mqctl-kubeconfig", &text) {
             Ok(copy) => self.tools.pin(copy),
             Err(error) => output::print_warning(format!(
-                "cannot copy the kubeconfig, so a change of it during this run may redirect mqctl \
-                 to another cluster: {error:#}"
+                "could not copy the kubeconfig, so changing it during this run may redirect \
+                 mqctl to another cluster: {error:#}"
             )),
         }
     }
@@ -102,13 +102,12 @@ impl Context {
     }
 }
 
-/// Parses the value of `--namespace`. The namespace in the profile is checked together with the
-/// profile.
+/// Parses `--namespace`. The profile's own namespace is validated when the profile is loaded.
 fn parse_namespace(text: &str) -> Result<DnsLabel> {
     text.parse().map_err(|expected| {
         let message = format!("`--namespace`: {expected}");
         Failure::before_changes(ErrorKind::Usage, message)
-            .hint("leave --namespace (or MQCTL_NAMESPACE) out")
+            .hint("remove --namespace (or unset MQCTL_NAMESPACE)")
             .into()
     })
 }

@@ -1,4 +1,4 @@
-//! What an import lets users do, and what it no longer lets them do.
+//! The access that an import grants or revokes.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ impl Kind {
     }
 }
 
-/// Returns the tags of a user or the patterns of a permission, and nothing for other kinds.
+/// Returns a user's tags or a permission's patterns. Other kinds grant nothing.
 pub(super) fn grants(kind: &Kind, entry: &Value) -> Vec<String> {
     match kind.key {
         "users" => vec![format!("tags {}", Value::from_iter(tags(entry)))],
@@ -30,7 +30,7 @@ pub(super) fn grants(kind: &Kind, entry: &Value) -> Vec<String> {
     }
 }
 
-/// Returns a line with its grants for each user and each permission that `is_listed` accepts.
+/// Returns one line, with its grants, for each user and permission that `is_listed` accepts.
 pub(super) fn lines(
     document: &DefinitionsDocument,
     sign: char,
@@ -46,8 +46,8 @@ pub(super) fn lines(
     lines
 }
 
-/// Returns a line for each new virtual host to which the import admits the administrator, although
-/// the file doesn't say so.
+/// Returns a line for each new virtual host where the import grants the administrator access that
+/// the file doesn't specify.
 pub(super) fn admissions(
     document: &DefinitionsDocument,
     administrator: Option<&str>,
@@ -64,7 +64,7 @@ pub(super) fn admissions(
         .collect()
 }
 
-/// Returns the name of the user that an entry is about.
+/// Returns the user that an entry applies to.
 pub(super) fn user<'a>(kind: &Kind, entry: &'a Value) -> Option<&'a str> {
     match kind.key {
         "users" => entry["name"].as_str(),
@@ -73,7 +73,7 @@ pub(super) fn user<'a>(kind: &Kind, entry: &'a Value) -> Option<&'a str> {
     }
 }
 
-/// Returns the lines for what these users keep. A new password hands all of that over.
+/// Lists the access that these users keep, since whoever knows a new password gets all of it.
 pub(super) fn kept(
     exported: &DefinitionsDocument,
     users: &BTreeSet<String>,
@@ -88,9 +88,9 @@ pub(super) fn kept(
     })
 }
 
-/// Returns whether the entry may refuse what its user can do now. Without a topic permission, all
-/// topics are allowed.
-pub(super) fn may_take_access(kind: &Kind, desired: &Value, existing: Option<&Value>) -> bool {
+/// Returns whether the entry might deny something that its user can currently do. A user without a
+/// topic permission can use every topic.
+pub(super) fn may_revoke_access(kind: &Kind, desired: &Value, existing: Option<&Value>) -> bool {
     let unset = match kind.key {
         "permissions" => "",
         "topic_permissions" => ".*",

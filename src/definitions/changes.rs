@@ -18,12 +18,12 @@ use crate::system::secret::detector::contains_secret;
 pub(crate) struct Change {
     #[serde(rename = "change")]
     pub(crate) kind: ChangeKind,
-    /// The key of the entry's kind in a definitions file, such as `queues`.
+    /// The top-level key in a definitions file, such as `queues`.
     #[serde(skip)]
     pub(super) list: &'static str,
-    /// The kind and the name of the entry, such as ``queue `/ orders` ``.
+    /// The entry's kind and name, such as ``queue `/ orders` ``.
     pub(crate) object: String,
-    /// One text for each field that differs.
+    /// A description of each field that differs.
     pub(crate) fields: Vec<String>,
 }
 
@@ -36,8 +36,8 @@ pub(crate) enum ChangeKind {
 }
 
 impl Change {
-    /// Returns an added or removed entry. For a binding it includes the arguments, which are part
-    /// of its identity. For a new user or permission it includes what the entry allows.
+    /// Describes an added or removed entry. A binding includes its arguments, which are part of its
+    /// identity, and a new user or permission includes what it grants.
     pub(super) fn of_entry(change: ChangeKind, kind: &Kind, entry: &Value) -> Self {
         let mut described = Self { kind: change, ..Self::removal(&kind.identify(entry)) };
         if change == ChangeKind::Added {
@@ -83,8 +83,7 @@ impl fmt::Display for Change {
     }
 }
 
-/// Compares all fields of all entries. The order of the entries and the format of the files do not
-/// matter.
+/// Compares every field of every entry, ignoring order and formatting.
 pub(crate) fn between_files(old: &Definitions, new: &Definitions) -> Vec<Change> {
     let mut changes = Vec::new();
     for kind in &KINDS {
@@ -110,7 +109,7 @@ pub(crate) fn between_files(old: &Definitions, new: &Definitions) -> Vec<Change>
     changes
 }
 
-/// The same entry in the other file. The arguments of a binding are part of its identity.
+/// Finds the same entry in the other file. A binding's arguments are part of its identity.
 fn counterpart(kind: &Kind, entry: &Value, other_file: &Index<'_>) -> Option<Value> {
     other_file
         .find(&kind.describe(entry))
@@ -129,7 +128,8 @@ fn changed_fields(kind: &Kind, old: &Value, new: &Value) -> Vec<String> {
         .collect()
 }
 
-/// A text such as `priority 1 -> 2`. A field that may contain a secret is only named.
+/// Returns a string such as `priority 1 -> 2`, or just the field name if a value might contain a
+/// secret.
 fn describe_field(key: &str, old: Option<&Value>, new: Option<&Value>) -> String {
     if key == "value" {
         return match changed_keys(old, new) {
@@ -146,8 +146,7 @@ fn describe_field(key: &str, old: Option<&Value>, new: Option<&Value>) -> String
     format!("{key} {old} -> {new}")
 }
 
-/// Returns the keys in which the values of a parameter differ. Returns `None` if they are not
-/// objects.
+/// Returns the keys that differ between two parameter values, or `None` if they aren't objects.
 fn changed_keys(old: Option<&Value>, new: Option<&Value>) -> Option<String> {
     let old = old.map_or(Some(BTreeMap::new()), pairs)?;
     let new = new.map_or(Some(BTreeMap::new()), pairs)?;
@@ -162,8 +161,7 @@ fn changed_keys(old: Option<&Value>, new: Option<&Value>) -> Option<String> {
     (!keys.is_empty() && !contains_secret(&keys)).then_some(keys)
 }
 
-/// Returns the fields of an entry in a form that does not depend on the version of RabbitMQ that
-/// exported it.
+/// Returns an entry's fields in a form that doesn't depend on which RabbitMQ version exported it.
 fn normalized(kind: &Kind, entry: &Value) -> Map<String, Value> {
     let mut fields = entry.as_object().cloned().unwrap_or_default();
     for value in fields.values_mut() {

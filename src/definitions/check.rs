@@ -1,4 +1,4 @@
-//! Checks a definitions file and lists all faults with their positions.
+//! Validates a definitions file and reports every problem with its position.
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
@@ -15,27 +15,28 @@ use super::{
 };
 use crate::error::{ErrorKind, Failure};
 use crate::profile::{InvalidProfile, Profile};
+use crate::system::units::count;
 use crate::system::yaml::{self, Diagnostic};
 use crate::text::Text;
 use crate::text::printable::one_line;
 
-/// More warnings than this are counted, not listed.
-const LISTED: usize = 20;
+/// Warnings beyond this many are only counted.
+const MAX_LISTED: usize = 20;
 
-/// The result of the check of a definitions file.
+/// The result of validating a definitions file.
 pub struct CheckedDefinitions {
     pub(crate) definitions: DefinitionsFile,
     pub(crate) content: Definitions,
-    /// Entries that RabbitMQ would refuse, and users that everyone can log in as.
-    pub(crate) mistakes: Vec<Diagnostic>,
+    /// Entries that RabbitMQ would reject, and users that anyone can log in as.
+    pub(crate) errors: Vec<Diagnostic>,
     warnings: Vec<Diagnostic>,
-    /// The complete list of plugins for the profile, if the profile lacks one that the definitions
-    /// need.
+    /// The full `plugins` list to suggest if the definitions need a plugin that the profile doesn't
+    /// enable.
     plugins: Option<Vec<String>>,
 }
 
 impl DefinitionsFile {
-    /// Reads the file and finds all faults that it would have on the profile's cluster.
+    /// Reads the file and validates it against the profile's cluster.
     ///
     /// # Errors
     /// The file cannot be read, is not a JSON object with definitions, or conflicts with `users`.
@@ -45,7 +46,7 @@ impl DefinitionsFile {
         self.examine_document(document, profile)
     }
 
-    /// Examines the text that the file will contain, like `examine`.
+    /// Like `examine`, but for content that hasn't been written to the file yet.
     pub(crate) fn examine_text(
         self,
         text: &str,
@@ -75,7 +76,7 @@ impl DefinitionsFile {
 
         let (errors, warnings) = faults.into_iter().partition(|fault| fault.is_error);
         Ok(CheckedDefinitions {
-            mistakes: locate(errors, &document),
+            errors: locate(errors, &document),
             warnings: locate(warnings, &document),
             content: self.selected(document),
             definitions: self,
@@ -83,8 +84,8 @@ impl DefinitionsFile {
         })
     }
 
-    /// Refuses entries for the profile's `users`. Otherwise the file and the profile would
-    /// overwrite each other.
+    /// Rejects entries for the profile's `users`, because the file and the profile would keep
+    /// overwriting each other.
     fn require_other_users(
         &self,
         profile: &Profile,
@@ -95,7 +96,7 @@ impl DefinitionsFile {
             for (index, entry) in document.entries(kind).enumerate() {
                 if let Some(user) = profile.users.iter().find(|user| entry[field] == user.name) {
                     let message = format!(
-                        "`{}` is also in `users` of the profile: keep it in one place",
+                        "`{}` is also in the profile's `users`; define it in only one place",
                         user.name
                     );
                     faults.push(Fault::error(format!("{kind}/{index}/{field}"), message));
@@ -111,33 +112,34 @@ impl DefinitionsFile {
 }
 
 impl CheckedDefinitions {
-    /// All mistakes that prevent the import, or `None` if the file can be imported.
+    /// Returns the errors that block the import, or `None` if there are none.
     pub(crate) fn failure(&self) -> Option<Failure> {
-        if self.mistakes.is_empty() {
+        if self.errors.is_empty() {
             return None;
         }
 
-        let failure = failure_with(&self.definitions.file, self.mistakes.clone());
+        let failure = failure_with(&self.definitions.file, self.errors.clone());
         let Some(plugins) = &self.plugins else { return Some(failure) };
         let setting = Text::setting(format!("plugins: [{}]", plugins.join(", ")));
         Some(failure.hint(setting.comment("in the profile")))
     }
 
-    /// Returns one line for each entry that RabbitMQ imports, but that does not work afterwards.
+    /// Returns one line for each entry that RabbitMQ would accept but that wouldn't work.
     pub(crate) fn warnings(&self) -> Vec<String> {
         let file = self.definitions.file.display();
         let mut lines = Vec::new();
-        for Diagnostic { position, path, message } in self.warnings.iter().take(LISTED) {
+        for Diagnostic { position, path, message } in self.warnings.iter().take(MAX_LISTED) {
             let line = position.map_or_else(String::new, |(line, _)| format!(":{line}"));
             lines.push(format!("`{file}{line}`: `{path}`: {}", one_line(message)));
         }
-        if self.warnings.len() > LISTED {
-            lines.push(format!("`{file}`: {} more warnings", self.warnings.len() - LISTED));
+        if self.warnings.len() > MAX_LISTED {
+            let more = count(self.warnings.len() - MAX_LISTED, "more warning");
+            lines.push(format!("`{file}`: {more}"));
         }
         lines
     }
 
-    /// Returns what the file defines, and how many entries are left out.
+    /// Summarizes what the file defines and how many entries are skipped.
     pub(crate) fn summary(&self) -> String {
         match self.content.left_out.summary() {
             Some(left_out) => format!("{}; {left_out}", self.content.summary()),
@@ -146,7 +148,7 @@ impl CheckedDefinitions {
     }
 
     /// # Errors
-    /// The file has mistakes. The error lists all of them.
+    /// The file is invalid. The error lists every problem.
     pub(crate) fn import(self) -> Result<Import, Failure> {
         if let Some(failure) = self.failure() {
             return Err(failure);
@@ -166,16 +168,17 @@ impl CheckedDefinitions {
         })
     }
 
-    /// Returns an import of the entries in `diff`, or `None` if the broker has all entries.
+    /// Returns an import of just the entries in `diff`, or `None` if the broker is up to date.
     ///
     /// # Errors
-    /// There is something to import, but the file has mistakes. The error lists all of them.
+    /// There is something to import, but the file is invalid. The error lists every problem.
     pub(crate) fn import_only(mut self, diff: DefinitionsDiff) -> Result<Option<Import>, Failure> {
         if diff.is_empty() {
             return Ok(None);
         }
 
-        // A list of all names would select nothing, and need half as much memory as the file.
+        // A filter that lists every name would do nothing, and would take half as much memory as
+        // the file.
         if diff.len() < KINDS.iter().map(|kind| self.content.document.count(kind.key)).sum() {
             let names = diff.names();
             self.content.keep(&names);
@@ -198,10 +201,11 @@ impl CheckedDefinitions {
         access::admissions(&self.content.document, self.definitions.administrator(), is_new)
     }
 
-    /// Returns the first import into volumes that have data, while no broker can report its queues.
+    /// Returns the first import onto volumes that already hold data, when no broker is running to
+    /// report its queues.
     ///
     /// # Errors
-    /// The file has mistakes. The error lists all of them.
+    /// The file is invalid. The error lists every problem.
     pub(crate) fn import_into_unknown(self) -> Result<Import, Failure> {
         let limits = self.content.limit_warnings();
         let mut import = self.import()?;
@@ -211,12 +215,12 @@ impl CheckedDefinitions {
     }
 }
 
-fn failure_with(file: &Path, mistakes: Vec<Diagnostic>) -> Failure {
-    let error = InvalidProfile { path: file.to_owned(), mistakes, warnings: Vec::new() };
+fn failure_with(file: &Path, errors: Vec<Diagnostic>) -> Failure {
+    let error = InvalidProfile { path: file.to_owned(), errors, warnings: Vec::new() };
     Failure::new(ErrorKind::InvalidProfile, error.to_string())
 }
 
-/// Adds line and column to each fault, and sorts by them.
+/// Adds a line and column to each fault, and sorts by position.
 fn locate(faults: Vec<Fault>, document: &DefinitionsDocument) -> Vec<Diagnostic> {
     let diagnostics = faults.into_iter().map(|fault| Diagnostic {
         position: position::find(document.text(), &fault.path),
@@ -238,7 +242,7 @@ fn readable_path(path: &str) -> String {
     readable.trim_start_matches('.').to_owned()
 }
 
-/// Finds kinds of definitions that are not lists, and entries without a field that identifies them.
+/// Finds sections that aren't lists, and entries that are missing an identifying field.
 fn find_malformed_entries(document: &DefinitionsDocument) -> Vec<Fault> {
     let missing_vhost = LazyCell::new(|| advise_on_missing_vhost(document));
 
@@ -260,19 +264,19 @@ fn find_malformed_entries(document: &DefinitionsDocument) -> Vec<Fault> {
     faults
 }
 
-/// An export of one virtual host has no `vhost` fields at all. If only some are missing, they were
-/// forgotten in a file that was written by hand.
+/// An export of a single virtual host has no `vhost` fields at all. If only some are missing, the
+/// file was written by hand and its author forgot them.
 fn advise_on_missing_vhost(document: &DefinitionsDocument) -> String {
     let entries = KINDS.iter().flat_map(|kind| document.entries(kind.key));
     let vhosts: BTreeSet<String> =
         entries.filter_map(|entry| Some(entry["vhost"].as_str()?.to_owned())).collect();
 
     match Vec::from_iter(vhosts).as_slice() {
-        [] => "expected text; export the whole broker, not one virtual host".to_owned(),
+        [] => "expected a virtual host; export the whole broker, not one virtual host".to_owned(),
         [only] => {
             let name = one_line(&Value::from(only.as_str()).to_string());
             format!("expected a virtual host; add `\"vhost\": {name}`")
         }
-        _ => "expected a virtual host; add `\"vhost\"` with its name".to_owned(),
+        _ => "expected a virtual host; add a `\"vhost\"` field".to_owned(),
     }
 }

@@ -39,13 +39,13 @@ pub(crate) const KINDS: [Kind; 10] = [
     ),
 ];
 
-/// The definitions file that a profile names, and which of its entries mqctl imports.
+/// A definitions file, and which of its entries to import.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DefinitionsFile {
     pub file: PathBuf,
     /// The profile's own user. It is not imported, because its password comes from the profile.
     pub excluded_user: String,
-    /// The names in `users` of the profile. A backup may have old passwords for them, or lack
+    /// The profile's `users`. A backup may contain outdated passwords for them, or be missing
     /// mqctl's tag.
     pub managed_users: Vec<String>,
     pub purpose: ImportPurpose,
@@ -54,20 +54,20 @@ pub struct DefinitionsFile {
     pub queue_types: QueueTypes,
 }
 
-/// An import of definitions, with the data that the plan shows.
+/// A pending import, with the details that the plan shows.
 #[derive(Debug)]
 pub struct Import {
     pub definitions: DefinitionsFile,
     pub summary: String,
     pub left_out: LeftOut,
-    /// The tags and the permission patterns of each user that the import adds or changes.
+    /// The tags and permission patterns of each user that the import adds or changes.
     pub access: Vec<String>,
-    /// What the import may do to existing messages and clients. The plan then needs the release's
-    /// name.
+    /// How the import could harm existing messages and clients. If set, the user has to confirm
+    /// with the release name.
     pub harm: Option<&'static str>,
-    /// Entries that the broker lacks or has with other values. `None` for the first import.
+    /// Entries that are missing or different on the broker. `None` for the first import.
     pub diff: Option<DefinitionsDiff>,
-    /// Problems of entries that RabbitMQ imports, but that do not work afterwards.
+    /// Warnings about entries that RabbitMQ accepts but that won't work.
     pub warnings: Vec<String>,
 }
 
@@ -76,8 +76,8 @@ impl Import {
     pub(crate) const LOST_ACCESS: &'static str = "clients may lose access";
 }
 
-/// One kind of definition: its key in the file, the word for one entry, and the fields that
-/// identify an entry.
+/// A kind of definition: its key in the file, its singular noun, and the fields that identify an
+/// entry.
 pub(crate) struct Kind {
     pub(crate) key: &'static str,
     pub(crate) word: &'static str,
@@ -85,9 +85,9 @@ pub(crate) struct Kind {
 }
 
 impl Kind {
-    /// Returns the kind and the identity of an entry, such as ``queue `/ orders` ``. Comparisons
-    /// use this text as a key, so names with spaces are quoted. So are those with a line break,
-    /// which would begin a line of a plan.
+    /// Returns an entry's kind and identity, such as ``queue `/ orders` ``. Comparisons use this
+    /// string as a key, so names with spaces are quoted. So are names with a line break, which
+    /// could otherwise forge a line in a plan.
     pub(super) fn describe(&self, entry: &Value) -> String {
         let mut identity = Vec::new();
         for field in self.identity {
@@ -98,7 +98,7 @@ impl Kind {
         format!("{} `{}`", self.word, identity.join(" "))
     }
 
-    /// A text such as `3 queues`.
+    /// Returns a string such as `3 queues`.
     pub(super) fn count(&self, number: usize) -> String {
         match self.word {
             "policy" if number != 1 => format!("{number} policies"),
@@ -111,19 +111,19 @@ const fn kind(key: &'static str, word: &'static str, identity: &'static [&'stati
     Kind { key, word, identity }
 }
 
-/// The definitions to import, without the entries that mqctl leaves out.
+/// The definitions to import, minus the entries that mqctl skips.
 pub struct Definitions {
     pub(crate) document: DefinitionsDocument,
     pub(crate) left_out: LeftOut,
     pub(super) left_out_names: BTreeSet<String>,
-    /// The user of the profile.
+    /// The profile's user.
     pub(super) own_user: String,
     pub(super) managed_users: Vec<String>,
 }
 
 impl fmt::Display for DefinitionsFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "definitions of {}", self.file.display())
+        write!(f, "definitions from {}", self.file.display())
     }
 }
 
@@ -155,19 +155,19 @@ impl DefinitionsFile {
         (!self.purpose.is_migration()).then_some(self.excluded_user.as_str())
     }
 
-    /// Returns `None` if the profile names no definitions file.
+    /// Returns `None` if the profile doesn't specify a definitions file.
     pub(crate) fn from_profile(profile: &Profile) -> Option<Self> {
         Some(Self::new(profile.definitions.clone()?, profile))
     }
 
-    /// Returns the definitions of the profile's file, to compare them with the brokers. If the file
-    /// cannot be read, mqctl prints a warning and skips the comparison.
+    /// Reads the profile's definitions for comparison with the brokers. If the file can't be read,
+    /// prints a warning and returns `None`.
     pub(crate) fn readable(profile: &Profile) -> Option<Definitions> {
         match Self::from_profile(profile)?.read() {
             Ok(definitions) => Some(definitions),
             Err(error) => {
                 output::print_warning(format!(
-                    "{error}; mqctl did not compare the brokers with this file"
+                    "{error}; skipped comparing this file with the brokers"
                 ));
                 None
             }
@@ -177,8 +177,8 @@ impl DefinitionsFile {
     /// Reads the entries to import.
     ///
     /// # Errors
-    /// The file cannot be read, or it is not a RabbitMQ export. The error names the position in the
-    /// file, but never the content. Exit code 65.
+    /// The file cannot be read or is not a RabbitMQ export. The error gives the position, but never
+    /// quotes the file. Exit code 65.
     pub fn read(&self) -> Result<Definitions, Failure> {
         Ok(self.selected(read_document(&self.file)?))
     }
@@ -194,7 +194,7 @@ impl DefinitionsFile {
     }
 }
 
-/// Reads all entries of a file. The errors are those of `DefinitionsFile::read`.
+/// Reads every entry in a file. Fails in the same way as `DefinitionsFile::read`.
 pub(crate) fn read_document(file: &Path) -> Result<DefinitionsDocument, Failure> {
     let text = input_file::read_text(file, input_file::Kind::Definitions)
         .map_err(|error| invalid(file, &reason(&error)))?;
@@ -207,11 +207,11 @@ pub(super) fn invalid(file: &Path, why: &str) -> Failure {
         .hint(export.comment("creates the file from running brokers"))
 }
 
-/// Returns the reason without the path, because the message already contains the path.
+/// Omits the path, which is already part of the message.
 fn reason(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::NotFound => "file not found".to_owned(),
-        // An error with an error code comes from the operating system. Its kind says enough.
+        // For an OS error, the kind says enough.
         kind if error.raw_os_error().is_some() => kind.to_string(),
         _ => error.to_string(),
     }
@@ -257,8 +257,8 @@ impl Definitions {
         }
     }
 
-    /// Returns whether the brokers' default decides the type of a queue, because neither its
-    /// arguments nor its virtual host name one.
+    /// Returns whether any queue falls back to the brokers' default type, because neither its
+    /// arguments nor its virtual host specify one.
     pub(crate) fn has_untyped_queues(&self) -> bool {
         let vhosts_with_type: Vec<Value> = self
             .document
@@ -272,7 +272,7 @@ impl Definitions {
         })
     }
 
-    /// Returns all definitions of an export, in an order that does not depend on the broker.
+    /// Returns everything in an export, in a deterministic order.
     pub(crate) fn sorted(document: impl Into<DefinitionsDocument>) -> Self {
         let mut document = document.into();
         restore_objects(&mut document);
@@ -288,7 +288,7 @@ impl Definitions {
         }
     }
 
-    /// Returns the text of a file, with sorted keys and one value on each line.
+    /// Pretty-prints the definitions with sorted keys.
     pub(crate) fn to_json_text(&self) -> serde_json::Result<Zeroizing<String>> {
         Ok(Zeroizing::new(serde_json::to_string_pretty(&self.document)? + "\n"))
     }
@@ -303,19 +303,19 @@ impl Definitions {
         self.document.entries("users").any(|user| user["name"] == name)
     }
 
-    /// Returns a text such as `1 virtual host, 2 users, 3 queues`.
+    /// Returns a string such as `1 virtual host, 2 users, 3 queues`.
     pub fn summary(&self) -> String {
         summarize(&|kind| self.document.count(kind))
     }
 
-    /// Returns the description of the entry at this position in the list of its kind.
+    /// Describes the entry at `position` in the list `key`.
     pub(super) fn describe(&self, key: &str, position: usize) -> Option<String> {
         let kind = KINDS.iter().find(|kind| kind.key == key)?;
         Some(kind.describe(&self.document.entries(key).nth(position)?))
     }
 
-    /// Returns the definitions that the broker's export lacks. An import reports success even if it
-    /// did not create the quorum queues.
+    /// Returns the definitions that are missing from the broker's export. An import reports success
+    /// even if it failed to create the quorum queues.
     pub(crate) fn missing(&self, exported: &DefinitionsDocument) -> Vec<String> {
         let mut missing = Vec::new();
         for kind in &KINDS {
@@ -332,8 +332,8 @@ impl Definitions {
 }
 
 impl DefinitionsDocument {
-    /// Returns a warning if this export lacks some of these queues, each given as virtual host and
-    /// name. RabbitMQ leaves out classic queues that do not run.
+    /// Returns a warning if any of these `[vhost, name]` queues are missing from this export.
+    /// RabbitMQ omits classic queues that aren't running.
     pub(crate) fn unexported_queues(&self, queues: &[[String; 2]]) -> Option<String> {
         if queues.is_empty() {
             return None;
@@ -351,15 +351,15 @@ impl DefinitionsDocument {
         }
 
         Some(format!(
-            "RabbitMQ does not export queues that do not run; declare them and their bindings \
-             again after an import: {}",
+            "RabbitMQ doesn't export queues that aren't running, so redeclare them and their \
+             bindings after an import: {}",
             named(&missing)
         ))
     }
 }
 
-/// Returns a text such as `2 users, 3 queues`. `count` returns the number of entries for the key of
-/// a kind.
+/// Returns a string such as `2 users, 3 queues`. `count` maps a kind's key to its number of
+/// entries.
 pub(crate) fn summarize(count: &dyn Fn(&str) -> usize) -> String {
     let mut parts = Vec::new();
     for kind in &KINDS {
@@ -372,7 +372,7 @@ pub(crate) fn summarize(count: &dyn Fn(&str) -> usize) -> String {
 }
 
 /// Turns lists of pairs back into objects. Before 4.2.6, `rabbitmqctl export_definitions` prints
-/// some objects in this form. An import refuses such an operator policy, and stores such a global
+/// some objects that way. An import rejects an operator policy in that form, and stores a global
 /// parameter as a list.
 fn restore_objects(document: &mut DefinitionsDocument) {
     let exported_by = document.version().and_then(|version| Version::parse(version).ok());
@@ -391,8 +391,8 @@ fn restore_objects(document: &mut DefinitionsDocument) {
     }
 }
 
-/// Removes an undefined default queue type. RabbitMQ 3.11 to 3.13 export it for a virtual host that
-/// has no default queue type, and 4.0 refuses it.
+/// RabbitMQ 3.11 to 3.13 export an undefined default queue type for a virtual host that has none,
+/// and 4.0 rejects it.
 fn remove_undefined_queue_type(vhost: &mut Value) {
     const KEY: &str = "default_queue_type";
     for pointer in ["", "/metadata"] {
@@ -406,8 +406,8 @@ fn remove_undefined_queue_type(vhost: &mut Value) {
     }
 }
 
-/// Returns whether a broker's export may lack this entry. Brokers create some entries themselves,
-/// and delete others when nothing uses them.
+/// Returns whether it's normal for an export not to include this entry. Brokers create some entries
+/// themselves, and delete others once they're unused.
 fn may_be_missing(kind: &Kind, entry: &Value) -> bool {
     match kind.key {
         "exchanges" => {

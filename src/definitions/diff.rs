@@ -1,5 +1,5 @@
-//! Finds the entries of a definitions file that a broker lacks or has with other values. An upgrade
-//! imports only these entries.
+//! Finds the entries in a definitions file that are missing or different on a broker. An upgrade
+//! imports only those.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,35 +14,34 @@ use crate::rabbitmq::versions::Series;
 use crate::rabbitmq::well_known_passwords::{self, HashFault};
 use crate::system::units::named;
 
-/// More entries than this are counted, not listed.
-const LISTED: usize = 20;
+/// Entries beyond this many are only counted.
+const MAX_LISTED: usize = 20;
 
-/// The names of the entries that an import would add or change.
+/// The entries that an import would add or change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DefinitionsDiff {
     added: Vec<Change>,
     changed: Vec<Change>,
-    /// Existing queues and exchanges with other properties, which no import can change.
+    /// Existing queues and exchanges with different properties, which an import can't change.
     conflicts: Vec<Change>,
-    /// Existing permissions of the profile's user that the file restricts. An import leaves them as
-    /// they are.
+    /// Permissions of the profile's user that the file would restrict. An import leaves them alone.
     kept: Vec<Change>,
-    /// Existing users whose password and tags come from `users` of the profile. An import leaves
-    /// them as they are.
+    /// Existing users whose password and tags come from the profile's `users`. An import leaves
+    /// them alone.
     managed: Vec<Change>,
     /// A warning for each added or changed policy that can delete existing messages.
     limits: Vec<String>,
-    /// A line for each user and permission that is added or changed, and for what these users keep.
+    /// A line for each added or changed user and permission, and for the access those users keep.
     access: Vec<String>,
-    /// Permissions that may refuse what their user can do now.
+    /// Permissions that might deny something their user can currently do.
     restricted: Vec<Identity>,
-    /// A warning for each of `restricted` whose user is connected.
+    /// A warning for each entry in `restricted` whose user is connected.
     cut_off: Vec<String>,
 }
 
 impl DefinitionsDiff {
-    /// Compares the kinds of definitions that `exported` contains. An export contains all kinds,
-    /// but the status of a broker contains only some.
+    /// Compares only the kinds that `exported` contains. A real export contains every kind, but a
+    /// broker's status includes just a few.
     pub(crate) fn for_restore(content: &Definitions, exported: &DefinitionsDocument) -> Self {
         // An import into 3.10 does not change the default queue type of an existing virtual host.
         let can_change_vhosts = exported.version().and_then(Series::parse) >= Series::parse("4.0");
@@ -57,8 +56,8 @@ impl DefinitionsDiff {
                 }
 
                 // The bindings of a headers exchange differ only in their arguments.
-                let namesakes = index.find(&kind.describe(&entry));
-                let existing = namesakes
+                let candidates = index.find(&kind.describe(&entry));
+                let existing = candidates
                     .iter()
                     .find(|other| kind.key != "bindings" || has_same_properties(&entry, other));
 
@@ -125,7 +124,7 @@ impl DefinitionsDiff {
         };
         self.access.push(line);
 
-        if access::may_take_access(kind, desired, existing) {
+        if access::may_revoke_access(kind, desired, existing) {
             self.restricted.push(kind.identify(desired));
         }
     }
@@ -134,19 +133,19 @@ impl DefinitionsDiff {
         !self.restricted.is_empty()
     }
 
-    /// Finds the restricted permissions that clients use.
+    /// Records which of the restricted permissions are in use.
     pub(crate) fn consider(&mut self, connections: &Connections) {
         for permission in &self.restricted {
             if let Some(clients) = permission.clients()
                 && let Some(usage) = connections.describe_use(&clients)
             {
                 let name = &permission.description;
-                self.cut_off.push(format!("{name} may allow less than before, and {usage}"));
+                self.cut_off.push(format!("{name} may become more restrictive, and {usage}"));
             }
         }
     }
 
-    /// Returns what the import may do to messages and clients, in a few words.
+    /// Summarizes how the import could harm messages and clients.
     pub(crate) fn harm(&self) -> Option<&'static str> {
         match (self.limits.is_empty(), self.cut_off.is_empty()) {
             (true, true) => None,
@@ -156,13 +155,13 @@ impl DefinitionsDiff {
         }
     }
 
-    /// Returns whether a policy of the file may delete messages or queues.
+    /// Returns whether a policy in the file may delete messages or queues.
     pub(crate) fn adds_limits(&self) -> bool {
         !self.limits.is_empty()
     }
 
     /// Returns the reasons for `harm`.
-    pub(crate) fn harm_warnings(&self) -> Vec<String> {
+    pub(crate) fn risk_warnings(&self) -> Vec<String> {
         [&self.limits[..], &self.cut_off].concat()
     }
 
@@ -183,19 +182,18 @@ impl DefinitionsDiff {
         objects(&self.conflicts)
     }
 
-    /// Returns the warnings about differences that remain after the import, and about messages that
-    /// it may delete.
+    /// Warns about differences that will remain after the import, and about messages it may delete.
     pub(crate) fn warnings(&self) -> Vec<String> {
         let remaining = [
-            (&self.conflicts, "RabbitMQ keeps the type and the arguments of the existing"),
+            (&self.conflicts, "RabbitMQ will keep the type and arguments of the existing"),
             (
                 &self.kept,
-                "the file would restrict the user of the profile, so mqctl keeps the existing",
+                "the file would restrict the profile's user, so mqctl will keep the existing",
             ),
             (
                 &self.managed,
-                "`users` of the profile sets the password and the tags, so mqctl keeps the \
-                 existing",
+                "the password and tags come from the profile's `users`, so mqctl will keep \
+                 the existing",
             ),
         ];
 
@@ -205,11 +203,11 @@ impl DefinitionsDiff {
                 warnings.push(format!("{reason} {}", named(&objects(changes))));
             }
         }
-        warnings.extend(self.harm_warnings());
+        warnings.extend(self.risk_warnings());
         warnings
     }
 
-    /// Returns all differences, also those that no import removes.
+    /// Returns all differences, including those that an import can't resolve.
     pub(crate) fn into_changes(self) -> Vec<Change> {
         let lists = [self.added, self.changed, self.conflicts, self.kept, self.managed];
         lists.into_iter().flatten().collect()
@@ -228,33 +226,34 @@ impl DefinitionsDiff {
         self.added.iter().chain(&self.changed).map(|change| change.object.clone()).collect()
     }
 
-    /// Returns the entries that the broker lacks, and the entries that it has with other values.
+    /// Summarizes the missing entries and the changed entries, in that order.
     pub(crate) fn summaries(&self) -> [Option<String>; 2] {
         [&self.added, &self.changed].map(|changes| {
             let mut names = objects(changes);
-            if names.len() > LISTED {
-                names.truncate(LISTED);
-                names.push(format!("{} more", changes.len() - LISTED));
+            if names.len() > MAX_LISTED {
+                names.truncate(MAX_LISTED);
+                names.push(format!("{} more", changes.len() - MAX_LISTED));
             }
             (!names.is_empty()).then(|| names.join(", "))
         })
     }
 
-    /// Returns one line for each entry: `+ policy …` for a new entry, `~ policy …` for a changed
-    /// one. Users and permissions are left out: they are in `access`, which is never shortened.
+    /// Returns one line per entry: `+ policy …` if it's new, `~ policy …` if it changed. Users and
+    /// permissions go in `access` instead, which is never truncated.
     pub(crate) fn lines(&self) -> Vec<String> {
         let changes: Vec<&Change> =
             self.added.iter().chain(&self.changed).filter(|change| !is_access(change)).collect();
 
-        let mut lines: Vec<String> = changes.iter().take(LISTED).map(ToString::to_string).collect();
-        if changes.len() > LISTED {
-            lines.push(format!("and {} more", changes.len() - LISTED));
+        let mut lines: Vec<String> =
+            changes.iter().take(MAX_LISTED).map(ToString::to_string).collect();
+        if changes.len() > MAX_LISTED {
+            lines.push(format!("and {} more", changes.len() - MAX_LISTED));
         }
         lines
     }
 }
 
-/// Whether the change is that of a user or a permission.
+/// Whether the change affects a user or a permission.
 fn is_access(change: &Change) -> bool {
     KINDS.iter().any(|kind| kind.grants_access() && kind.key == change.list)
 }
@@ -263,7 +262,7 @@ fn objects(changes: &[Change]) -> Vec<String> {
     changes.iter().map(|change| change.object.clone()).collect()
 }
 
-/// Returns whether each virtual host or each queue has this entry, so that exports leave it out.
+/// Returns whether exports omit this entry because every virtual host or queue has it.
 fn is_implicit(kind: &Kind, entry: &Value) -> bool {
     match kind.key {
         "exchanges" => entry["name"].as_str().is_some_and(is_built_in),
@@ -272,7 +271,7 @@ fn is_implicit(kind: &Kind, entry: &Value) -> bool {
     }
 }
 
-/// Returns the entry of the file, with the broker's values for the fields that the file leaves out.
+/// Returns the file's entry, with any omitted fields filled in from the broker.
 fn completed(desired: &Value, existing: &Value) -> Value {
     let fields = [existing, desired].into_iter().filter_map(Value::as_object).flatten();
     Value::Object(fields.map(|(key, value)| (key.clone(), value.clone())).collect())
@@ -296,8 +295,8 @@ fn differs(kind: &Kind, desired: &Value, existing: &Value) -> bool {
         .any(|field| !desired[*field].is_null() && !is_same(&desired[*field], &existing[*field]))
 }
 
-/// Compares two queues, exchanges or bindings. Some versions of RabbitMQ add the type of a queue to
-/// its arguments.
+/// Compares two queues, exchanges or bindings. Some RabbitMQ versions add the queue type to the
+/// arguments.
 pub(super) fn has_same_properties(desired: &Value, existing: &Value) -> bool {
     let (desired_type, desired_arguments) = type_and_arguments(desired);
     let (existing_type, existing_arguments) = type_and_arguments(existing);
@@ -331,13 +330,13 @@ fn user_differs(desired: &Value, existing: &Value) -> bool {
     has_other_hash || has_other_tags
 }
 
-/// The hash without the white space that base64 allows.
+/// Returns the hash without the whitespace that base64 allows.
 fn password_hash(user: &Value) -> Option<String> {
     Some(user["password_hash"].as_str()?.split_ascii_whitespace().collect())
 }
 
-/// Returns whether the user exists with another password than the plain one in the file. mqctl
-/// cannot compute MD5.
+/// Returns whether the user's current password differs from the plaintext one in the file. MD5
+/// hashes are skipped, because mqctl can't compute them.
 fn plain_password_differs(desired: &Value, existing: &Value) -> bool {
     let Some(password) = desired["password"].as_str().filter(|password| !password.is_empty())
     else {
@@ -348,23 +347,24 @@ fn plain_password_differs(desired: &Value, existing: &Value) -> bool {
         && !well_known_passwords::has_password(existing, None, password)
 }
 
-/// Returns the tags of a user. Old exports have a text with commas instead of a list.
+/// Returns a user's tags. Old exports use a comma-separated string instead of a list.
 pub(super) fn tags(user: &Value) -> BTreeSet<&str> {
     let list = user["tags"].as_array().into_iter().flatten().filter_map(Value::as_str);
     let text = user["tags"].as_str().into_iter().flat_map(|tags| tags.split(','));
     list.chain(text).map(str::trim).filter(|tag| !tag.is_empty()).collect()
 }
 
-/// Returns whether the file names another default queue type for a virtual host. Nothing else is
-/// compared, because 4.3.6 resets that type if it imports an existing virtual host without one.
+/// Returns whether the file specifies a different default queue type for a virtual host. Nothing
+/// else is compared, because 4.3.6 resets the type when it imports an existing virtual host without
+/// one.
 fn default_queue_type_differs(desired: &Value, existing: &Value) -> bool {
     const KEY: &str = "default_queue_type";
-    // 4.0 exports the type that a virtual host inherits from the broker outside of the metadata.
+    // When the type is inherited from the broker, 4.0 exports it outside the metadata.
     let existing = existing["metadata"][KEY].as_str().or(existing[KEY].as_str());
     desired["metadata"][KEY].as_str().is_some_and(|desired| existing != Some(desired))
 }
 
-/// Compares a value of a file with the form in which a broker exports it.
+/// Compares a value from a file with its exported form.
 pub(super) fn is_same(value: &Value, exported: &Value) -> bool {
     let (Some(fields), Some(exported_fields)) = (pairs(value), pairs(exported)) else {
         return value == exported || is_exported_as(value, exported);
@@ -375,8 +375,8 @@ pub(super) fn is_same(value: &Value, exported: &Value) -> bool {
         })
 }
 
-/// Returns whether `rabbitmqctl` exports the value as this text: `[104, 105]` as "hi" on 4.3.6,
-/// `null` as "null" on 3.10.
+/// Returns whether `rabbitmqctl` exports the value as this string. `[104, 105]` becomes "hi" on
+/// 4.3.6, and `null` becomes "null" on 3.10.
 fn is_exported_as(value: &Value, exported: &Value) -> bool {
     let Some(text) = exported.as_str() else { return false };
     *value == text.chars().map(u32::from).collect::<Value>() || (value.is_null() && text == "null")
@@ -433,7 +433,7 @@ mod tests {
         assert_eq!(
             changes(&entry(1, "", &json!(""), ""), &existing),
             [""; 0],
-            "no hash is no other password"
+            "an empty hash is not a password change"
         );
         let changed = [
             r#"~ user `shop`: tags none -> ["monitoring"]"#,
@@ -508,7 +508,7 @@ mod tests {
         assert_eq!(changes(&parameter(json!({"list": [104], "none": null})), &existing).len(), 1);
     }
 
-    /// Without this, mqctl would plan the same import again and again.
+    /// Otherwise mqctl would plan the same import on every run.
     #[test]
     fn treats_pairs_and_objects_as_equal() {
         let parameters = |global: &Value, limits: &Value| {

@@ -1,6 +1,5 @@
-//! The JSON text of a definitions file or of an export, whose entries are parsed one at a time. A
-//! parsed queue needs ten times the memory of its text, and a cluster may have tens of thousands of
-//! queues.
+//! A definitions file or export, kept as raw JSON and parsed one entry at a time. A parsed queue
+//! takes ten times as much memory as its JSON, and a cluster can have tens of thousands of queues.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
@@ -18,14 +17,14 @@ use super::{KINDS, Kind};
 #[derive(Default)]
 pub struct DefinitionsDocument {
     text: Zeroizing<String>,
-    /// The entries by the key of their kind.
+    /// The entries, keyed by kind.
     lists: BTreeMap<String, Vec<Entry>>,
-    /// All other fields, such as the version of the broker.
+    /// All other fields, such as the broker version.
     pub(super) fields: Map<String, Value>,
 }
 
 enum Entry {
-    /// The position of the entry in the text.
+    /// The entry's byte range in `text`.
     Unchanged(Range<usize>),
     Changed(Box<Value>),
 }
@@ -43,7 +42,7 @@ impl Entry {
 
 impl DefinitionsDocument {
     /// # Errors
-    /// The text is not a JSON object. The error names the position, but never the content.
+    /// The input is not a JSON object. The error gives the position, but never quotes the input.
     pub(crate) fn parse(text: Zeroizing<String>) -> Result<Self, String> {
         if let Ok(document) = Self::split(&text) {
             return Ok(Self { text, ..document });
@@ -57,7 +56,7 @@ impl DefinitionsDocument {
         }
     }
 
-    /// Finds the entries in the text, and checks that each of them can be parsed.
+    /// Locates the entries and checks that each one parses.
     fn split(text: &str) -> serde_json::Result<Self> {
         let mut document = Self::default();
         for (key, value) in serde_json::from_str::<BTreeMap<String, &RawValue>>(text)? {
@@ -78,7 +77,7 @@ impl DefinitionsDocument {
         Ok(document)
     }
 
-    /// Returns the text as it was read.
+    /// Returns the original JSON.
     pub(super) fn text(&self) -> &str {
         &self.text
     }
@@ -123,7 +122,7 @@ impl DefinitionsDocument {
         }
     }
 
-    /// Sorts the entries by name. Bindings of the same name differ in their arguments.
+    /// Sorts the entries by name, then by arguments, since bindings can share a name.
     pub(super) fn sort(&mut self, kind: &Kind) {
         if let Some(list) = self.lists.get_mut(kind.key) {
             list.sort_by_cached_key(|entry| {
@@ -141,14 +140,14 @@ impl DefinitionsDocument {
         Index { document: self, kind, hasher, positions }
     }
 
-    /// Returns all entries at once.
+    /// Parses the whole document into memory.
     pub(crate) fn to_map(&self) -> Map<String, Value> {
         let lists = self.lists.keys().map(|kind| (kind.clone(), self.entries(kind).collect()));
         self.fields.clone().into_iter().chain(lists).collect()
     }
 }
 
-/// A field of an entry, or an empty text if it is missing or has another type.
+/// Returns a field, or an empty string if it's missing or not a string.
 pub(super) fn text_field<'a>(entry: &'a Value, field: &str) -> &'a str {
     entry[field].as_str().unwrap_or_default()
 }
@@ -166,7 +165,7 @@ impl From<&Value> for DefinitionsDocument {
     }
 }
 
-/// Writes the fields and the lists with sorted keys.
+/// Serializes with sorted keys.
 impl Serialize for DefinitionsDocument {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let keys: BTreeMap<&str, Field<'_>> = self
@@ -179,7 +178,7 @@ impl Serialize for DefinitionsDocument {
     }
 }
 
-/// The value of one key of a document.
+/// The value of one top-level key.
 struct Field<'a>(&'a DefinitionsDocument, &'a str);
 
 impl Serialize for Field<'_> {
@@ -192,19 +191,18 @@ impl Serialize for Field<'_> {
     }
 }
 
-/// Finds the entries of one kind by name. It stores hashes, because the names need as much memory
-/// as the text.
+/// Looks up entries of one kind by name. It stores hashes, because the names would take as much
+/// memory as the JSON itself.
 pub(super) struct Index<'a> {
     document: &'a DefinitionsDocument,
     kind: &'a Kind,
     hasher: RandomState,
-    /// The hash of the name and the position in the list, sorted.
+    /// Sorted pairs of name hash and list index.
     positions: Vec<(u64, usize)>,
 }
 
 impl Index<'_> {
-    /// Returns the entries that `Kind::describe` gives this name. Only bindings can have the same
-    /// name.
+    /// Returns the entries with this `Kind::describe` name. Only bindings can share a name.
     pub(super) fn find(&self, name: &str) -> Vec<Value> {
         let list = self.document.list(self.kind.key);
         let hash = self.hasher.hash_one(name);

@@ -1,6 +1,6 @@
-//! Finds all faults of a definitions file before a broker reads it. Entries that RabbitMQ would
-//! refuse and users that everyone can log in as are errors. Entries that RabbitMQ imports, but that
-//! do not work afterwards, are warnings.
+//! Finds the problems in a definitions file before it reaches a broker. Entries that RabbitMQ would
+//! reject, and users that anyone can log in as, are errors. Entries that import but won't work are
+//! warnings.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -16,10 +16,10 @@ use crate::profile::helm::chart_change::BUILTIN_PLUGINS;
 use crate::rabbitmq::versions::Series;
 use crate::system::yaml::walk;
 
-/// The newest series of which mqctl knows what it refuses.
-const NEWEST_EXAMINED: Series = Series(4, 3);
+/// The newest series whose restrictions mqctl knows.
+const NEWEST_KNOWN: Series = Series(4, 3);
 
-/// One fault and the path of its value, such as `queues/3/arguments`.
+/// A problem and the path to the offending value, such as `queues/3/arguments`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Fault {
     pub(super) path: String,
@@ -37,15 +37,15 @@ impl Fault {
     }
 }
 
-/// The check of one file against the profile's brokers, with the faults that it has found so far.
+/// Checks one file against the profile's brokers, collecting faults as it goes.
 struct Checker<'a> {
     content: &'a DefinitionsDocument,
     own_user: &'a str,
     filter: &'a ImportFilter<'a>,
-    /// `None` if the image's tag contains no version.
+    /// `None` if the image tag doesn't include a version.
     series: Option<Series>,
-    /// The enabled plugins. For an external chart, all values of the profile as one text, because
-    /// any of them may name a plugin.
+    /// The enabled plugins. For an external chart, this is all of the profile's values as one
+    /// string, since any of them could enable a plugin.
     plugins: Vec<String>,
     /// Whether the profile lists all plugins, as it does for the built-in chart.
     lists_plugins: bool,
@@ -53,8 +53,7 @@ struct Checker<'a> {
     missing_plugins: BTreeSet<&'static str>,
 }
 
-/// Returns all faults, and the complete list for `plugins` if the profile lists plugins and lacks
-/// some.
+/// Returns all faults, plus a corrected `plugins` list if the profile's list is incomplete.
 pub(super) fn find(
     content: &DefinitionsDocument,
     own_user: &str,
@@ -105,7 +104,7 @@ impl<'a> Checker<'a> {
     }
 
     fn series(&self) -> Series {
-        self.series.unwrap_or(NEWEST_EXAMINED)
+        self.series.unwrap_or(NEWEST_KNOWN)
     }
 
     fn names(&self, kind: &str) -> HashSet<String> {
@@ -132,10 +131,10 @@ impl<'a> Checker<'a> {
         self.faults.push(Fault::warning(path, text));
     }
 
-    /// Adds an error if the image has a known version that mqctl's tables cover. For other images
-    /// adds a warning, because RabbitMQ may accept the value.
+    /// Reports an error if mqctl's tables cover the image's version. Otherwise it's only a warning,
+    /// because RabbitMQ might accept the value.
     fn refused(&mut self, path: String, text: String) {
-        let is_error = self.series.is_some_and(|series| series <= NEWEST_EXAMINED);
+        let is_error = self.series.is_some_and(|series| series <= NEWEST_KNOWN);
         self.faults.push(Fault { path, text, is_error });
     }
 
@@ -147,8 +146,8 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// Reports entries whose virtual host is not in the file. Every broker has the virtual host
-    /// `/`, so the file may lack that one.
+    /// Reports entries whose virtual host is not in the file. `/` is exempt, because every broker
+    /// has it.
     fn check_virtual_hosts(&mut self) {
         let vhosts = self.names("vhosts");
         for kind in KINDS.iter().filter(|kind| kind.identity.contains(&"vhost")) {
@@ -156,7 +155,7 @@ impl<'a> Checker<'a> {
                 let vhost = text_field(&entry, "vhost");
                 if vhost != "/" && !vhosts.contains(vhost) {
                     let text =
-                        format!("virtual host `{vhost}` is not in the file: add it to `vhosts`");
+                        format!("virtual host `{vhost}` is not in the file; add it to `vhosts`");
                     self.error(format!("{}/{index}/vhost", kind.key), text);
                 }
             }
@@ -169,7 +168,8 @@ impl<'a> Checker<'a> {
             let user = text_field(&permission, "user");
             if user != self.own_user && !users.contains(user) {
                 let text = format!(
-                    "user `{user}` is not in the file: add it to `users`, or delete the permission"
+                    "user `{user}` is not in the file; add it to `users`, or remove the \
+                     permission"
                 );
                 self.error(format!("{kind}/{index}/user"), text);
             }
@@ -177,7 +177,7 @@ impl<'a> Checker<'a> {
     }
 
     fn check_parameters(&mut self) {
-        // This saves parsing all queues.
+        // Avoid parsing every queue when there's nothing to check.
         if self.content.count("parameters") == 0 {
             return;
         }
@@ -196,8 +196,8 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// Warns if the file lacks a queue that a shovel uses. A shovel to another broker uses queues
-    /// of that broker, so only local addresses are checked.
+    /// Warns if a shovel uses a queue that's not in the file. Only local URIs are checked, since a
+    /// remote broker has its own queues.
     fn check_shovel(&mut self, index: usize, name: &str, shovel: &Value, queues: &HashSet<String>) {
         for (side, action) in [("src", "reads from"), ("dest", "writes to")] {
             let uri = &shovel["value"][format!("{side}-uri")];
@@ -236,9 +236,9 @@ impl<'a> Checker<'a> {
             }
             if !removed.is_empty() {
                 let text = format!(
-                    "{subject}: RabbitMQ 4.0 removed mirrored queues and refuses {}; delete these \
-                     keys, and use quorum queues: `\"arguments\": {{\"x-queue-type\": \
-                     \"quorum\"}}`",
+                    "{subject}: RabbitMQ 4.0 removed mirrored queues and rejects {}; remove \
+                     the mirroring keys and use quorum queues: `\"arguments\": \
+                     {{\"x-queue-type\": \"quorum\"}}`",
                     removed.join(", ")
                 );
                 self.refused(path, text);
@@ -277,16 +277,15 @@ impl<'a> Checker<'a> {
             let kind = arguments["x-queue-type"].as_str().unwrap_or("classic");
             if !matches!(kind, "classic" | "quorum" | "stream") {
                 let text = format!(
-                    "queue `{name}`: expected the type classic, quorum or stream, found `{kind}`"
+                    "queue `{name}`: expected type classic, quorum or stream, found `{kind}`"
                 );
                 self.refused(format!("{path}/x-queue-type"), text);
             }
 
             for &key in known::refused_arguments(kind) {
                 if !arguments[key].is_null() {
-                    let text = format!(
-                        "queue `{name}`: RabbitMQ refuses `{key}` for a {kind} queue; delete it"
-                    );
+                    let text =
+                        format!("queue `{name}`: {kind} queues don't support `{key}`; remove it");
                     self.refused(format!("{path}/{key}"), text);
                 }
             }
@@ -312,8 +311,8 @@ impl<'a> Checker<'a> {
             }
         }
 
-        let problem = "neither durable nor exclusive, which new versions of RabbitMQ refuse: mqctl \
-                       leaves it out";
+        let problem = "neither durable nor exclusive, which recent RabbitMQ versions reject, so mqctl \
+             will skip it";
         self.warn_once("queues", &transient, problem);
     }
 
@@ -333,12 +332,12 @@ impl<'a> Checker<'a> {
             }
         }
 
-        let problem = "not in the file, so mqctl leaves out the binding to it";
+        let problem = "not in the file, so mqctl will skip the binding to it";
         self.warn_once("bindings", &dangling, problem);
     }
 
-    /// Reports `null` in the arguments of an entry or in the definition of a policy. RabbitMQ
-    /// aborts the import with `null_not_allowed` and does not name the entry. Source:
+    /// Reports `null` in an entry's arguments or a policy's definition. RabbitMQ aborts the import
+    /// with `null_not_allowed` without saying which entry caused it. Source:
     /// `rabbit_misc:to_amqp_table`.
     fn check_nulls(&mut self) {
         for kind in &KINDS {
@@ -349,7 +348,7 @@ impl<'a> Checker<'a> {
                     values.iter().find(|(path, value)| path[0] == field && value.is_null())
                 {
                     let text = format!(
-                        "{}: RabbitMQ refuses `null`; write a value, or delete the key",
+                        "{}: RabbitMQ rejects `null`; set a value or remove the key",
                         kind.describe(&entry)
                     );
                     self.error(format!("{}/{index}/{}", kind.key, path.join("/")), text);
@@ -358,8 +357,8 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// Adds one warning for all of these entries, because an export of a busy broker has hundreds
-    /// of them.
+    /// Adds a single warning for all of these entries, because an export from a busy broker
+    /// contains hundreds.
     fn warn_once(&mut self, kind: &str, entries: &[(usize, String)], problem: &str) {
         let Some(((index, name), others)) = entries.split_first() else { return };
 
@@ -370,7 +369,7 @@ impl<'a> Checker<'a> {
         self.warn(format!("{kind}/{index}"), text);
     }
 
-    /// Reports `word`, a policy key, an exchange type or a component, unless the brokers accept it.
+    /// Reports `word` (a policy key, exchange type or component) unless the brokers accept it.
     fn require(&mut self, path: String, subject: &str, word: &str, support: Support) {
         match support {
             Support::Yes => {}
@@ -380,24 +379,25 @@ impl<'a> Checker<'a> {
                 }
                 self.missing_plugins.insert(plugin);
                 let text = format!(
-                    "{subject} needs the plugin `{plugin}`, which the profile does not enable"
+                    "{subject} requires the plugin `{plugin}`, which the profile does not enable"
                 );
                 self.faults.push(Fault { path, text, is_error: self.lists_plugins });
             }
             Support::Added(since) => {
-                let text = format!("{subject}: `{word}` needs RabbitMQ {since} or later");
+                let text = format!("{subject}: `{word}` requires RabbitMQ {since} or later");
                 self.refused(path, text);
             }
             Support::Removed(since) => {
                 let text = format!("{subject}: RabbitMQ {since} removed `{word}`; delete it");
                 self.refused(path, text);
             }
-            Support::Unfamiliar => {
+            Support::Unknown => {
                 // Plugins are named after their type: `rabbitmq_lvc_exchange` provides `x-lvc`.
                 let stem = word.trim_start_matches("x-").replace('-', "_");
                 if !self.plugins.iter().any(|enabled| enabled.contains(&stem)) {
                     let text = format!(
-                        "{subject}: the import fails unless a plugin provides the type `{word}`"
+                        "{subject}: the import will fail unless a plugin provides the type \
+                         `{word}`"
                     );
                     self.warn(path, text);
                 }

@@ -1,25 +1,24 @@
-//! The definitions that RabbitMQ is known to refuse, and the plugins that some of them need. The
-//! broker judges the rest, because any plugin can add exchange types and policy keys.
+//! Definitions that RabbitMQ is known to reject or that require a plugin. Everything else is left
+//! to the broker, because any plugin can add exchange types and policy keys.
 //!
-//! Source: the registries of RabbitMQ 3.10.8, 4.0.5 and 4.3.6 (`rabbit_registry:register`,
-//! `capabilities/0` of the queue types).
+//! Source: the registries in RabbitMQ 3.10.8, 4.0.5 and 4.3.6 (`rabbit_registry:register`, and each
+//! queue type's `capabilities/0`).
 
 use crate::rabbitmq::versions::Series;
 
-/// Whether RabbitMQ accepts a policy key, an exchange type or the component of a parameter.
+/// Whether RabbitMQ accepts a policy key, exchange type or parameter component.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Support {
-    /// mqctl knows no reason for a refusal.
+    /// Accepted, as far as mqctl knows.
     Yes,
-    /// RabbitMQ accepts it if a plugin is enabled whose name contains `stem`. `plugin` is the one
-    /// that mqctl suggests.
+    /// Requires a plugin whose name contains `stem`. `plugin` is the one to suggest.
     Plugin { stem: &'static str, plugin: &'static str },
-    /// RabbitMQ refuses it before this series.
+    /// Rejected before this series.
     Added(Series),
-    /// RabbitMQ refuses it since this series.
+    /// Rejected from this series on.
     Removed(Series),
-    /// It is a typo, or belongs to a plugin that mqctl doesn't know.
-    Unfamiliar,
+    /// Either a typo or part of a plugin that mqctl doesn't know.
+    Unknown,
 }
 
 const V3_11: Series = Series(3, 11);
@@ -27,7 +26,7 @@ const V4_0: Series = Series(4, 0);
 const V4_1: Series = Series(4, 1);
 const V4_3: Series = Series(4, 3);
 
-/// The policy keys of mirrored queues, which RabbitMQ 4.0 removed.
+/// The policy keys for mirrored queues, which RabbitMQ 4.0 removed.
 const MIRRORING: [&str; 6] = [
     "ha-mode",
     "ha-params",
@@ -57,7 +56,7 @@ pub(super) fn policy_key(key: &str, series: Series) -> Support {
     }
 }
 
-/// Returns whether RabbitMQ accepts runtime parameters of this component.
+/// Returns whether RabbitMQ accepts runtime parameters for this component.
 pub(super) fn component(name: &str) -> Support {
     match name {
         "shovel" => SHOVEL,
@@ -79,11 +78,11 @@ pub(super) fn exchange_type(name: &str, series: Series) -> Support {
         "x-federation-upstream" => FEDERATION,
         "x-local-random" if series < V4_0 => Support::Added(V4_0),
         "direct" | "fanout" | "topic" | "headers" | "x-local-random" => Support::Yes,
-        _ => Support::Unfamiliar,
+        _ => Support::Unknown,
     }
 }
 
-/// Returns the arguments that this queue type refuses, although other queue types accept them.
+/// Returns the arguments that this queue type rejects but others accept.
 pub(super) fn refused_arguments(queue_type: &str) -> &'static [&'static str] {
     match queue_type {
         "classic" => &[

@@ -1,6 +1,6 @@
-//! Finds the entries of a definitions file that mqctl does not import into another cluster:
-//! temporary queues, parameters that identify one cluster, and the user `guest` if everyone knows
-//! its password. An export of a running broker contains all of them.
+//! Finds the entries that shouldn't be imported into another cluster: temporary queues, parameters
+//! that identify a cluster, and the `guest` user if its password is well known. An export from a
+//! running broker contains all of these.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -13,7 +13,7 @@ use crate::rabbitmq::{shovels, well_known_passwords};
 
 const GUEST: &str = "guest";
 
-/// Why definitions are imported. A migration needs more of them.
+/// What the import is for. A migration skips fewer entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ImportPurpose {
     File,
@@ -29,8 +29,8 @@ impl ImportPurpose {
     }
 }
 
-/// Components of runtime parameters in which a broker stores its own state.
-/// Source: `rabbit_definitions:is_internal_runtime_parameter`.
+/// The runtime parameter components where a broker stores its own state. Source:
+/// `rabbit_definitions:is_internal_runtime_parameter`.
 const INTERNAL: [&str; 2] = ["exchange-delete-in-progress", "imported_definition_hash_value"];
 
 /// Why an entry is not imported.
@@ -38,47 +38,48 @@ const INTERNAL: [&str; 2] = ["exchange-delete-in-progress", "imported_definition
 pub(super) enum Reason {
     /// A temporary queue, or a binding whose queue or exchange is not imported.
     Client,
-    /// A parameter that identifies one cluster, so that two clusters must not have the same value.
+    /// A parameter that identifies a cluster, and so must not be shared with another.
     Identity,
-    /// A parameter that brokers replace with the value from their configuration at each start.
+    /// A parameter that brokers overwrite from their configuration at startup.
     Configuration,
-    /// The user `guest` with a password that everyone knows, and the permissions of this user.
+    /// The `guest` user with a well-known password, and its permissions.
     Guest,
-    /// A permission that takes away the full access of the profile's user to the default virtual
-    /// host.
+    /// A permission that would restrict the profile's user on the default virtual host.
     Restriction,
-    /// The profile's own user, or the user of a migration's shovels. Their passwords do not come
-    /// from the file.
+    /// The profile's own user or the migration's shovel user. Their passwords don't come from the
+    /// file.
     Own,
 }
 
-/// The number of entries that are not imported, by reason and by the index of their kind in
-/// `KINDS`.
+/// Counts of skipped entries, keyed by reason and by index into `KINDS`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LeftOut(BTreeMap<(Reason, usize), usize>);
 
 impl LeftOut {
-    /// Returns a text such as `4 left out`, or `None` if no entry was counted.
+    /// Returns a string such as `4 skipped`, or `None` if nothing was skipped.
     pub(crate) fn summary(&self) -> Option<String> {
         let all: usize = self.0.values().sum();
-        (all > 0).then(|| format!("{all} left out"))
+        (all > 0).then(|| format!("{all} skipped"))
     }
 
-    /// Returns one line for each reason.
+    /// Returns one warning for each reason.
     pub(crate) fn lines(&self) -> Vec<String> {
+        self.describe("skipping")
+    }
+
+    /// Like `lines`, but worded as notes under a plan step.
+    pub(crate) fn notes(&self) -> Vec<String> {
+        self.describe("Will skip")
+    }
+
+    fn describe(&self, verb: &str) -> Vec<String> {
         let mut lines = Vec::new();
         for (reason, why) in [
-            (Reason::Client, "clients create them when they connect"),
-            (Reason::Identity, "it identifies the cluster that was exported"),
-            (
-                Reason::Configuration,
-                "brokers take `cluster_tags` from `rabbitmq.conf` at each start",
-            ),
-            (Reason::Guest, "the password of `guest` is well known"),
-            (
-                Reason::Restriction,
-                "the user of the profile keeps its full access to the virtual host `/`",
-            ),
+            (Reason::Client, "created by clients when they connect"),
+            (Reason::Identity, "specific to the exported cluster"),
+            (Reason::Configuration, "brokers read `cluster_tags` from `rabbitmq.conf` at startup"),
+            (Reason::Guest, "`guest` has a well-known password"),
+            (Reason::Restriction, "the profile's user keeps full access to virtual host `/`"),
         ] {
             let counted: Vec<String> = self
                 .0
@@ -87,18 +88,18 @@ impl LeftOut {
                 .map(|((_, kind), number)| KINDS[*kind].count(*number))
                 .collect();
             if !counted.is_empty() {
-                lines.push(format!("left out: {}: {why}", counted.join(", ")));
+                lines.push(format!("{verb} {} ({why})", counted.join(", ")));
             }
         }
         lines
     }
 }
 
-/// Decides which entries of one file are imported.
+/// Decides which of a file's entries to import.
 pub(super) struct ImportFilter<'a> {
     own_user: &'a str,
     keeps_auto_delete: bool,
-    /// Whether the file has the user `guest` with a well-known password.
+    /// Whether the file defines `guest` with a well-known password.
     has_open_guest: bool,
     /// The queues and exchanges that bindings can refer to. Both are empty if the file has no
     /// bindings.
@@ -157,7 +158,7 @@ impl<'a> ImportFilter<'a> {
         }
     }
 
-    /// Why both this user and its permissions are left out.
+    /// Returns the reason to skip both this user and its permissions.
     fn reason_for_user(&self, name: &str) -> Option<Reason> {
         match name {
             shovels::USER => Some(Reason::Own),
@@ -166,8 +167,8 @@ impl<'a> ImportFilter<'a> {
         }
     }
 
-    /// Returns whether the queue or the exchange at one end of the binding is not imported.
-    /// RabbitMQ 4 refuses the whole file for such a binding.
+    /// Returns whether either end of the binding isn't imported. One such binding makes RabbitMQ 4
+    /// reject the whole file.
     fn dangles(&self, binding: &Value) -> bool {
         let has_destination = if binding["destination_type"] == "exchange" {
             self.has_exchange(binding, "destination")
@@ -183,9 +184,8 @@ impl<'a> ImportFilter<'a> {
     }
 }
 
-/// Returns whether a global parameter identifies one cluster. `rabbitmqctl export_definitions`
-/// omits parameters that begin with `internal`, but the management UI exports them. Federation uses
-/// the name of the cluster to recognize messages that it has already seen.
+/// `rabbitmqctl export_definitions` omits parameters that start with `internal`, but the management
+/// UI exports them. Federation uses the cluster name to recognize messages it has already seen.
 fn identifies_a_cluster(parameter: &str) -> bool {
     parameter.starts_with("internal") || parameter == "cluster_name"
 }
@@ -195,18 +195,18 @@ pub(super) fn is_built_in(exchange: &str) -> bool {
     exchange.is_empty() || exchange.starts_with("amq.")
 }
 
-/// Returns the virtual host and the name in this field, which identify a queue or an exchange.
+/// Joins the virtual host and the name in `field` into a unique key for a queue or exchange.
 pub(super) fn qualified_name(entry: &Value, field: &str) -> String {
     format!("{}\0{}", text_field(entry, "vhost"), text_field(entry, field))
 }
 
-/// Returns whether a permission or a topic permission allows less than everything.
+/// Returns whether a permission or topic permission grants less than full access.
 pub(super) fn restricts(permission: &Value) -> bool {
     let patterns = ["configure", "write", "read"].map(|field| permission[field].as_str());
     patterns.into_iter().flatten().any(|pattern| !matches!(pattern, ".*" | "^.*" | "^.*$"))
 }
 
-/// Returns whether a queue is temporary. RabbitMQ 4.3 refuses queues that are neither durable nor
+/// Non-durable queues count as temporary, because RabbitMQ 4.3 rejects them unless they're
 /// exclusive.
 fn is_temporary(queue: &Value, keeps_auto_delete: bool) -> bool {
     let is_server_named = text_field(queue, "name").starts_with("amq.");
@@ -216,7 +216,7 @@ fn is_temporary(queue: &Value, keeps_auto_delete: bool) -> bool {
         || (queue["auto_delete"] == true && !keeps_auto_delete)
 }
 
-/// Removes the entries that are not imported. Returns their numbers and their names.
+/// Removes the entries that shouldn't be imported, and returns their counts and names.
 pub(super) fn leave_out(
     content: &mut DefinitionsDocument,
     own_user: &str,
@@ -230,7 +230,7 @@ pub(super) fn leave_out(
         content.retain(kind.key, &mut |entry| {
             let Some(reason) = filter.reason(kind.key, entry) else { return true };
 
-            // RabbitMQ 4 always exports `cluster_tags`, also if the list is empty.
+            // RabbitMQ 4 always exports `cluster_tags`, even if the list is empty.
             let has_no_tags = reason == Reason::Configuration
                 && pairs(&entry["value"]).is_some_and(|tags| tags.is_empty());
             if reason != Reason::Own && !has_no_tags {

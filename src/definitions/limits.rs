@@ -1,5 +1,5 @@
-//! Finds the existing queues that can lose messages if policies change. RabbitMQ applies a limit at
-//! once, also to the messages that a queue already has.
+//! Finds the queues that could lose messages when policies change. RabbitMQ applies a limit
+//! immediately, even to messages that are already queued.
 //!
 //! Source: RabbitMQ documentation, Policies.
 
@@ -16,18 +16,18 @@ use crate::system::units::named;
 
 pub(super) const HARM: &str = "a policy may delete messages";
 
-/// Keys of a policy that delete old or often redelivered messages, or an unused queue.
+/// Policy keys that delete old or repeatedly redelivered messages, or an unused queue.
 const AGE_LIMITS: [&str; 4] = ["delivery-limit", "expires", "max-age", "message-ttl"];
 
-/// Keys of a policy that delete the oldest messages of a long queue, unless `overflow` rejects new
-/// messages instead.
+/// Policy keys that drop the oldest messages from a full queue, unless `overflow` rejects new ones
+/// instead.
 const LENGTH_LIMITS: [&str; 2] = ["max-length", "max-length-bytes"];
 
-/// Keys of a policy that keep messages which RabbitMQ would otherwise drop.
+/// Policy keys that preserve messages RabbitMQ would otherwise drop.
 const SAFEGUARDS: [&str; 5] =
     ["alternate-exchange", "dead-letter-exchange", "delivery-limit", "ha-mode", "overflow"];
 
-/// The fields that decide to which queues and exchanges a policy applies.
+/// The fields that determine which queues and exchanges a policy applies to.
 const SCOPE: [&str; 3] = ["pattern", "apply-to", "priority"];
 
 /// A policy or an operator policy.
@@ -48,7 +48,7 @@ impl Policy {
             _ => return None,
         };
 
-        // Some versions export the value of a parameter as a list of pairs.
+        // Some versions export a parameter's value as a list of pairs.
         let fields: Value =
             pairs(fields)?.into_iter().map(|(key, value)| (key, value.clone())).collect();
         Some(Self {
@@ -69,7 +69,7 @@ impl Policy {
         policies
     }
 
-    /// Returns the policies that the brokers have after an import of the file.
+    /// Returns the policies that will exist once the file is imported.
     fn after_import(file: &DefinitionsDocument, exported: &DefinitionsDocument) -> Vec<Self> {
         let imported = Self::all_in(file);
         let mut policies = Self::all_in(exported);
@@ -78,7 +78,7 @@ impl Policy {
         policies
     }
 
-    /// `kind` is `queues` or `exchanges`. A queue of unknown type counts as a queue of each type.
+    /// `kind` is `queues` or `exchanges`. A queue of unknown type matches every type.
     fn applies_to(&self, kind: &str, entry: &Value) -> bool {
         let queue_type = entry["arguments"]["x-queue-type"].as_str().or(entry["type"].as_str());
         let fits_kind = match self.fields["apply-to"].as_str().unwrap_or("all") {
@@ -103,14 +103,13 @@ impl Policy {
         keys
     }
 
-    /// Returns the limits that are stricter than those of the policy that applied before, such as
-    /// `max-length 1000`.
+    /// Returns the limits that are stricter than the previous policy's, such as `max-length 1000`.
     fn stricter_limits(&self, before: Option<&Self>) -> Vec<String> {
         let old_limits = before.map(Self::limits).unwrap_or_default();
 
         let mut stricter = Vec::new();
         for (key, new) in self.limits() {
-            // A limit that is no number, such as `7D`, counts as stricter if it changes.
+            // Any change to a non-numeric limit, such as `7D`, counts as stricter.
             let is_stricter =
                 old_limits.get(key).is_none_or(|&old| match (old.as_i64(), new.as_i64()) {
                     (Some(old), Some(new)) => new < old,
@@ -131,7 +130,7 @@ impl Policy {
             .collect()
     }
 
-    /// Compares these fields, unless this policy leaves them out.
+    /// Compares the given fields, ignoring any that this policy omits.
     fn has_same(&self, other: &Self, fields: &[&str]) -> bool {
         self.description == other.description
             && fields.iter().all(|field| {
@@ -144,8 +143,8 @@ impl Policy {
     }
 }
 
-/// Returns a warning if the entry is a policy or an operator policy with stricter limits than the
-/// `existing` one, and matches queues of `exported`.
+/// Returns a warning if the entry is a policy or operator policy that is stricter than `existing`
+/// and matches queues in `exported`.
 pub(super) fn warning(
     kind: &Kind,
     entry: &Value,
@@ -168,15 +167,15 @@ pub(super) fn warning(
     }
 
     Some(format!(
-        "{} sets {}, so RabbitMQ may delete messages that are in {} now",
+        "{} sets {}, so RabbitMQ may delete messages already in {}",
         policy.description,
         limits.join(", "),
         named(&names)
     ))
 }
 
-/// Returns a warning for each policy that the import changes or outranks, so that messages are less
-/// safe.
+/// Warns about each policy that the import changes or overrides in a way that puts messages at
+/// risk.
 pub(super) fn displaced_by_import(
     file: &DefinitionsDocument,
     exported: &DefinitionsDocument,
@@ -184,11 +183,11 @@ pub(super) fn displaced_by_import(
     let before = Policy::all_in(exported);
     let after = Policy::after_import(file, exported);
     let losses = displaced(&before, &after, exported, &[]);
-    losses.into_iter().map(|(policy, loss)| format!("{policy} is replaced: {loss}")).collect()
+    losses.into_iter().map(|(policy, loss)| format!("{policy} will be replaced: {loss}")).collect()
 }
 
 impl Definitions {
-    /// Returns the policies among `surplus` without which messages are less safe, each with the
+    /// Returns the policies in `surplus` whose removal would put messages at risk, each with the
     /// reason.
     pub(crate) fn needed_policies(
         &self,
@@ -201,7 +200,7 @@ impl Definitions {
         displaced(&before, &after, exported, surplus)
     }
 
-    /// Returns a warning for each policy with limits, for brokers whose queues are unknown.
+    /// Warns about every policy that sets limits. Used when the brokers' queues are unknown.
     pub(crate) fn limit_warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
         for policy in Policy::all_in(&self.document) {
@@ -218,9 +217,9 @@ impl Definitions {
     }
 }
 
-/// Only the matching policy with the highest priority applies. So a queue or an exchange can lose a
-/// safeguard, or get the limits of a policy that has not changed. Returns the old policy and the
-/// loss. `deleted` entries lose nothing.
+/// Only the highest-priority matching policy applies, so a queue or exchange can lose a safeguard
+/// or pick up the limits of an unchanged policy. Returns each old policy and what is lost, ignoring
+/// `deleted` entries.
 fn displaced(
     before: &[Policy],
     after: &[Policy],
@@ -258,13 +257,13 @@ fn displaced(
 
     let mut losses = Vec::new();
     for ((policy, changes), names) in affected {
-        let loss = format!("with {changes}, RabbitMQ may drop messages of {}", named(&names));
+        let loss = format!("with {changes}, RabbitMQ may drop messages from {}", named(&names));
         losses.push((policy.to_owned(), loss));
     }
     losses
 }
 
-/// The policy, or the operator policy, that RabbitMQ applies to a queue or an exchange.
+/// Returns the policy or operator policy in effect for a queue or exchange.
 fn effective<'a>(
     policies: &'a [Policy],
     is_from_operator: bool,

@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rejects_files_that_are_no_export() {
+    fn rejects_files_that_are_not_exports() {
         let why = |value: Value| parse(value.to_string().into()).err().unwrap();
         assert_eq!(
             parse("{\n  nonsense".to_owned().into()).err().unwrap(),
@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn names_missing_definitions() {
+    fn lists_missing_definitions() {
         let desired = json!({
             "users": [{"name": "shop"}, {"name": "user"}, {"name": "mqctl-migrate"}],
             "permissions": [{"user": "mqctl-migrate", "vhost": "/"}],

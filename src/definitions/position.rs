@@ -1,4 +1,4 @@
-//! Finds the position of a value in a JSON text.
+//! Finds the position of a value in a JSON document.
 
 use std::collections::HashMap;
 
@@ -6,8 +6,8 @@ use serde_json::value::RawValue;
 
 use crate::system::yaml::{Position, position_after};
 
-/// Returns line and column of the value at a path such as `queues/3/arguments`. If the value is
-/// missing, returns the position of the nearest value that should contain it.
+/// Returns the line and column of the value at a path such as `queues/3/arguments`. Falls back to
+/// the nearest ancestor if the value is missing.
 pub(super) fn find(text: &str, path: &str) -> Option<Position> {
     let mut value: &RawValue = serde_json::from_str(text).ok()?;
     for step in path.split('/') {
@@ -15,8 +15,7 @@ pub(super) fn find(text: &str, path: &str) -> Option<Position> {
         value = next;
     }
 
-    // A `RawValue` borrows from the text, so the distance between the two pointers is its offset in
-    // the text.
+    // A `RawValue` borrows from `text`, so the pointer difference is its offset.
     let before = text.get(..value.get().as_ptr().addr() - text.as_ptr().addr())?;
     Some(position_after(before))
 }

@@ -1,4 +1,4 @@
-//! Sets the types of the queues in definitions that a migration imports.
+//! Sets the queue types in the definitions that a migration imports.
 //!
 //! Source: `rabbit_quorum_queue:capabilities`, and `augment_declare_args` and `assert_equivalence`
 //! in `rabbit_amqqueue`.
@@ -14,26 +14,25 @@ use crate::chart::set;
 pub const RELAXED_CHECKS: &str =
     "quorum_queue.property_equivalence.relaxed_checks_on_redeclaration = true";
 
-/// Keys that only classic queues take: in policies, and with `x-` as arguments.
+/// Keys that only classic queues support, either in policies or as `x-` arguments.
 const CLASSIC_KEYS: [&str; 4] =
     ["max-priority", "queue-master-locator", "queue-mode", "queue-version"];
 
-const NO_DLX: &str = "quorum queues do not take `reject-publish-dlx`";
+const NO_DLX: &str = "quorum queues don't support `reject-publish-dlx`";
 
-/// The types that imported queues get.
+/// Which type to give imported queues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QueueTypes {
-    /// The default queue type of the new brokers applies wherever the definitions name no type.
+    /// Queues without an explicit type get the new brokers' default.
     AsExported,
-    /// Classic queues stay classic, and clients can declare them, even if the new brokers have
-    /// another default.
+    /// Classic queues stay classic, and clients can still declare them, even if the new brokers
+    /// have a different default.
     KeepClassic,
     /// Durable classic queues become quorum queues.
     Quorum,
 }
 
-/// The queues and policies that behave differently afterwards, by the description of the
-/// difference.
+/// Maps each change in behavior to the queues and policies it affects.
 type Differences = BTreeMap<String, Vec<String>>;
 
 impl QueueTypes {
@@ -52,7 +51,7 @@ impl QueueTypes {
     }
 }
 
-/// Returns virtual host and name of the queues that `QueueTypes::Quorum` converts.
+/// Returns the virtual host and name of each queue that `QueueTypes::Quorum` converts.
 pub(crate) fn convertible_queues(definitions: &Map<String, Value>) -> Vec<String> {
     entries(definitions, "queues")
         .iter()
@@ -61,7 +60,7 @@ pub(crate) fn convertible_queues(definitions: &Map<String, Value>) -> Vec<String
         .collect()
 }
 
-/// Returns virtual host and name of the policies that mirror classic queues.
+/// Returns the virtual host and name of each policy that mirrors classic queues.
 pub(crate) fn mirroring_policies(definitions: &Map<String, Value>) -> Vec<String> {
     entries(definitions, "policies")
         .iter()
@@ -82,8 +81,8 @@ fn keep_classic(definitions: &mut Map<String, Value>) {
 }
 
 fn convert(definitions: &mut Map<String, Value>, differences: &mut Differences) {
-    // A client that names no type declares the default type of its virtual host, which must be the
-    // type of the queue.
+    // A client that doesn't specify a type gets the virtual host's default, which must match the
+    // existing queue.
     for vhost in entries_mut(definitions, "vhosts") {
         if vhost["metadata"]["default_queue_type"] != "stream" {
             set(vhost, &["metadata", "default_queue_type"], "quorum".into());
@@ -105,7 +104,7 @@ fn convert(definitions: &mut Map<String, Value>, differences: &mut Differences) 
         }
     }
 
-    // These operator policies had only keys for classic queues.
+    // Drop operator policies that contained nothing but classic queue keys.
     if let Some(Value::Array(parameters)) = definitions.get_mut("parameters") {
         parameters
             .retain(|entry| !entry["value"]["definition"].as_object().is_some_and(Map::is_empty));
@@ -116,7 +115,7 @@ fn convert_queue(queue: &mut Value) -> Vec<String> {
     let mut differences = Vec::new();
     if !is_convertible(queue) {
         if is_classic(queue) && queue["auto_delete"] == true {
-            differences.push("auto-delete queues stay classic".to_owned());
+            differences.push("auto-delete queues will stay classic".to_owned());
         }
         return differences;
     }
@@ -127,8 +126,9 @@ fn convert_queue(queue: &mut Value) -> Vec<String> {
     let Value::Object(arguments) = &mut queue["arguments"] else { return differences };
     for key in CLASSIC_KEYS {
         if arguments.remove(&format!("x-{key}")).is_some() {
-            differences
-                .push(format!("quorum queues do not take `x-{key}`, so these queues lose it"));
+            differences.push(format!(
+                "quorum queues don't support `x-{key}`, so these queues will lose it"
+            ));
         }
     }
     if replace_overflow(arguments.get_mut("x-overflow")) {
@@ -138,8 +138,8 @@ fn convert_queue(queue: &mut Value) -> Vec<String> {
     differences
 }
 
-/// Makes a policy or an operator policy apply to quorum queues. They ignore a whole policy for one
-/// unsupported key.
+/// Makes a policy or operator policy apply to quorum queues, which ignore the whole policy if it
+/// contains a single unsupported key.
 fn convert_policy(entry: &mut Value) -> Vec<String> {
     let mut differences = Vec::new();
     let is_operator_policy = entry["component"] == "operator_policy";
@@ -148,10 +148,10 @@ fn convert_policy(entry: &mut Value) -> Vec<String> {
     if policy["apply-to"] == "classic_queues" {
         policy["apply-to"] = "queues".into();
         differences
-            .push("these policies for classic queues apply to all queues that match".to_owned());
+            .push("these classic queue policies will apply to all matching queues".to_owned());
     } else if policy["apply-to"] == "quorum_queues" {
         differences.push(
-            "these policies for quorum queues also apply to converted queues that match".to_owned(),
+            "these quorum queue policies will also apply to matching converted queues".to_owned(),
         );
     }
 
@@ -162,23 +162,23 @@ fn convert_policy(entry: &mut Value) -> Vec<String> {
         definition.retain(|key, _| !is_classic_key(key));
         let keys = removed.join("`, `");
         differences.push(format!(
-            "these policies lose `{keys}`, and then apply to all quorum queues that match"
+            "these policies will lose `{keys}` and apply to all matching quorum queues"
         ));
     }
 
-    // A policy needs a key. Without the policy, one of lower priority would apply, and it might
-    // drop messages.
+    // A policy can't be empty. Deleting it would let a lower-priority policy take over, and that
+    // one might drop messages.
     if definition.is_empty() && !is_operator_policy {
         definition.insert("queue-leader-locator".to_owned(), "balanced".into());
     }
     if replace_overflow(definition.get_mut("overflow")) {
-        differences.push(format!("{NO_DLX}, so these policies get `reject-publish`"));
+        differences.push(format!("{NO_DLX}, so these policies will use `reject-publish`"));
     }
     differences
 }
 
-/// Replaces the strategy with which a full quorum queue would drop confirmed messages. Returns
-/// whether it was set.
+/// Replaces `reject-publish-dlx`, which would make a full quorum queue drop confirmed messages.
+/// Returns whether it was set.
 fn replace_overflow(strategy: Option<&mut Value>) -> bool {
     let Some(strategy) = strategy.filter(|strategy| **strategy == "reject-publish-dlx") else {
         return false;

@@ -1,5 +1,5 @@
-//! Explains in a sentence why RabbitMQ refuses an import. Its reason is a text, or a term in which
-//! some texts are lists of numbers.
+//! Turns RabbitMQ's reason for rejecting an import into a sentence. The reason is either a string
+//! or an Erlang term, where strings may appear as lists of numbers.
 
 use std::sync::LazyLock;
 
@@ -15,7 +15,7 @@ use crate::system::process::CommandOutput;
 use crate::system::secret::detector::contains_secret;
 use crate::text::printable::one_line;
 
-/// Matches the texts and the words of a term.
+/// Matches the strings, atoms and bare words in a term.
 static PARTS: LazyLock<Regex> = LazyLock::new(|| {
     pattern(r#""(?<text>(?:[^"\\]|\\.)*)"|'(?<atom>(?:[^'\\]|\\.)*)'|(?<word>\w+)"#)
 });
@@ -25,20 +25,20 @@ static RESOURCE: LazyLock<Regex> = LazyLock::new(|| {
     pattern(r#"\{:?resource,\s*(?:<<)?"([^"]*)"(?:>>)?,\s*:?(\w+),\s*(?:<<)?"([^"]*)"(?:>>)?\}"#)
 });
 
-/// Words of a term that say nothing about the refusal.
-const NEEDLESS: [&str; 7] =
+/// Words in a term that carry no information.
+const NOISE_WORDS: [&str; 7] =
     ["error", "reason", "bad_request", "amqp_error", "none", "undefined", "internal_error"];
 
-/// Explanations for reasons that do not name the object that they are about.
+/// Explanations for reasons that don't say which object they refer to.
 const MEANINGS: [(&str, &str); 5] = [
-    ("null_not_allowed", "an argument of a queue, an exchange or a binding is `null`"),
+    ("null_not_allowed", "a queue, exchange or binding has a `null` argument"),
     ("tags_not_present", "a user has no `tags`"),
-    ("not_json", "the file is not JSON"),
+    ("not_json", "the file is not valid JSON"),
     ("failed_to_parse_json", "the file is not a JSON object"),
     ("invalid_definitions_file", "queues, exchanges or bindings have no `vhost`"),
 ];
 
-/// Parts of reasons that come from the state of the cluster, not from the file.
+/// Phrases that point to a problem with the cluster rather than the file.
 const TEMPORARY: [&str; 10] = [
     "timed out",
     "cluster_not_formed",
@@ -49,12 +49,12 @@ const TEMPORARY: [&str; 10] = [
     "nodedown",
     "noproc",
     "no exists",
-    // The queue is in the file, because mqctl leaves out bindings to other queues.
+    // The queue must be in the file, because mqctl skips bindings to any other queue.
     "resources missing: not found: queue",
 ];
 
-/// The maximum length of a reason, in characters. A longer reason is mostly a stack trace.
-const LONGEST: usize = 500;
+/// The maximum length of a reason, in characters. Anything longer is usually a stack trace.
+const MAX_REASON_CHARS: usize = 500;
 
 impl DefinitionsFile {
     /// Returns the error for a failed import.
@@ -76,14 +76,14 @@ impl DefinitionsFile {
         let why = readable(reason);
 
         if why == "timeout" || TEMPORARY.iter().any(|words| why.contains(words)) {
-            let message = format!("RabbitMQ did not import `{file}`: {why}");
+            let message = format!("RabbitMQ could not import `{file}`: {why}");
             return Failure::new(ErrorKind::TimedOut, message)
-                .hint("run the same command again when all brokers are running");
+                .hint("run the same command again once all brokers are running");
         }
 
-        // In a malformed URI, mqctl cannot find the password.
+        // Don't quote a malformed URI, because its password can't be reliably masked.
         let why = if why.contains("not a valid URI") {
-            "a URI is not valid; encode special characters, such as # as %23"
+            "invalid URI; percent-encode special characters, such as # as %23"
         } else if contains_secret(&why) {
             "the reason contains a secret; see the broker's log"
         } else {
@@ -91,10 +91,10 @@ impl DefinitionsFile {
         };
 
         let place = if self.purpose.is_migration() { "on the old brokers" } else { "in the file" };
-        let entry = entry.map_or_else(String::new, |entry| format!("{entry} of "));
-        let message = format!("RabbitMQ refuses to import {entry}`{file}`: {why}");
+        let entry = entry.map_or_else(String::new, |entry| format!("{entry} in "));
+        let message = format!("RabbitMQ rejected {entry}`{file}`: {why}");
         Failure::new(ErrorKind::Failed, one_line(&message))
-            .hint(format!("correct this {place}, then run the same command again"))
+            .hint(format!("fix this {place}, then run the same command again"))
     }
 }
 
@@ -105,13 +105,13 @@ fn readable(reason: &str) -> String {
         .replace("&quot;", "\"")
         .replace("&amp;", "&");
     let text = sentence(reason.trim());
-    match text.char_indices().nth(LONGEST) {
+    match text.char_indices().nth(MAX_REASON_CHARS) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text,
     }
 }
 
-/// Returns a text on one line. If the text is a term, returns only the words of the term.
+/// Collapses a reason to one line. An Erlang term is reduced to its words.
 fn sentence(text: &str) -> String {
     let text = character_codes::as_text(text);
     let is_term = text.starts_with(['{', '[', '"', ':']) || text.starts_with("<<");
@@ -135,9 +135,9 @@ fn describe_part(part: &Captures<'_>) -> String {
     let text = quoted.as_deref().unwrap_or(&part[0]);
     match MEANINGS.iter().find(|(word, _)| *word == text) {
         Some((_, meaning)) => (*meaning).to_owned(),
-        None if NEEDLESS.contains(&text) => String::new(),
+        None if NOISE_WORDS.contains(&text) => String::new(),
         None if quoted.is_none() => text.replace('_', " "),
-        // A quoted text is either another term or a name.
+        // A quoted string is either a nested term or a name.
         None if text.contains(['{', '[', ' ', '\n']) => sentence(text),
         None => format!("`{text}`"),
     }
@@ -186,14 +186,14 @@ mod tests {
         ))
     }
 
-    /// The reasons are those that RabbitMQ 3.8 to 4.3 printed.
+    /// These are real reasons from RabbitMQ 3.8 to 4.3.
     #[test]
     fn converts_each_kind_of_reason_to_a_sentence() {
         let cases = [
-            ("null_not_allowed", "an argument of a queue, an exchange or a binding is `null`"),
+            ("null_not_allowed", "a queue, exchange or binding has a `null` argument"),
             (
                 r#"{"error":"bad_request","reason":"null_not_allowed"}"#,
-                "an argument of a queue, an exchange or a binding is `null`",
+                "a queue, exchange or binding has a `null` argument",
             ),
             ("tags_not_present", "a user has no `tags`"),
             (r#"{no_such_user,<<"ghost">>}"#, "no such user: `ghost`"),
@@ -231,11 +231,11 @@ mod tests {
             let failure = refused(reason);
             assert_eq!(
                 failure.message,
-                format!("RabbitMQ refuses to import `shop.json`: {sentence}"),
+                format!("RabbitMQ rejected `shop.json`: {sentence}"),
                 "{reason}"
             );
             let hint = failure.hints[0].to_string();
-            assert!(hint.starts_with("correct this in the file"), "{failure:?}");
+            assert!(hint.starts_with("fix this in the file"), "{failure:?}");
         }
     }
 
@@ -246,7 +246,7 @@ mod tests {
             let failure = refused(reason);
             assert_eq!(failure.kind, ErrorKind::TimedOut, "{failure:?}");
             assert!(
-                failure.message.starts_with("RabbitMQ did not import `shop.json`: "),
+                failure.message.starts_with("RabbitMQ could not import `shop.json`: "),
                 "{failure:?}"
             );
         }

@@ -1,5 +1,5 @@
-//! Finds the definitions that the brokers have and a file lacks. Entries that belong to the
-//! profile, to mqctl, to RabbitMQ or to connected clients never count.
+//! Finds definitions that exist on the brokers but not in a file. Entries that belong to the
+//! profile, mqctl, RabbitMQ or connected clients never count.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -13,13 +13,13 @@ use crate::profile::Profile;
 use crate::rabbitmq::definitions::Identity;
 use crate::rabbitmq::shovels;
 
-/// The beginnings of the names that plugins give to the queues and exchanges of their connections.
+/// The name prefixes that plugins use for per-connection queues and exchanges.
 const PLUGIN_PREFIXES: [&str; 4] =
     ["mqtt-subscription-", "mqtt-will-", "stomp-subscription-", "federation: "];
 
 impl Definitions {
-    /// Returns the entries of the export that these definitions lack, in the order of `KINDS` and
-    /// of their names.
+    /// Returns the exported entries that aren't in these definitions, sorted by `KINDS` order and
+    /// then by name.
     pub(crate) fn surplus(
         &self,
         exported: &DefinitionsDocument,
@@ -51,7 +51,7 @@ impl Definitions {
 }
 
 impl Kind {
-    /// Only the arguments of a binding are part of its identity.
+    /// Arguments are part of the identity only for bindings.
     pub(super) fn identify(&self, entry: &Value) -> Identity {
         let arguments = match self.key {
             "bindings" => diff::pairs(&entry["arguments"]).unwrap_or_default(),
@@ -86,14 +86,14 @@ impl DefinitionsDocument {
             .collect()
     }
 
-    /// Returns the descriptions of those entries that still exist.
+    /// Describes the entries that still exist.
     pub(crate) fn remaining(&self, entries: &[Identity]) -> Vec<String> {
         let mut remaining = Vec::new();
         for kind in &KINDS {
             let index = self.index(kind);
             for entry in entries {
-                let namesakes = index.find(&entry.description);
-                if namesakes.iter().any(|other| kind.identify(other) == *entry) {
+                let candidates = index.find(&entry.description);
+                if candidates.iter().any(|other| kind.identify(other) == *entry) {
                     remaining.push(entry.description.clone());
                 }
             }
@@ -102,12 +102,12 @@ impl DefinitionsDocument {
     }
 }
 
-/// The entries of an export that have another owner than the file.
+/// The exported entries that the file doesn't own.
 struct Protected<'a> {
     filter: ImportFilter<'a>,
     users: HashSet<String>,
     vhosts: HashSet<&'a str>,
-    /// The queues and the exchanges of connections, whose bindings belong to these connections too.
+    /// Queues and exchanges that belong to a connection, as do their bindings.
     queues: HashSet<String>,
     exchanges: HashSet<String>,
 }
@@ -116,7 +116,7 @@ impl<'a> Protected<'a> {
     fn new(exported: &DefinitionsDocument, profile: &'a Profile) -> Self {
         let own_user = &profile.credentials.username;
 
-        // `upgrade` deletes the users that were once in `users`.
+        // Users that were removed from `users` are left for `upgrade` to delete.
         let mut users: HashSet<String> = exported
             .entries("users")
             .filter(|user| diff::tags(user).iter().any(|tag| tag.starts_with("mqctl:")))
@@ -166,8 +166,7 @@ impl<'a> Protected<'a> {
     }
 }
 
-/// Returns whether a queue or an exchange exists only for a client, or only as long as a client
-/// uses it.
+/// Returns whether a queue or exchange exists only for one client, or only while it's in use.
 fn belongs_to_connection(entry: &Value) -> bool {
     let name = text_field(entry, "name");
     entry["auto_delete"] == true

@@ -1,5 +1,5 @@
-//! Finds faults of users in a definitions file: passwords that everyone knows, placeholders, and
-//! password hashes that prevent the login.
+//! Checks the users in a definitions file for well-known passwords, placeholders and unusable
+//! password hashes.
 
 use serde_json::Value;
 
@@ -8,7 +8,7 @@ use super::faults::Fault;
 use crate::rabbitmq::well_known_passwords::{self, HashFault};
 use crate::text::Command;
 
-/// Returns all faults of one user. No message contains a password or a hash.
+/// Returns the problems with one user. The messages never include a password or hash.
 pub(super) fn faults(user: &Value, version: Option<&str>) -> Vec<Fault> {
     let name = text_field(user, "name");
     let is_administrator =
@@ -18,69 +18,74 @@ pub(super) fn faults(user: &Value, version: Option<&str>) -> Vec<Fault> {
 
     let mut faults = Vec::new();
     if !user["password"].is_null() && !user["password_hash"].is_null() {
-        let text = format!("{who} has `password` and `password_hash`: delete one of them");
+        let text = format!("{who} has both `password` and `password_hash`; remove one of them");
         faults.push(Fault::error("password", text));
     } else if user["tags"].is_null() && user["administrator"].is_null() {
-        let text = format!("RabbitMQ refuses {who} without tags: add `\"tags\": []`");
+        let text =
+            format!("{who} has no `tags` field, which RabbitMQ requires; add `\"tags\": []`");
         faults.push(Fault::error("tags", text));
     } else if !user["tags"].is_null() && !are_tags(&user["tags"]) {
-        let text = format!("the tags of {who} must be a list of texts, such as `[\"monitoring\"]`");
+        let text =
+            format!("the tags for {who} must be a list of strings, such as `[\"monitoring\"]`");
         faults.push(Fault::error("tags", text));
     }
 
     if is_placeholder(name) {
-        let text = format!("`{name}` is a placeholder: mqctl does not replace it; write the name");
+        let text =
+            format!("`{name}` is a placeholder, which mqctl doesn't expand; use the real name");
         faults.push(Fault::warning("name", text));
     }
     faults.extend(password_fault(user, version, &who, name));
     faults
 }
 
-/// Old exports have a text with commas instead of a list.
+/// Old exports use a comma-separated string instead of a list.
 fn are_tags(value: &Value) -> bool {
     value.is_string() || value.as_array().is_some_and(|tags| tags.iter().all(Value::is_string))
 }
 
-/// `who` names the user in a message.
+/// `who` is how messages refer to the user.
 fn password_fault(user: &Value, version: Option<&str>, who: &str, name: &str) -> Option<Fault> {
-    const FIX: &str = "write the output of `rabbitmqctl hash_password` as `password_hash`";
+    const FIX: &str = "set `password_hash` to the output of `rabbitmqctl hash_password`";
 
     if let Some(known) = well_known_passwords::known(user, version) {
-        let text = format!("everyone can log in as {who}: {known}; {FIX} instead");
+        let text = format!("anyone can log in as {who}: {known}; {FIX} instead");
         return Some(Fault::error("name", text));
     }
     if user["password"].as_str().is_some_and(is_placeholder) {
         let text =
-            format!("the password of {who} is a placeholder: mqctl does not replace it; {FIX}");
+            format!("the password for {who} is a placeholder, which mqctl doesn't expand; {FIX}");
         return Some(Fault::error("password", text));
     }
 
     let change_password = Command::new(["rabbitmqctl", "change_password", name]);
-    let later = format!("after the import: {change_password}");
+    let later = format!("after the import, run: {change_password}");
     let fault = match well_known_passwords::fault(user, version)? {
         HashFault::Missing => {
-            let text = format!("{who} cannot log in: no password hash; {later}");
+            let text = format!("{who} cannot log in without a password hash; {later}");
             Fault::warning("password_hash", text)
         }
         HashFault::Length { expected, found } => {
             let text = format!(
-                "{who} cannot log in: the password hash has {found} bytes instead of {expected}; \
-                 {later}"
+                "{who} cannot log in: the password hash is {found} bytes instead of \
+                 {expected}; {later}"
             );
             Fault::warning("password_hash", text)
         }
         HashFault::NotBase64 => {
-            let text = format!("RabbitMQ refuses {who}: the password hash is not base64; {FIX}");
+            let text =
+                format!("RabbitMQ will reject {who}: the password hash is not valid base64; {FIX}");
             Fault::error("password_hash", text)
         }
         HashFault::Algorithm => {
-            let text = format!("{who} cannot log in: RabbitMQ does not have this algorithm; {FIX}");
+            let text =
+                format!("{who} cannot log in: RabbitMQ does not support this algorithm; {FIX}");
             Fault::error("hashing_algorithm", text)
         }
         HashFault::Md5 => {
             let text = format!(
-                "{who} has an MD5 hash, which mqctl cannot compare with well-known passwords; \
-                 {later}"
+                "{who} has an MD5 hash, which mqctl can't check against well-known \
+                 passwords; {later}"
             );
             Fault::warning("password_hash", text)
         }
@@ -88,7 +93,7 @@ fn password_fault(user: &Value, version: Option<&str>, who: &str, name: &str) ->
     Some(fault)
 }
 
-/// Returns whether a script or another program was meant to replace this text.
+/// Returns whether this looks like a variable that a script or template was meant to fill in.
 fn is_placeholder(text: &str) -> bool {
     let has_reference = [("${", "}"), ("$(", ")"), ("{{", "}}")]
         .iter()

@@ -1,19 +1,19 @@
-//! Finds in the two logs of a broker why it does not run.
+//! Searches a broker's current and previous logs for the reason it isn't running.
 
 use regex::Regex;
 
 use super::snapshot::BrokerSnapshot;
 use crate::rabbitmq::log::events;
 
-/// Returns why the last start of this broker failed, or else why the one before it failed.
+/// Returns why the broker's latest start failed, falling back to the previous start.
 pub(crate) fn last_reasons(broker: &BrokerSnapshot) -> Vec<String> {
     let reasons = events::reasons(&broker.log);
     if reasons.is_empty() { events::reasons(&broker.previous_log) } else { reasons }
 }
 
-/// Returns the first event that matches the pattern, from the log of the current container or of
-/// the one before it. Returns `None` if the broker serves clients.
-pub(crate) fn event_of_stopped_broker(broker: &BrokerSnapshot, pattern: &Regex) -> Option<String> {
+/// Returns the first matching event in the current or previous container log, or `None` if the
+/// broker is serving clients.
+pub(crate) fn stopped_broker_event(broker: &BrokerSnapshot, pattern: &Regex) -> Option<String> {
     if broker.runs() {
         return None;
     }

@@ -1,4 +1,4 @@
-//! The findings of `mqctl doctor`, and how they are grouped by their cause.
+//! Groups the findings of `mqctl doctor` by cause.
 
 use std::cmp::Reverse;
 
@@ -10,7 +10,7 @@ use crate::diagnosis::finding::Finding;
 use crate::error::code::ErrorCode;
 use crate::live::failed_read::Read;
 
-/// The layers of a release, the lowest first. Each layer needs those before it.
+/// The layers of a release, lowest first. Each layer depends on the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display, VariantArray, JsonSchema)]
 #[strum(serialize_all = "lowercase")]
 #[schemars(with = "String")]
@@ -33,8 +33,9 @@ pub enum Layer {
 }
 
 impl Layer {
-    /// Returns whether the checks of this layer need this read. `kubectl get` counts only for the
-    /// layers that need Secrets or ConfigMaps: if it fails for other objects, the doctor stops.
+    /// Returns whether this layer's checks depend on `read`. `kubectl get` only matters to the
+    /// layers that need Secrets or ConfigMaps, because `doctor` exits if it fails for any other
+    /// object.
     pub fn needs(self, read: &Read) -> bool {
         match read {
             Read::HelmList | Read::HelmRecords => self == Self::Helm,
@@ -86,12 +87,12 @@ pub struct FindingGroup {
     pub consequences: Vec<Finding>,
 }
 
-/// Groups the findings, errors first. Possible consequences are listed under the first error of the
-/// lowest layer that has one.
+/// Groups the findings, errors first. Possible consequences are listed under the first error in the
+/// lowest failing layer.
 pub fn group_by_cause(mut findings: Vec<(Layer, Finding)>) -> Vec<FindingGroup> {
     findings.sort_by_key(|(layer, finding)| (Reverse(finding.severity), finding.forecast, *layer));
     let lowest = findings.iter().find(|(_, finding)| finding.is_error()).map(|(layer, _)| *layer);
-    // `NotReady` does not name a cause, so any other error in the same layer explains it.
+    // `NotReady` is only a symptom, so any other error in the same layer explains it.
     let is_cause_known = findings.iter().any(|(layer, finding)| {
         Some(*layer) == lowest && finding.is_error() && finding.code != ErrorCode::NotReady
     });
@@ -144,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_forecast_is_no_consequence() {
+    fn a_forecast_is_never_a_consequence() {
         let findings = vec![
             (Layer::Boot, Finding::forecast(ErrorCode::Dns, "")),
             (Layer::Boot, Finding::error(ErrorCode::Inconsistent, "")),

@@ -1,7 +1,7 @@
-//! Reads Helm, the Kubernetes objects, the logs and every broker in parallel, for `mqctl doctor`.
+//! Queries Helm, Kubernetes, the logs and every broker in parallel for `mqctl doctor`.
 //!
-//! A bundle contains all that passes through `context.tools` here. Other values that depend on this
-//! computer or on the time must pass through `remember`.
+//! A bundle records everything that goes through `context.tools` here. Any other value that depends
+//! on this machine or the current time must go through `remember`.
 
 use anyhow::Result;
 use serde_json::Value;
@@ -35,21 +35,21 @@ use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
 use crate::system::{character_codes, yaml};
 
-/// The release to diagnose, and the secrets that its brokers are compared with.
+/// The release to diagnose, and the secrets to check its brokers against.
 pub(crate) struct DoctorInput<'a> {
     pub(crate) release: &'a Release,
-    /// The secrets from the profile's sources; without a secrets file, those of the Secret in the
-    /// cluster.
+    /// The secrets from the profile's sources, or from the cluster's Secret if there's no secrets
+    /// file.
     pub(crate) secrets: &'a SecretStore,
 }
 
-/// Reads the release once. Starts three child processes and one for each pod, all in parallel,
-/// because the names of the pods are known beforehand. Then it reads their nodes. It starts more only if
-/// the brokers have clients, a pod is not ready, the StatefulSet is scaled to zero, or if the Helm record names an API that not every cluster
-/// serves.
+/// Takes a snapshot of the release. Pod names are known up front, so it runs three child processes
+/// plus one per pod in parallel, and then reads the pods' nodes. It makes further calls only if the
+/// brokers have clients, a pod isn't ready, the StatefulSet is scaled to zero, or the Helm record
+/// uses an API that some clusters don't serve.
 ///
 /// # Errors
-/// The cluster is unreachable, the permission to read it is missing, or the user presses Ctrl-C.
+/// Fails if the cluster is unreachable, read access is denied, or the user presses Ctrl-C.
 pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snapshot> {
     let DoctorInput { release, secrets } = *input;
     let Release { target, names, .. } = release;
@@ -91,15 +91,15 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
 
     let mut objects = kubectl::items(get);
     if state.stateful_set.as_ref().is_some_and(|set| set.replicas == 0) {
-        // This copy shows who scaled the StatefulSet. It is first, because the rules use the first
-        // object of a name.
+        // This copy shows who scaled the StatefulSet. It goes first because the rules use the first
+        // object with a given name.
         let reply = context.tools.run(&kubectl::get_with_managers(target))?;
         objects.splice(0..0, kubectl::items(&reply));
     }
 
     long_log::complete(context, target, &state, secrets, &mut outputs.logs)?;
     for logs in &mut outputs.logs {
-        // Decoding joins lines. Afterwards their number no longer shows whether a log was cut.
+        // Decoding joins lines, after which the line count no longer reveals a truncated log.
         let whole_events = without_cut_events(logs, &pods, &names.container);
         *logs = state.redact(secrets, &character_codes::long_log_as_text(&whole_events));
     }
@@ -121,7 +121,7 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
         snapshot.storage_classes = context.tools.remember_only("storageClasses", fetch);
     }
     if !release.profile.users.is_empty() {
-        // Someone who may not read the Secrets still gets all other findings.
+        // A user who can't read the Secrets should still get all other findings.
         let fetch = || {
             user_logins::find_refused(&context.tools, release, &snapshot.cluster)
                 .unwrap_or_default()
@@ -131,7 +131,7 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
     Ok(snapshot)
 }
 
-/// Returns nothing if the user may not read them.
+/// Returns an empty list if the user isn't allowed to read them.
 fn fetch_storage_classes(context: &Context, target: &Target) -> Vec<String> {
     let reply = context.tools.run(&kubectl::list_all(target, "storageclasses"));
     let mut classes = reply.map(|reply| kubectl::items(&reply)).unwrap_or_default();
@@ -141,8 +141,8 @@ fn fetch_storage_classes(context: &Context, target: &Target) -> Vec<String> {
     classes.iter().map(|class| objects::name(class).to_owned()).collect()
 }
 
-/// Runs the check that an upgrade would run, so that no fix recommends an upgrade that it refuses.
-/// If the check fails, the messages of Kubernetes still name the first missing object.
+/// Runs the same check as an upgrade, so that we never recommend an upgrade that would be refused.
+/// If the check fails, Kubernetes' own messages still identify the first missing object.
 fn fetch_missing_references(
     context: &Context,
     release: &Release,
@@ -169,7 +169,7 @@ fn render_profile(
     reply.success().then(|| yaml::parse_documents(&reply.stdout))
 }
 
-/// Finds the pods of the clients. A bundle gets nothing of other pods.
+/// Looks up the client pods. Unrelated pods are kept out of the bundle.
 fn fetch_addresses(context: &Context, snapshot: &Snapshot) -> Addresses {
     let clients = snapshot.applications.traffic.clients.keys();
     let mut addresses: Vec<String> = clients.map(|client| client.address.clone()).collect();
@@ -190,11 +190,11 @@ struct FirstReplies {
     objects: CommandOutput,
     /// One call reads the logs of all pods.
     logs: CommandOutput,
-    /// One for each pod.
+    /// One per pod.
     probes: Vec<CommandOutput>,
 }
 
-/// Gives up the calls that hang because a node does not answer.
+/// Abandons calls that hang on an unresponsive node.
 fn run_first_calls(
     context: &Context,
     input: &DoctorInput<'_>,
@@ -217,8 +217,8 @@ fn run_first_calls(
             silent_nodes::find(&context.tools, target, &names.pods, &so_far[probes.clone()]);
         silent.into_iter().flat_map(|pod| [logs, probes.start + pod]).collect()
     };
-    let patience = silent_nodes::PATIENCE;
-    let replies = context.tools.run_all_watching(&batch.calls, secrets, patience, &mut give_up);
+    let grace_period = silent_nodes::GRACE_PERIOD;
+    let replies = context.tools.run_all_watching(&batch.calls, secrets, grace_period, &mut give_up);
 
     let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
     Ok(FirstReplies {
@@ -229,9 +229,9 @@ fn run_first_calls(
     })
 }
 
-/// Returns the call that reads the Helm records of an external chart. They contain what `helm list`
-/// prints, and also show whether Helm can use them. Returns `None` for the built-in chart, and if
-/// Helm does not store its records in Secrets: then the doctor calls `helm list`.
+/// Returns the call that reads an external chart's Helm records, which contain everything `helm
+/// list` prints and also show whether Helm can use them. Returns `None` for the built-in chart or
+/// if Helm doesn't store its records in Secrets, in which case `doctor` uses `helm list`.
 fn records_call(context: &Context, release: &Release) -> Option<CommandSpec> {
     let call = helm_records::call(release)?;
 
@@ -254,7 +254,7 @@ fn read_helm_release(
     let (read, records) = if records_call(context, release).is_none() {
         let listed = helm::read_list(reply);
         (Read::HelmList, listed.map(|release| HelmRecords { release, ..HelmRecords::default() }))
-    } else if kubectl::is_whole_list(reply) {
+    } else if kubectl::is_complete_list(reply) {
         (Read::HelmRecords, helm_records::read(&context.tools, &release.target, reply))
     } else {
         return Some(FailedRead::from_reply(Read::HelmRecords, reply));
@@ -265,7 +265,7 @@ fn read_helm_release(
             state.release = Existence::read(records.release);
             state.unusable_record = records.unusable.into_iter().next();
             if release.profile.discovered.is_some() {
-                // The records in a bundle lack the chart's default values.
+                // The records in a bundle don't include the chart's default values.
                 state.chart_source = context.tools.remember("chartSource", records.chart);
             }
             state.lost_release(&release.target)
@@ -274,7 +274,7 @@ fn read_helm_release(
     }
 }
 
-/// Reads what is only needed if pods are not ready: logs of earlier containers, pods at the start
+/// Reads what's only needed when pods aren't ready: previous container logs, pods at the start
 /// gate, and events.
 fn fetch_unready_details(
     context: &Context,
@@ -287,10 +287,10 @@ fn fetch_unready_details(
     let held_back: Vec<(usize, &BrokerPod)> =
         pods.iter().enumerate().filter(|(_, pod)| pod.state == PodState::HeldBack).collect();
     let unready: Vec<&BrokerPod> = pods.iter().filter(|pod| pod.state != PodState::Ready).collect();
-    // An earlier container only matters if its pod is not ready now. For a healthy pod, the call
-    // would be wasted. A running container may have restarted since its pod was read.
+    // The previous container only matters if the pod isn't ready, so skip the call for healthy
+    // pods. A running container may have restarted since we read its pod.
     let needs_previous_logs = unready.iter().any(|pod| pod.restarts > 0 || pod.is_running());
-    // Only an event says whether a probe has restarted a broker that is ready again.
+    // Once a broker is ready again, only an event can tell whether a probe restarted it.
     let an_hour_ago = Timestamp(context.now().as_second() - 3600);
     let has_just_restarted = pods.iter().any(|pod| {
         pod.restarts > 0 && pod.started.as_deref().and_then(Timestamp::read) > Some(an_hour_ago)
@@ -320,11 +320,11 @@ fn fetch_unready_details(
     }
     if let Some(reply) = replies.next() {
         match objects::read_all(&reply) {
-            Ok(events) if kubectl::is_whole_list(&reply) => state.events = events,
+            Ok(events) if kubectl::is_complete_list(&reply) => state.events = events,
             _ => outputs.failed.push(FailedRead::from_reply(Read::Events, &reply)),
         }
     }
-    // Many users may read only their own namespace, so a refusal is no failed read.
+    // Many users can only read their own namespace, so a denial doesn't count as a failed read.
     if let Some(reply) = replies.next() {
         let events = objects::read_all::<Event>(&reply).unwrap_or_default();
         state.events.extend(events.into_iter().filter(Event::is_about_node));

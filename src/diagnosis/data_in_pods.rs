@@ -1,5 +1,5 @@
-//! Finds out whether a broker would come back without its data if its pod were replaced. mqctl's
-//! own operations refuse because of this, and `doctor` names it as the risk of its fixes.
+//! Determines whether replacing a pod would cost its broker its data. If so, mqctl's own operations
+//! refuse to run, and `doctor` lists it as a risk of its fixes.
 
 use super::finding::Finding;
 use super::lint;
@@ -9,10 +9,10 @@ use crate::profile::Release;
 use crate::profile::discovered::NodeName;
 use crate::text::{Text, mqctl};
 
-/// The reason why the data of a broker doesn't outlive its pod.
+/// Why a broker's data won't outlive its pod.
 pub(crate) struct DataInPods {
     pub(crate) code: ErrorCode,
-    /// A predicate for the name of the release.
+    /// Completes a sentence that starts with the release name.
     pub(crate) reason: String,
     pub(crate) fix: Text,
 }
@@ -29,7 +29,7 @@ impl DataInPods {
 
         let (code, fix) = if release.profile.is_deployment() {
             let doctor = mqctl!["doctor", release.profile.name];
-            (problem_of_deployment(state, release)?, doctor.comment("shows how to keep the data"))
+            (deployment_problem(state, release)?, doctor.comment("shows how to keep the data"))
         } else {
             let forecast = lint::of_profile(release, &Vec::from_iter(state.manifest()));
             let Finding { code, fix, .. } = forecast.into_iter().find(|finding| {
@@ -40,8 +40,8 @@ impl DataInPods {
 
         let reason = match code {
             ErrorCode::Ephemeral => "keeps its data in its pods",
-            _ if release.profile.is_deployment() => "finds its data by the name of its pod",
-            _ => "finds its data by the addresses of its pods",
+            _ if release.profile.is_deployment() => "locates its data by pod name",
+            _ => "locates its data by pod IP address",
         };
         Some(Self { code, reason: reason.to_owned(), fix })
     }
@@ -60,16 +60,16 @@ impl DataInPods {
         let name = &claim.metadata.name;
         Some(Self {
             code: ErrorCode::Terminating,
-            reason: format!("keeps the deleted claim `{name}` only as long as its pods exist"),
+            reason: format!("keeps the deleted PVC `{name}` only as long as its pods exist"),
             fix: mqctl!["doctor", release.profile.name].comment("shows how to save the data"),
         })
     }
 }
 
-/// The lint rules only know StatefulSets.
-fn problem_of_deployment(state: &ClusterState, release: &Release) -> Option<ErrorCode> {
+/// The lint rules only cover StatefulSets.
+fn deployment_problem(state: &ClusterState, release: &Release) -> Option<ErrorCode> {
     let Release { profile, names, .. } = release;
-    if !state.pod_spec()?.has_lasting_volume(&names.container, &names.data_dir) {
+    if !state.pod_spec()?.has_persistent_volume(&names.container, &names.data_dir) {
         return Some(ErrorCode::Ephemeral);
     }
     (profile.discovered.as_ref()?.node_name != NodeName::Fixed).then_some(ErrorCode::NodeName)

@@ -1,4 +1,4 @@
-//! A problem of a release, with its evidence and its fix.
+//! A problem with a release, along with its evidence and fix.
 
 use schemars::JsonSchema;
 use serde::{Serialize, Serializer};
@@ -9,7 +9,7 @@ use crate::text::{FixStep, Style, Text};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
-    Information,
+    Info,
     Warning,
     Error,
 }
@@ -17,29 +17,28 @@ pub enum Severity {
 impl Severity {
     pub fn mark(self) -> Text {
         match self {
-            Self::Information => "i".into(),
+            Self::Info => "i".into(),
             Self::Warning => Style::Warning.text("‼"),
             Self::Error => Style::Bad.text("×"),
         }
     }
 }
 
-/// A problem that exists or is expected.
+/// A current or predicted problem.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Finding {
     pub code: ErrorCode,
     pub severity: Severity,
-    /// The problem does not exist yet, but it is expected.
+    /// The problem is predicted but has not happened yet.
     pub forecast: bool,
-    /// The pods, volume claims or queues that have the problem.
+    /// The affected pods, volume claims or queues.
     pub subjects: Vec<String>,
-    /// One sentence.
+    /// A one-sentence summary.
     #[serde(rename = "message")]
     pub title: String,
-    /// The observations that prove the problem.
-    #[serde(rename = "proof")]
+    /// The observations that support the finding.
     pub evidence: Vec<String>,
-    /// A command to paste, or a line of the profile to change.
+    /// A command to paste or a profile line to change.
     #[serde(flatten, serialize_with = "with_steps")]
     #[schemars(with = "FixWithSteps")]
     pub fix: Text,
@@ -49,7 +48,7 @@ pub struct Finding {
 
 #[derive(Serialize, JsonSchema)]
 struct FixWithSteps {
-    /// The fix for people.
+    /// The fix in human-readable form.
     fix: Text,
     /// The parts of the fix that a program can carry out, in order.
     steps: Vec<FixStep>,
@@ -81,15 +80,15 @@ impl Finding {
         Self::new(code, Severity::Warning, title)
     }
 
-    pub fn information(code: ErrorCode, title: impl Into<String>) -> Self {
-        Self::new(code, Severity::Information, title)
+    pub fn info(code: ErrorCode, title: impl Into<String>) -> Self {
+        Self::new(code, Severity::Info, title)
     }
 
     pub fn forecast(code: ErrorCode, title: impl Into<String>) -> Self {
         Self { forecast: true, ..Self::warning(code, title) }
     }
 
-    /// Makes the finding a warning, for example an error if the broker still serves clients.
+    /// Turns the finding into a warning, for example when the broker is still serving clients.
     #[must_use]
     pub fn warning_if(mut self, is_warning: bool) -> Self {
         if is_warning {
@@ -109,7 +108,7 @@ impl Finding {
         if self.subjects.is_empty() { self.subjects([pod]) } else { self }
     }
 
-    /// Takes in another finding that has the same fix.
+    /// Merges in another finding with the same fix.
     pub(crate) fn absorb(&mut self, other: Self) {
         self.evidence.push(format!("also: {}", other.title));
 
@@ -152,7 +151,7 @@ impl Finding {
     }
 }
 
-/// Returns the beginning of a sentence about these pods: `rmq-0 waits`, `rmq-0, rmq-1 wait`.
+/// Returns the start of a sentence about these pods, such as `rmq-0 is` or `rmq-0, rmq-1 are`.
 pub(crate) fn pods_do(pods: &[&str], singular: &str, plural: &str) -> String {
     let verb = if pods.len() == 1 { singular } else { plural };
     format!("{} {verb}", pods.join(", "))

@@ -1,16 +1,17 @@
-//! What is wrong with a release, and why: the evidence, the rules that judge it, and their findings.
+//! Works out what's wrong with a release and why: the evidence, the rules that evaluate it, and
+//! their findings.
 //!
 //! Problems are found in three ways:
 //!
-//! - `health` judges whether clients are served, from the objects and one answer of each broker.
-//!   `status`, `list`, backups and the check after a change use these findings.
+//! - `health` decides whether clients are being served, based on the objects and one response per
+//!   broker. `status`, `list`, backups and the check after a change use these findings.
 //! - For `doctor`, `collect` also reads logs, events and `evidence` into a `snapshot`. The `rules`
-//!   look for the causes in it, with the `catalog` of known messages, and `causes` groups them.
-//!   `fix` turns the changes that they ask for into commands, and works out their risk.
+//!   search it for causes using the `catalog` of known messages, and `causes` groups them. `fix`
+//!   turns the suggested changes into commands and works out their risk.
 //! - `lint` predicts problems from manifests, and `drift` compares the release with its profile.
 //!
-//! Before an upgrade of RabbitMQ, `compatibility` predicts what the new version will break.
-//! After an outage, `strategy` decides from the `evidence` which recoveries are possible.
+//! Before a RabbitMQ upgrade, `compatibility` predicts what the new version will break. After an
+//! outage, `strategy` uses the `evidence` to decide which recoveries are possible.
 
 mod boot_failure;
 pub mod catalog;

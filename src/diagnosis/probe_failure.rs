@@ -1,5 +1,4 @@
-//! Reads from the events of a pod why the kubelet killed its container, and what the newest warning
-//! is.
+//! Searches a pod's events for its latest warning, and for why the kubelet killed its container.
 
 use super::catalog::Name;
 use crate::kube::objects::container::{Container, Probe};
@@ -7,7 +6,7 @@ use crate::kube::objects::pod::StateDetails;
 use crate::kube::objects::{Event, Metadata};
 use crate::system::timestamp::Timestamp;
 
-/// Displays as the probe's field in a container, such as `livenessProbe`.
+/// Displays as the probe's field name, such as `livenessProbe`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
 pub enum ProbeKind {
     #[strum(to_string = "startupProbe")]
@@ -27,8 +26,8 @@ impl ProbeKind {
         }
     }
 
-    /// Returns the kubelet's newest report of a failure of this probe, with the probe's output.
-    /// `since` is a time in RFC 3339.
+    /// Returns the kubelet's latest failure report for this probe, including the probe's output.
+    /// `since` is an RFC 3339 timestamp.
     pub(crate) fn last_output(self, events: &[Event], pod: &str, since: &str) -> Option<String> {
         let beginning = format!("{self:?} probe ");
         events
@@ -40,17 +39,17 @@ impl ProbeKind {
     }
 }
 
-/// The newest event that says that the kubelet killed a container because of a failed probe.
+/// The latest event in which the kubelet killed a container for failing a probe.
 pub struct ProbeFailure {
     pub probe: ProbeKind,
     pub message: String,
-    /// What the probe said when it last failed.
+    /// The output of the probe's last failure.
     pub output: Option<String>,
     at: Option<Timestamp>,
 }
 
 impl ProbeFailure {
-    /// Finds the event for this container among the events of the namespace.
+    /// Finds this container's event among the namespace's events.
     pub fn find(events: &[Event], pod: &str, container: &str) -> Option<Self> {
         let failure = events
             .iter()
@@ -78,17 +77,17 @@ impl ProbeFailure {
         })
     }
 
-    /// Returns whether the event belongs to the container that ended this way, and not to an
-    /// earlier one.
+    /// Returns whether the event is about the container that `end` describes rather than an earlier
+    /// one.
     pub fn ended(&self, end: &StateDetails) -> bool {
         let began = end.started_at.as_deref().and_then(Timestamp::read);
         self.at.zip(began).is_none_or(|(at, began)| at >= began)
     }
 }
 
-/// Returns the complete newest warning about this pod or volume claim, such as a volume that cannot
-/// be mounted or a Secret that does not exist. Warnings about restarts are skipped, because the
-/// state of the pod shows them. So are those from before `since`, a time in RFC 3339.
+/// Returns the full text of the latest warning about this pod or volume claim, such as a failed
+/// mount or a missing Secret. Skips restart warnings, which the pod state already shows, and
+/// anything before `since`, an RFC 3339 timestamp.
 pub fn newest_warning(events: &[Event], object: &Metadata, since: &str) -> Option<String> {
     let warnings = events.iter().filter(|event| {
         let is_retry = event.reason == "BackOff"

@@ -1,5 +1,5 @@
-//! Turns a message of the catalogue into the fix for one pod. Some fixes depend on the chart or on
-//! the objects of the release, and are computed here.
+//! Turns a catalog message into a fix for one pod. Fixes that depend on the chart or the release's
+//! objects are computed here.
 
 use serde_json::{Value, json};
 
@@ -20,7 +20,7 @@ use crate::text::{Command, Text, mqctl, text, with_remark};
 pub(super) struct Remedy {
     pub(super) code: ErrorCode,
     pub(super) cause: String,
-    /// The complete line that names the cause.
+    /// The full line that states the cause.
     pub(super) line: String,
     pub(super) fix: Text,
     pub(super) risk: String,
@@ -38,7 +38,7 @@ impl Remedy {
     }
 }
 
-/// Returns the remedy of the first message that is in one of the lines.
+/// Returns the remedy for the first catalog message that matches one of the lines.
 pub(super) fn find(
     origin: Origin,
     lines: &[String],
@@ -70,8 +70,8 @@ pub(super) fn fix(found: &Match, snapshot: &Snapshot, broker: &BrokerSnapshot) -
         ComputedFix::DescribeVolume => case.describe_volume().into(),
         ComputedFix::DetachVolume => detach_volume(&case),
         ComputedFix::LabelNode => label_node(&case).unwrap_or_else(|| found.fix(subject)),
-        ComputedFix::MoreMemory => memory::cure(snapshot),
-        ComputedFix::NodeOfVolume => make_room_beside_volume(&case),
+        ComputedFix::MoreMemory => memory::remedy(snapshot),
+        ComputedFix::NodeOfVolume => make_room_near_volume(&case),
         ComputedFix::NumericUser => case.set(Place::User, &["runAsUser"], case.user_id()),
         ComputedFix::OpenFiles => fix::apply(snapshot, &[Change::Chart(ChartSetting::NoUlimit, 0)]),
         ComputedFix::OtherRegistry => {
@@ -90,7 +90,7 @@ pub(super) fn fix(found: &Match, snapshot: &Snapshot, broker: &BrokerSnapshot) -
         }
         ComputedFix::EditConfiguration | ComputedFix::RemoveSetting => by_hand(Some(key)),
         ComputedFix::RemoveVariable => remove_variable(&case).unwrap_or_else(|| by_hand(None)),
-        // The rules for probes know which probe it is, and don't come here.
+        // The probe rules know which probe failed, so they never get here.
         ComputedFix::Edit | ComputedFix::LongerTimeout | ComputedFix::SimplerProbe => by_hand(None),
         ComputedFix::PreviousVersion => fix::previous_version(snapshot, broker),
         ComputedFix::RestoreSecret => restore_secret(&case),
@@ -117,13 +117,13 @@ impl Case<'_> {
         self.broker.name()
     }
 
-    /// The name of the pod's volume; `None` if the pod has no claim, or if its claim is not bound.
+    /// The pod's volume name, or `None` if it has no bound claim.
     fn volume(&self) -> Option<&String> {
         let name = &self.broker.claim.as_ref()?.spec.volume_name;
         (!name.is_empty()).then_some(name)
     }
 
-    /// Describes the pod if its volume is unknown, because the pod names its claims.
+    /// Falls back to describing the pod, which lists its claims, if the volume is unknown.
     fn describe_volume(&self) -> Command {
         match self.volume() {
             Some(volume) => self.kubectl(&["describe", "persistentvolume", volume]),
@@ -148,7 +148,7 @@ impl Case<'_> {
     }
 }
 
-/// Names the strategy that `recover` will recommend, and what it loses.
+/// Describes the strategy that `recover` will recommend, and what it loses.
 fn recover_damaged(snapshot: &Snapshot) -> Text {
     let name = &snapshot.profile.name;
     let options = snapshot.strategies();
@@ -158,17 +158,17 @@ fn recover_damaged(snapshot: &Snapshot) -> Text {
     match strategy::recommended(&options) {
         Some(best) => with_remark(recover, format!("{}: {}", best.title(), best.risk)),
         None if snapshot.brokers.len() == 1 && !can_repair => text![
-            "mqctl cannot repair this file: restore the volume from a snapshot; or else lose all \
-             messages: ",
+            "mqctl cannot repair this file; restore the volume from a snapshot, or rebuild \
+             and lose all messages: ",
             mqctl!["rebuild", name]
         ],
         // Only `recover` reads the volumes of stopped brokers.
-        None => with_remark(recover, "reads the volumes, and shows what a repair would lose"),
+        None => with_remark(recover, "reads the volumes and shows what a repair would lose"),
     }
 }
 
-/// A recovery restores the release's credentials. Any other Secret is one that an upgrade creates or
-/// no longer refers to, or else the rule for missing objects would have reported it.
+/// A recovery restores the release's credentials. Any other Secret must be one that an upgrade
+/// creates or stops using, since the missing-objects rule would otherwise have reported it.
 fn restore_secret(case: &Case<'_>) -> Text {
     let Snapshot { profile, names, .. } = case.snapshot;
     let secret = case.found.group("secret");
@@ -183,19 +183,18 @@ fn restore_secret(case: &Case<'_>) -> Text {
     mqctl!["recover", profile.name].into()
 }
 
-fn make_room_beside_volume(case: &Case<'_>) -> Text {
+fn make_room_near_volume(case: &Case<'_>) -> Text {
     match &case.broker.pod.volume_node {
         VolumeNode::Ready { name, is_cordoned: true } => {
             with_remark(case.kubectl(&["uncordon", name]), "the volume is local to this node")
         }
         VolumeNode::Ready { name, is_cordoned: false } => with_remark(
             case.kubectl(&["describe", "node", name]),
-            "the volume is local to this node: remove its taint, or make room there",
+            "the volume is local to this node, so remove its taint or make room on it",
         ),
-        _ if case.volume().is_some() => with_remark(
-            case.describe_volume(),
-            "names the node or zone: a node there needs room for the pod",
-        ),
+        _ if case.volume().is_some() => {
+            with_remark(case.describe_volume(), "shows which node or zone needs room for the pod")
+        }
         _ => case.describe_volume().into(),
     }
 }
@@ -208,11 +207,11 @@ fn label_node(case: &Case<'_>) -> Option<Text> {
     let label = case.kubectl(&["label", "node", "NODE"]).args(labels);
 
     let removal = case.set(Place::NodeSelector, &[], json!({}));
-    Some(text![removal, Text::remark("; or keep the node selector, and label a node: "), label])
+    Some(text![removal, Text::remark("; or keep the node selector and label a node: "), label])
 }
 
 fn add_user(case: &Case<'_>) -> Text {
-    const ADVICE: &str = "then let the clients log in as `app`";
+    const ADVICE: &str = "then have clients log in as `app`";
 
     let name = case.profile_name();
     if case.snapshot.profile.discovered.is_none() {
@@ -222,7 +221,7 @@ fn add_user(case: &Case<'_>) -> Text {
 
     let add = mqctl!["ctl", name, "--", "add_user", "app"];
     let permit = mqctl!["ctl", name, "--", "set_permissions", "app", ".*", ".*", ".*"];
-    with_remark(text![add, " && ", permit], format!("asks for a password; {ADVICE}"))
+    with_remark(text![add, " && ", permit], format!("prompts for a password; {ADVICE}"))
 }
 
 fn detach_volume(case: &Case<'_>) -> Text {
@@ -233,7 +232,7 @@ fn detach_volume(case: &Case<'_>) -> Text {
 }
 
 fn allow_peer_discovery(case: &Case<'_>) -> Text {
-    // If the values have turned the chart's own Role off, they can turn it on again.
+    // If the values disabled the chart's own Role, just re-enable it.
     let switches: [&[&str]; 2] = [&["rbac", "create"], &["rbacEnabled"]];
     if switches.iter().any(|path| fix::is_turned_off(case.snapshot, path)) {
         return fix::apply(case.snapshot, &[Change::Chart(ChartSetting::DiscoveryRole, 0)]);
@@ -278,8 +277,8 @@ fn make_volume_writable(case: &Case<'_>) -> Text {
     fix::apply(case.snapshot, &[Change::Pod(json!({"initContainers": [chown]}))])
 }
 
-/// Gives the broker back the files of its message stores, which keeps their messages. Only root may
-/// change an owner, so a container without root corrects the modes alone.
+/// Restores the broker's access to its message store files without losing messages. Only root can
+/// change ownership, so a non-root container only fixes the modes.
 fn own_files(case: &Case<'_>) -> Text {
     const SCRIPT: &str = r#"chmod -R u+rwX "$0"; chown -R --reference="$0" "$0""#;
 
@@ -301,10 +300,10 @@ fn remove_variable(case: &Case<'_>) -> Option<Text> {
     let variable = json!({"name": name, "$patch": "delete"});
     let pod = json!({"containers": [{"name": broker.container.name, "env": [variable]}]});
     let removal = fix::apply(snapshot, &[Change::Pod(pod)]);
-    Some(text![removal, Text::remark("; if you still need the setting, put it into rabbitmq.conf")])
+    Some(text![removal, Text::remark("; if you still need the setting, move it to rabbitmq.conf")])
 }
 
-/// A list replaces the old one, so it includes the existing tolerations.
+/// The new list replaces the old one, so it must include the existing tolerations.
 fn add_toleration(case: &Case<'_>) -> Text {
     let existing = case.snapshot.set["spec"]["template"]["spec"]["tolerations"].as_array();
     let mut tolerations = existing.cloned().unwrap_or_default();
@@ -321,8 +320,8 @@ fn add_pull_secret(case: &Case<'_>) -> Text {
     text![create, ", then: ", upgrade]
 }
 
-/// The pod fits with a smaller request, or on another node. A broker needs a minimum of resources,
-/// so a pod that requests no more than that needs another node.
+/// Suggests a smaller request or another node. If the pod already requests no more than a broker's
+/// minimum, only another node will help.
 fn make_pod_fit(case: &Case<'_>) -> Text {
     let resource = case.found.group("resource");
     let add_node = format!("add a node with more free {resource}");

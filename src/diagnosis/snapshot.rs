@@ -1,4 +1,4 @@
-//! The state of a release at one moment, which the rules examine.
+//! The point-in-time view of a release that the rules examine.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -37,17 +37,17 @@ use crate::system::units::parse_bytes;
 use crate::text::{Command, Text, mqctl, with_remark};
 use crate::ui::output;
 
-/// Seconds that a start may take on a slow node: a broker that started more recently is not a
-/// finding. A broker that waits for its peers longer than this waits in vain, because all pods of a
-/// release are created together.
-pub const USUAL_START: i64 = 120;
-/// Seconds within which a running broker becomes ready. Some charts wait up to ten minutes before
-/// the first readiness probe.
-const LONGEST_PROBE_DELAY: i64 = 660;
-/// The place in [`Snapshot::cookies`] from which a new pod gets its Erlang cookie.
+/// How many seconds a start may take on a slow node. Brokers that started more recently aren't
+/// reported. A broker that waits any longer for its peers is stuck, because a release's pods are
+/// all created together.
+pub const TYPICAL_START_TIME: i64 = 120;
+/// How many seconds a running broker may take to become ready. Some charts wait up to ten minutes
+/// before the first readiness probe.
+const MAX_PROBE_DELAY: i64 = 660;
+/// The entry in [`Snapshot::cookies`] that a new pod gets its Erlang cookie from.
 pub(super) const IN_SECRET: &str = "mqctl's Secret";
 
-/// The answers of Helm, kubectl and the brokers, from which a snapshot is made.
+/// The responses from Helm, kubectl and the brokers that a snapshot is built from.
 pub struct SnapshotInput {
     pub state: ClusterState,
     /// The objects that `state` was read from.
@@ -61,39 +61,38 @@ pub struct Snapshot {
     pub now: Timestamp,
     pub profile: Profile,
     pub names: ResourceNames,
-    /// The target for commands to paste.
+    /// The target to use in suggested commands.
     pub target: Target,
     pub cluster: ClusterState,
     /// The StatefulSet as Kubernetes returns it; null if it does not exist.
     pub set: Value,
-    /// The headless Service, by which the brokers find each other; null if it does not exist.
+    /// The headless Service that the brokers use to find each other; null if it does not exist.
     pub headless: Value,
-    /// Every Service of the release, and the one that mqctl creates for clients outside the
-    /// cluster.
+    /// All of the release's Services, plus mqctl's external Service.
     pub services: Vec<Value>,
     pub brokers: Vec<BrokerSnapshot>,
     pub evidence: Evidence,
     pub applications: Applications,
     /// The brokers on nodes that are being drained.
     pub evictions: Vec<Eviction>,
-    /// What an upgrade would refuse. Only read if a pod is waiting for some object.
+    /// Missing objects that would block an upgrade. Only read if a pod is waiting for an object.
     pub missing_references: Vec<MissingReference>,
     /// The StorageClasses, with the default first. Only read if a claim is pending.
     pub storage_classes: Vec<String>,
-    /// The entries of `users` whose password the brokers refuse, with the Secret that has it.
+    /// The entries in `users` whose password the brokers reject, mapped to the Secret that holds
+    /// it.
     pub refused_users: BTreeMap<String, String>,
     /// What keeps the release from being healthy.
     pub problems: Vec<Finding>,
-    /// Reads without a usable answer.
+    /// Reads that got no usable response.
     pub failed_reads: Vec<FailedRead>,
-    /// The change of the profile that leads to a release which exists, if this one does not.
+    /// If this release doesn't exist, a profile change that points to one that does.
     pub correction: Option<Text>,
-    /// The command to run if the brokers refuse the profile's password.
+    /// The command to run if the brokers reject the profile's password.
     pub password_fix: Text,
     /// The first user's password is its own name or a well-known default.
     pub has_weak_password: bool,
-    /// The Erlang cookies that are stored outside the brokers: where each is stored, and its
-    /// fingerprint.
+    /// The location and fingerprint of each Erlang cookie stored outside the brokers.
     pub cookies: Vec<(&'static str, Fingerprint)>,
 }
 
@@ -102,29 +101,28 @@ pub struct BrokerSnapshot {
     pub pod: BrokerPod,
     /// The broker's container; empty if the pod does not exist.
     pub container: Container,
-    /// How the previous container ended, or else how the current one did; empty if neither has
-    /// ended.
+    /// How the previous container exited, falling back to the current one; empty if neither has.
     pub last_end: StateDetails,
     pub claim: Option<VolumeClaim>,
-    /// What is known of the broker's metadata store and its last stop.
+    /// What's known about the broker's metadata store and last shutdown.
     pub evidence: BrokerEvidence,
     /// What the probe found in the broker's container.
     pub probe: ProbeResult,
-    /// The log of the container, without the text that clients can write into it.
+    /// The container log, with client-supplied text removed.
     pub log: String,
-    /// The same of the container before the last restart.
+    /// Like `log`, but for the previous container.
     pub previous_log: String,
-    /// Both logs as they are. A finding may quote them, but must not depend on them.
+    /// Both logs, unfiltered. A finding may quote them but must not depend on them.
     pub untrusted_logs: [String; 2],
-    /// The last time that the kubelet ended its container because a probe failed.
+    /// The last time the kubelet killed the container for failing a probe.
     pub probe_failure: Option<ProbeFailure>,
-    /// What the readiness probe said when it last failed in the current container.
+    /// The output of the last failed readiness probe in the current container.
     pub readiness_failure: Option<String>,
-    /// The kubelet has killed the container because its `postStart` hook failed.
+    /// The kubelet killed the container because its `postStart` hook failed.
     pub has_failed_hook: bool,
-    /// The newest warning of Kubernetes about the pod.
+    /// The latest Kubernetes warning about the pod.
     pub warning: Option<String>,
-    /// The newest warning of Kubernetes about the volume claim.
+    /// The latest Kubernetes warning about the volume claim.
     pub claim_warning: Option<String>,
 }
 
@@ -199,7 +197,7 @@ impl Snapshot {
         }
     }
 
-    /// Returns the brokers that serve clients.
+    /// Returns the brokers that are serving clients.
     pub fn running(&self) -> impl Iterator<Item = &BrokerSnapshot> {
         self.brokers.iter().filter(|broker| broker.runs())
     }
@@ -212,7 +210,7 @@ impl Snapshot {
         self.brokers.iter().filter(|broker| broker.pod.state == PodState::Missing)
     }
 
-    pub fn all_brokers_run(&self) -> bool {
+    pub fn all_brokers_running(&self) -> bool {
         self.brokers.iter().all(BrokerSnapshot::runs)
     }
 
@@ -223,19 +221,19 @@ impl Snapshot {
         self.brokers.iter().filter(|broker| condition(broker)).collect()
     }
 
-    /// Returns the reads that the checks of a layer need and that failed, even if only for one
-    /// broker.
+    /// Returns the failed reads that a layer's checks depend on, even if only one broker was
+    /// affected.
     pub fn unread(&self, layer: Layer) -> Vec<String> {
         let reads = self.failed_reads.iter().map(|failed| &failed.read);
         reads.filter(|read| layer.needs(read)).map(ToString::to_string).collect()
     }
 
-    /// Returns the Lease of the mqctl process that is changing the release now.
+    /// Returns the Lease held by an mqctl process that's currently changing the release.
     pub fn active_lease(&self) -> Option<&Lease> {
         self.cluster.lease.as_ref().filter(|lease| !lease.is_expired)
     }
 
-    /// Returns the seconds since this time, or `None` if the text is not a time.
+    /// Returns the seconds since `time`, or `None` if it's not a valid timestamp.
     pub fn age(&self, time: &str) -> Option<i64> {
         Timestamp::read(time).map(|then| self.now.0 - then.0)
     }
@@ -246,8 +244,8 @@ impl Snapshot {
         self.not_running().any(|broker| broker.is_young(self)) || self.blocking_broker().is_some()
     }
 
-    /// Returns the broker that runs but is not ready yet, if Kubernetes waits for it before it
-    /// creates the next pods.
+    /// Returns the running but unready broker that Kubernetes is waiting for before it creates the
+    /// remaining pods.
     pub fn blocking_broker(&self) -> Option<&BrokerSnapshot> {
         if self.missing().next().is_none() || self.set.is_null() || self.is_parallel() {
             return None;
@@ -255,10 +253,10 @@ impl Snapshot {
 
         self.running()
             .find(|broker| matches!(broker.pod.state, PodState::Booting(_)))
-            .filter(|broker| broker.runs_for(self) < LONGEST_PROBE_DELAY)
+            .filter(|broker| broker.running_for(self) < MAX_PROBE_DELAY)
     }
 
-    /// Returns whether Kubernetes starts all pods at once. Its default is to start them in order.
+    /// Returns whether Kubernetes starts the pods in parallel rather than in order, the default.
     pub fn is_parallel(&self) -> bool {
         self.cluster.stateful_set.as_ref().is_some_and(|set| set.parallel)
     }
@@ -275,7 +273,7 @@ impl Snapshot {
         self.cluster.pod_spec()?.container(&self.names.container)
     }
 
-    /// Returns the recovery that an earlier run has not finished.
+    /// Returns the recovery that an earlier run left unfinished.
     pub fn interrupted_recovery(&self) -> Option<RecoveryInProgress> {
         self.cluster.journal.recovery.clone()
     }
@@ -296,7 +294,8 @@ impl Snapshot {
         Release { profile: profile.clone(), target: target.clone(), names: names.clone() }
     }
 
-    /// Evaluates the recovery strategies as `recover` does, without one that has already failed.
+    /// Evaluates the recovery strategies the way `recover` does, ruling out one that already
+    /// failed.
     pub(super) fn strategies(&self) -> Vec<StrategyOption> {
         let mut options: Vec<StrategyOption> = strategy::evaluate_all(&self.evidence, None)
             .into_iter()
@@ -326,7 +325,7 @@ impl BrokerSnapshot {
         let pod = &reading.pod.object;
         let status = pod.status.container(&names.container);
 
-        // What kept a container from starting is overcome once it runs.
+        // Once a container is running, warnings from before it started are obsolete.
         let started = reading.pod.started.as_deref().filter(|_| reading.pod.is_running());
         let started = started.unwrap_or_default();
         let warning = probe_failure::newest_warning(events, &pod.metadata, started)
@@ -366,7 +365,7 @@ impl BrokerSnapshot {
         &self.pod.name
     }
 
-    /// Returns whether the broker serves clients.
+    /// Returns whether the broker is serving clients.
     pub fn runs(&self) -> bool {
         self.evidence.runs
     }
@@ -390,7 +389,7 @@ impl BrokerSnapshot {
 
     /// Returns the seconds since the broker's container started or, if it has not started, since
     /// its pod was created.
-    pub fn runs_for(&self, snapshot: &Snapshot) -> i64 {
+    pub fn running_for(&self, snapshot: &Snapshot) -> i64 {
         let age = match &self.pod.started {
             Some(time) => snapshot.age(time),
             None => self.pod_age(snapshot),
@@ -398,18 +397,18 @@ impl BrokerSnapshot {
         age.unwrap_or(i64::MAX)
     }
 
-    /// Returns whether the pod is stopping, or in its first start and within the usual time.
+    /// Returns whether the pod is stopping, or is on its first start and not yet overdue.
     pub fn is_young(&self, snapshot: &Snapshot) -> bool {
         let is_first_start = self.pod.restarts == 0 && self.pod.exists();
         self.pod.state == PodState::Terminating
-            || (is_first_start && self.runs_for(snapshot) < USUAL_START)
+            || (is_first_start && self.running_for(snapshot) < TYPICAL_START_TIME)
     }
 
     pub fn phase(&self) -> BootPhase {
         rabbitmq::phase(&self.log, &self.pod.name)
     }
 
-    /// Describes the state of the pod. If the broker boots, its log shows how far it has come.
+    /// Describes the pod's state, or a booting broker's progress according to its log.
     pub fn state(&self) -> String {
         match self.pod.state {
             PodState::Booting(_) => self.phase().to_string(),
@@ -430,8 +429,7 @@ impl BrokerSnapshot {
         parse_bytes(self.container.resources.limit("memory")?)
     }
 
-    /// Describes the failed init container, if there is one. The broker starts only after all init
-    /// containers succeeded.
+    /// Describes the failed init container, if any. The broker can't start until they all succeed.
     pub fn failed_init_container(&self) -> Option<String> {
         self.pod.object.status.init_container_statuses.iter().find_map(|status| {
             let end = status.state.terminated.as_ref().or(status.last_state.terminated.as_ref())?;
@@ -445,8 +443,7 @@ impl BrokerSnapshot {
         })
     }
 
-    /// Returns the fingerprint of the Erlang cookie that the broker runs with, or else of the one
-    /// on its volume.
+    /// Returns the fingerprint of the Erlang cookie in use, falling back to the one on the volume.
     pub fn cookie(&self) -> Option<String> {
         let running = self.probe.answer.as_ref().and_then(|answer| answer.cookie.as_deref());
         match running.and_then(Fingerprint::from_hex) {
@@ -456,18 +453,17 @@ impl BrokerSnapshot {
     }
 }
 
-/// Returns the names of these brokers' pods.
 pub(crate) fn names<'a>(brokers: &[&'a BrokerSnapshot]) -> Vec<&'a str> {
     brokers.iter().map(|broker| broker.name()).collect()
 }
 
-/// Renders a duration in seconds for people, such as `2m 10s`.
+/// Formats seconds as a readable duration, such as `2m 10s`.
 pub(crate) fn duration(seconds: i64) -> String {
     output::format_age(u64::try_from(seconds).unwrap_or_default())
 }
 
-/// Marks a missing pod as rejected if a quota or a policy refuses it. Only an event of the
-/// StatefulSet says so.
+/// Marks a missing pod as rejected if a quota or policy denied it, which only shows up in the
+/// StatefulSet's events.
 fn mark_if_rejected(pod: &mut BrokerPod, events: &[Event]) {
     if pod.state == PodState::Missing
         && let Some(refusal) = events::pod_rejection(events, &pod.name)
@@ -497,9 +493,9 @@ fn find_object(objects: &[Value], kind: &str, name: &str) -> Value {
         .unwrap_or_default()
 }
 
-/// Returns the command to run if the brokers refuse the profile's password. If the Secret in the
-/// cluster contains another password, that one may be right. Otherwise the user needs a new
-/// password. If the profile names a source for it, or the chart takes it as a value, `mqctl plan`
+/// Returns the command to run if the brokers reject the profile's password. If the cluster's Secret
+/// holds a different password, that one may be right. Otherwise the user needs a new one. If the
+/// profile specifies a password source, or the chart takes the password as a value, `mqctl plan`
 /// shows what to change first.
 fn password_fix(profile: &Profile, cluster: &ClusterState, local: &SecretStore) -> Text {
     let in_profile = fingerprint(Some(local), SecretKind::Password);
@@ -508,7 +504,7 @@ fn password_fix(profile: &Profile, cluster: &ClusterState, local: &SecretStore) 
     let name = &profile.name;
     if in_profile.is_some() && in_secret.is_some() && in_profile != in_secret {
         let adopt = mqctl!["credentials", "adopt", name];
-        with_remark(adopt, "takes over the password that the brokers accept")
+        with_remark(adopt, "adopts the password that the brokers accept")
     } else if profile.credentials.password.is_none() {
         with_remark(mqctl!["credentials", "rotate", name], "sets a new password")
     } else {

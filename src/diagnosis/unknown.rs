@@ -1,4 +1,4 @@
-//! The answer of `doctor`, `status` and `recover` if the release's objects could not be read.
+//! What `doctor`, `status` and `recover` report if the release's objects couldn't be read.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -17,17 +17,17 @@ const FAILED_READS: [ErrorKind; 4] =
 /// Printed in place of the full result if the release's objects could not be read.
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Unread<'a> {
+pub(crate) struct Unreadable<'a> {
     target: &'a Target,
     verdict: Verdict,
     healthy: bool,
     failed_reads: Vec<FailedRead>,
 }
 
-impl Document for Unread<'_> {}
+impl Document for Unreadable<'_> {}
 
-/// Turns a failed read into the verdict "unknown" (exit 69), and prints it if the output format is
-/// JSON. Other errors, such as a missing kube context, stay as they are.
+/// Turns a failed read into the "unknown" verdict (exit 69), and prints it if the output format is
+/// JSON. Other errors, such as a missing kube context, pass through unchanged.
 pub(crate) fn unknown(context: &Context, target: &Target, error: anyhow::Error) -> anyhow::Error {
     let failure = match error.downcast::<Failure>() {
         Ok(failure) if FAILED_READS.contains(&failure.kind) => failure,
@@ -43,7 +43,7 @@ pub(crate) fn unknown(context: &Context, target: &Target, error: anyhow::Error) 
         unchanged: false,
     };
     if context.json() {
-        output::print_json(Unread {
+        output::print_json(Unreadable {
             target,
             verdict: Verdict::Unknown,
             healthy: false,

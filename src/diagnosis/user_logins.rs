@@ -1,4 +1,4 @@
-//! Asks a broker whether it accepts the passwords that the applications in `users` read.
+//! Checks that the brokers accept the passwords given to the applications in `users`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::profile::Release;
 use crate::rabbitmq::users::{self};
 use crate::system::process::CommandRunner;
 
-/// Returns the users whose password is refused, each with the Secret that has it.
+/// Returns the users whose password is rejected, each mapped to the Secret that holds it.
 pub(super) fn find_refused(
     tools: &CommandRunner,
     release: &Release,
@@ -25,7 +25,7 @@ pub(super) fn find_refused(
     let generated = GeneratedPasswords::resolve(profile, state)?;
     let mut passwords = fetch_passwords(tools, release, state.namespace, &generated)?;
 
-    // An application with a binding knows only that Secret.
+    // An application with a binding only sees that Secret.
     let mut secrets = BTreeMap::new();
     for user in &profile.users {
         if let Some(binding) = &user.binding

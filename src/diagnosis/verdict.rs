@@ -1,5 +1,4 @@
-//! The health of a release, which `doctor`, `status` and `recover` report in the same words, and
-//! the reads that failed.
+//! The health verdict shared by `doctor`, `status` and `recover`.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -16,14 +15,14 @@ use crate::text::{Style, Text};
 pub enum Verdict {
     /// Everything was read, and nothing is wrong.
     Healthy,
-    /// At least one fault is certain.
+    /// There is at least one confirmed problem.
     Unhealthy,
-    /// No fault is known, but not everything could be read.
+    /// No problem was found, but not everything could be read.
     Unknown,
 }
 
 impl Verdict {
-    /// If a fault is certain, the release is unhealthy, even if some reads failed.
+    /// A confirmed problem makes the release unhealthy even if some reads failed.
     pub fn new(is_faulty: bool, failed: &[FailedRead]) -> Self {
         match (is_faulty, failed) {
             (true, _) => Self::Unhealthy,
@@ -36,7 +35,7 @@ impl Verdict {
         self.into()
     }
 
-    /// The word in its colour.
+    /// The verdict word, in color.
     pub fn text(self) -> Text {
         let style = match self {
             Self::Healthy => Style::Good,
@@ -69,10 +68,10 @@ mod tests {
         late.timed_out = true;
 
         let cases = [
-            (reply(0, "", ""), "the answer is empty"),
-            (reply(0, "{\"items", ""), "the answer is incomplete or damaged"),
+            (reply(0, "", ""), "the response was empty"),
+            (reply(0, "{\"items", ""), "the response was incomplete or malformed"),
             (reply(1, "", "error: no such thing"), "no such thing"),
-            (late, "did not answer in time"),
+            (late, "timed out"),
         ];
         for (reply, reason) in cases {
             assert_eq!(FailedRead::from_reply(Read::Objects, &reply).reason, reason);

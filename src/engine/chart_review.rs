@@ -1,8 +1,7 @@
-//! Adds the hooks and the privileges of a chart to every plan that runs Helm, whichever command has
-//! made it.
+//! Adds a chart's hooks and privileges to every plan that runs Helm, whichever command made it.
 //!
-//! A plan may be posted on a pull request, and a chart can put an encoded secret into any name. So
-//! all text that it shows is rendered from placeholders, and without a `lookup` in the cluster.
+//! A plan may be posted on a pull request, and a chart can encode a secret into any name. So
+//! everything shown here is rendered from placeholders, with no `lookup` in the cluster.
 
 use std::collections::BTreeSet;
 
@@ -24,17 +23,17 @@ use crate::system::secret::SecretStore;
 use crate::system::yaml;
 use crate::text::Text;
 
-const UNKNOWN: &str = "may run Helm hooks: Helm could not list them, or the chart's objects";
+const UNKNOWN: &str = "May run Helm hooks: Helm couldn't list the chart's hooks or objects";
 
 /// What a reviewer needs to know about one Helm operation.
 struct Review {
     operation: Operation,
     hooks: Vec<Hook>,
     /// Helm recreates hooks on every run, so their privileges always need a review.
-    of_hooks: BTreeSet<Privilege>,
-    of_objects: BTreeSet<Privilege>,
+    hook_privileges: BTreeSet<Privilege>,
+    object_privileges: BTreeSet<Privilege>,
     /// Why objects that Helm deletes are, or may be, outside the namespace.
-    of_deleted: BTreeSet<Privilege>,
+    deletions: BTreeSet<Privilege>,
 }
 
 impl Review {
@@ -43,12 +42,12 @@ impl Review {
         running.retain(|hook| !operation.events_of(hook).is_empty());
 
         // The hook's own line already lists its images.
-        let mut of_hooks = privileges::in_objects(&running, &target.namespace);
-        of_hooks.retain(|privilege| privilege.kind != PrivilegeKind::Image);
+        let mut hook_privileges = privileges::in_objects(&running, &target.namespace);
+        hook_privileges.retain(|privilege| privilege.kind != PrivilegeKind::Image);
 
-        let of_objects = privileges::in_manifest(manifest, &target.namespace);
+        let object_privileges = privileges::in_manifest(manifest, &target.namespace);
         let hooks = operation.hooks(&running);
-        Self { operation, hooks, of_hooks, of_objects, of_deleted: BTreeSet::new() }
+        Self { operation, hooks, hook_privileges, object_privileges, deletions: BTreeSet::new() }
     }
 
     /// Helm deletes whatever the last revision lists and the next one doesn't, and that record is
@@ -57,8 +56,8 @@ impl Review {
         for old in last {
             let may_be_outside = old.is_outside_namespace() || old.kind == PrivilegeKind::Unknown;
             let is_same = |new: &Privilege| new.object == old.object && new.detail == old.detail;
-            if may_be_outside && !self.of_objects.iter().any(is_same) {
-                self.of_deleted.insert(old.clone());
+            if may_be_outside && !self.object_privileges.iter().any(is_same) {
+                self.deletions.insert(old.clone());
             }
         }
     }
@@ -67,16 +66,18 @@ impl Review {
         Self::new(operation, &revision.objects, &revision.manifest, target)
     }
 
-    /// Warns if the rendering with real secrets has more to review. That one must never be quoted.
+    /// Warns if rendering with the real secrets turns up more to review. That output must never be
+    /// quoted.
     fn warn_unless_covering(&mut self, real: Option<&Self>) {
         let covers = real.is_some_and(|real| {
             real.hooks.iter().all(|hook| self.hooks.contains(hook))
-                && real.of_hooks.is_subset(&self.of_hooks)
-                && real.of_objects.is_subset(&self.of_objects)
+                && real.hook_privileges.is_subset(&self.hook_privileges)
+                && real.object_privileges.is_subset(&self.object_privileges)
         });
         if !covers {
-            let why = "has other hooks or privileges with the real secrets, which can't be shown";
-            self.of_hooks.insert(Privilege::unknown(why));
+            let why = "has additional hooks or privileges when rendered with the real secrets, so \
+                 they can't be shown";
+            self.hook_privileges.insert(Privilege::unknown(why));
         }
     }
 }
@@ -99,7 +100,7 @@ pub(super) fn add_to(context: &Context, plan: &mut Plan, secrets: &SecretStore) 
                 Effect::RollsBack { revision, .. } => review_rollback(context, target, *revision)?,
                 Effect::Deploys { .. } if step.has_default_chart && is_uninstalled => continue,
                 Effect::Deploys { .. } if step.has_default_chart => {
-                    // This chart has neither hooks nor privileges, so it needn't be rendered.
+                    // This chart has no hooks or privileges, so there's no need to render it.
                     let mut review = Review::new(Operation::Upgrade, &[], "", target);
                     review.add_deletions(&fetch_deployed_privileges(context, target)?);
                     Some(review)
@@ -124,10 +125,11 @@ pub(super) fn add_to(context: &Context, plan: &mut Plan, secrets: &SecretStore) 
                 step.effects.push(UNKNOWN.into());
                 continue;
             };
-            review.of_objects.retain(|privilege| shown.insert(privilege.clone()));
-            step.effects.extend(review.of_deleted.iter().map(describe_deletion).map(Text::from));
+            review.object_privileges.retain(|privilege| shown.insert(privilege.clone()));
+            step.effects.extend(review.deletions.iter().map(describe_deletion).map(Text::from));
             step.hooks.extend(review.hooks);
-            step.privileges.extend(review.of_hooks.into_iter().chain(review.of_objects));
+            step.privileges
+                .extend(review.hook_privileges.into_iter().chain(review.object_privileges));
         }
     }
     Ok(())
@@ -136,8 +138,8 @@ pub(super) fn add_to(context: &Context, plan: &mut Plan, secrets: &SecretStore) 
 /// Writes the built-in chart to the cache, if the step deploys it. Returns whether it does.
 fn extract_builtin_chart(step: &Step) -> Result<bool> {
     for action in &step.actions {
-        if let Action::Local(LocalChange::ExtractChart(builtin, folder)) = action {
-            chart::extract(*builtin, folder)?;
+        if let Action::Local(LocalChange::ExtractChart(builtin, dir)) = action {
+            chart::extract(*builtin, dir)?;
             return Ok(true);
         }
     }
@@ -145,7 +147,7 @@ fn extract_builtin_chart(step: &Step) -> Result<bool> {
 }
 
 fn describe_deletion(privilege: &Privilege) -> String {
-    let verb = if privilege.is_outside_namespace() { "deletes" } else { "may delete" };
+    let verb = if privilege.is_outside_namespace() { "Will delete" } else { "May delete" };
     format!("{verb} an object outside the namespace: {privilege}")
 }
 
@@ -163,8 +165,8 @@ fn review_uninstall(context: &Context, target: &Target) -> Result<Option<Review>
     Ok(Some(review))
 }
 
-/// A rollback applies the revision that it returns to, and runs its hooks. No profile vouches for
-/// that record, so all of its privileges count.
+/// A rollback applies the target revision and runs its hooks. No profile vouches for that record,
+/// so all of its privileges count.
 fn review_rollback(
     context: &Context,
     target: &Target,
@@ -179,8 +181,8 @@ fn review_rollback(
     Ok(Some(review))
 }
 
-/// The real values, if they contain secret values of the chart. Those come from a Secret in the
-/// namespace, and one of them can be a whole object.
+/// The real values, if they include any of the chart's secret values. Those come from a Secret in
+/// the namespace, and a single one can hold an entire object.
 fn with_secret_values(upgrade: &Op, secrets: &SecretStore) -> Option<Vec<StdinPart>> {
     if secrets.values.is_empty() {
         return None;
@@ -191,7 +193,7 @@ fn with_secret_values(upgrade: &Op, secrets: &SecretStore) -> Option<Vec<StdinPa
     Some(vec![StdinPart::hidden("values with secrets", values)])
 }
 
-/// A call of `helm upgrade --install`, with placeholders in its values.
+/// A `helm upgrade --install` call with placeholders in its values.
 struct Deployment<'a> {
     context: &'a Context,
     target: &'a Target,
@@ -216,11 +218,11 @@ impl Deployment<'_> {
         }
 
         if review.operation == Operation::Install {
-            review.of_objects.extend(self.fetch_crd_privileges()?);
+            review.object_privileges.extend(self.fetch_crd_privileges()?);
         } else {
             let deployed = fetch_deployed_privileges(self.context, self.target)?;
             review.add_deletions(&deployed);
-            review.of_objects.retain(|privilege| !privilege.is_among(&deployed));
+            review.object_privileges.retain(|privilege| !privilege.is_among(&deployed));
         }
         Ok(Some(review))
     }
@@ -239,11 +241,12 @@ impl Deployment<'_> {
             return Ok(Some(Review::of_revision(operation, &next, self.target)));
         }
         if !helm::needs_server_lookup(&reply) {
-            // Helm refuses a dry run while the release is pending, which an earlier step ends.
+            // Helm refuses a dry run while the release is pending. An earlier step will clear that
+            // state.
             return self.render_offline(Operation::Upgrade, &["--is-upgrade"]);
         }
 
-        // The chart renders an upgrade only if it may read Secrets.
+        // The chart can only render an upgrade if it's allowed to read Secrets.
         let Some(mut review) = self.render_offline(Operation::Upgrade, &[])? else {
             return Ok(None);
         };
@@ -263,12 +266,12 @@ impl Deployment<'_> {
             .partition(|object| objects::annotation(object, hooks::ANNOTATION).is_some());
 
         let mut review = Review::new(operation, &hooks, "", self.target);
-        review.of_objects = privileges::in_objects(&others, &self.target.namespace);
-        review.of_objects.extend(privileges::if_ambiguous(&manifest));
+        review.object_privileges = privileges::in_objects(&others, &self.target.namespace);
+        review.object_privileges.extend(privileges::if_ambiguous(&manifest));
         Ok(Some(review))
     }
 
-    /// Helm installs whatever is in a chart's `crds` folder, and leaves it out of the manifest.
+    /// Helm installs whatever is in a chart's `crds` directory, but leaves it out of the manifest.
     fn fetch_crd_privileges(&self) -> Result<BTreeSet<Privilege>> {
         if self.is_builtin {
             return Ok(BTreeSet::new());

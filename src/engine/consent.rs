@@ -11,25 +11,25 @@ use crate::kube::kubectl;
 use crate::text::{Command, Text};
 use crate::ui::prompt::{self, Interactivity};
 
-/// How a plan got its consent.
+/// How a plan was confirmed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Consent {
-    /// By a flag, or the plan needs none.
+    /// With a flag, or no confirmation was needed.
     Immediate,
-    /// By an answer, which may have taken hours.
+    /// At a prompt, which may have been open for hours.
     Prompted,
 }
 
 /// Asks the user for the confirmation that the plan's impact requires.
 ///
 /// # Errors
-/// The required confirmation is missing and mqctl runs non-interactively (exit 64), or the user
-/// declines (exit 1). Nothing was changed.
+/// Fails if confirmation is required but mqctl can't prompt (exit 64), or if the user declines
+/// (exit 1). Nothing was changed in either case.
 pub(crate) fn require_consent(context: &Context, plan: &Plan) -> Result<Consent> {
     let confirm = context.globals.confirm.as_deref();
 
-    // `--confirm RELEASE` includes changes that delete nothing: the rest of an interrupted plan may
-    // delete no more data.
+    // `--confirm RELEASE` implies `--yes`, because what's left of an interrupted plan may no longer
+    // be destructive.
     let may_modify = context.globals.yes || confirm == Some(plan.target.release.as_str());
 
     let needs_name = plan.steps.iter().find_map(|step| step.needs_release_name);
@@ -47,7 +47,8 @@ pub(crate) fn require_consent(context: &Context, plan: &Plan) -> Result<Consent>
     }
 }
 
-/// A destructive step deletes data unless it gives another reason, and that matters most.
+/// A destructive step deletes data unless it gives another reason. Data loss outranks any other
+/// reason.
 fn destructive_reason(plan: &Plan) -> &'static str {
     let destructive = plan.steps.iter().filter(|step| step.impact == Impact::Destructive);
     let reasons: Option<Vec<_>> = destructive.map(|step| step.needs_release_name).collect();
@@ -57,19 +58,22 @@ fn destructive_reason(plan: &Plan) -> &'static str {
 fn confirm_changes(interactivity: Interactivity, plan: &Plan) -> Result<Consent> {
     if interactivity == Interactivity::NonInteractive {
         return Err(missing_consent(
-            format!("{} needs confirmation, but mqctl runs non-interactively", plan.command),
-            "check the plan with --dry-run, then confirm with --yes",
+            format!(
+                "`{}` needs confirmation, but mqctl is not running interactively",
+                plan.command
+            ),
+            "review the plan with --dry-run, then confirm with --yes",
         ));
     }
 
-    if !prompt::agrees("Continue? [y/N]")? {
+    if !prompt::confirm("Continue? [y/N]")? {
         return Err(Failure::new(ErrorKind::Declined, "nothing was changed").into());
     }
     Ok(Consent::Prompted)
 }
 
-/// Requires the release's name. If the plan is destructive and the release is protected, the user
-/// must type the name at a terminal, and `--confirm` is not enough.
+/// Requires the release name. If the plan is destructive and the release is protected, `--confirm`
+/// isn't enough, and the user must type the name in a terminal.
 fn confirm_by_name(
     interactivity: Interactivity,
     plan: &Plan,
@@ -82,7 +86,7 @@ fn confirm_by_name(
     if let Some(name) = confirm {
         if name != release {
             return Err(missing_consent(
-                format!("`--confirm {name}` is not the name of the release"),
+                format!("`--confirm {name}` does not match the release name"),
                 Command::mqctl(plan.command.split(' ')).unquoted("…").args(["--confirm", release]),
             ));
         }
@@ -98,23 +102,23 @@ fn confirm_by_name(
     if is_protected {
         let unprotect = kubectl::remove_annotation(&plan.target, &plan.names.secret, PROTECTED);
         return Err(missing_consent(
-            format!("`{release}` is protected: to run this plan, type its name at a terminal"),
+            format!("`{release}` is protected: to run this plan, type its name in a terminal"),
             format!(
-                "or lift the protection: remove `protected: true` from the profile if it is \
-                 there, then: {}",
+                "to lift the protection, remove any `protected: true` from the profile, then \
+                 run: {}",
                 unprotect.command()
             ),
         ));
     }
     Err(missing_consent(
-        format!("{reason} and needs confirmation, but mqctl runs non-interactively"),
-        format!("check the plan with --dry-run, then confirm with --confirm {release}"),
+        format!("{reason} and needs confirmation, but mqctl is not running interactively"),
+        format!("review the plan with --dry-run, then confirm with --confirm {release}"),
     ))
 }
 
 fn ask_for_name(release: &str) -> Result<Consent> {
-    if prompt::text("Type the name of the release to continue")? != *release {
-        let text = "that is not the name of the release";
+    if prompt::text("Type the release name to continue")? != *release {
+        let text = "that does not match the release name";
         return Err(Failure::before_changes(ErrorKind::Declined, text).into());
     }
     Ok(Consent::Prompted)

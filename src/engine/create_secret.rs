@@ -1,6 +1,5 @@
-//! Creates the first Secret of a release. If two mqctl processes start at the same time, the API
-//! server accepts the Secret of only one. Both then use the same Erlang cookie and password,
-//! whichever of them continues.
+//! Creates a release's first Secret. If two mqctl processes race, the API server accepts only one
+//! of their Secrets, so the Erlang cookie and password are the same whichever process continues.
 
 use anyhow::Result;
 
@@ -19,14 +18,13 @@ use crate::system::secret::{Secret, SecretKind};
 
 pub(crate) const STEP: StepId = StepId("create the Secret");
 
-/// Creates mqctl's Secret, and the namespace if it is missing. If another process has created the
-/// Secret meanwhile, it stays as it is, and its values replace the generated ones.
+/// Creates mqctl's Secret, and the namespace if it's missing. If another process created the Secret
+/// in the meantime, it's left alone and its values replace the generated ones.
 #[derive(Debug)]
 pub(crate) struct CreateSecret {
     pub(crate) with_namespace: bool,
     pub(crate) secret: Vec<StdinPart>,
-    /// Secrets that are not stored anywhere yet. They are generated and stored in this Secret
-    /// first.
+    /// Secrets that don't exist yet. This Secret is the first place they're stored.
     pub(crate) generate: Vec<SecretKind>,
 }
 
@@ -47,7 +45,7 @@ impl Task for CreateSecret {
             return Ok(());
         }
 
-        // Another process was faster.
+        // Another process got there first.
         let name = &run.plan.names.secret;
         let existing = observe::secret_in_cluster(&run.context.tools, &run.plan.target, name)?;
         let mut existing = existing.unwrap_or_default();
@@ -57,16 +55,16 @@ impl Task for CreateSecret {
             match existing.remove(kind) {
                 Some(secret) if self.generate.contains(&kind) => run.secrets.insert(kind, secret),
                 Some(secret) if Some(secret.fingerprint()) == own => {}
-                _ => return Err(created_with_another(name, kind).into()),
+                _ => return Err(secret_mismatch(name, kind).into()),
             }
         }
         Ok(())
     }
 }
 
-fn created_with_another(name: &str, kind: SecretKind) -> Failure {
+fn secret_mismatch(name: &str, kind: SecretKind) -> Failure {
     let text =
-        format!("another mqctl process has just created the Secret `{name}` with another {kind}");
+        format!("another mqctl process just created the Secret `{name}` with a different {kind}");
     Failure::new(ErrorKind::Mismatch, text)
         .hint("run the same command again to compare them")
         .code(ErrorCode::CredMismatch)

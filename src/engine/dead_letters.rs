@@ -1,5 +1,5 @@
-//! Warns of the delayed and dead-lettered messages that a plan can drop by stopping a broker,
-//! whichever command has made the plan.
+//! Warns about delayed and dead-lettered messages that can be dropped when a plan stops a broker,
+//! whichever command made the plan.
 
 use anyhow::Result;
 
@@ -11,7 +11,7 @@ use crate::text::printable::one_line;
 
 /// Adds the warning if one of the plan's operations stops a running broker.
 pub(crate) fn add_warning(context: &Context, plan: &mut Plan) -> Result<()> {
-    // A plan that announces the loss of all messages has nothing to add.
+    // The warning is redundant if the plan already says that all messages will be lost.
     if !plan.stops_running_broker() || plan.notes.lost_messages.is_some() {
         return Ok(());
     }
@@ -21,7 +21,7 @@ pub(crate) fn add_warning(context: &Context, plan: &mut Plan) -> Result<()> {
 
     let warning = match dead_letters::at_risk().ask(&context.tools, &plan.target, pod)? {
         Ok(at_risk) => at_risk.warning(),
-        // A broker that isn't ready may still be booting, and then moves no messages.
+        // A broker that isn't ready may still be booting, in which case it isn't moving messages.
         Err(_) if ready.is_none() => None,
         Err(reason) => Some(
             format!(

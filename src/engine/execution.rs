@@ -1,4 +1,4 @@
-//! What the actions of a running plan share.
+//! State shared by the actions of a running plan.
 
 use anyhow::Result;
 
@@ -15,7 +15,7 @@ use crate::system::process::{CommandOutput, CommandSpec};
 use crate::system::secret::SecretStore;
 use crate::ui::progress::Progress;
 
-/// The hint after a failure: every plan continues where an earlier run has stopped.
+/// The usual hint after a failure. Every plan picks up where an earlier run left off.
 pub(crate) const CONTINUE: &str = "run the same command again to continue";
 
 pub(crate) struct Execution<'a> {
@@ -27,8 +27,7 @@ pub(crate) struct Execution<'a> {
     pub(crate) journals: Journals<'a>,
     pub(crate) report: ExecutionReport,
     pub(super) roll_call: Option<RollCall>,
-    /// Replaces the completion message of the current step if the step could not do everything that
-    /// was planned.
+    /// Replaces the current step's result line if the step couldn't do everything that was planned.
     pub(crate) done_message: Option<String>,
 }
 
@@ -38,8 +37,8 @@ impl Execution<'_> {
         self.context.tools.run_with_secrets(call, self.secrets)
     }
 
-    /// Runs a command that must succeed. If an older Helm refuses it, the command runs again in
-    /// the form that this version needs.
+    /// Runs a command that must succeed. If an older Helm rejects it, retries with that version's
+    /// syntax.
     pub(crate) fn require(&self, call: &CommandSpec) -> Result<CommandOutput> {
         let reply = self.run(call)?;
         if reply.success() {
@@ -57,7 +56,6 @@ impl Execution<'_> {
     }
 }
 
-/// The error for a wait that has reached its time limit.
 pub(crate) fn timed_out(text: impl Into<String>) -> Failure {
     Failure::new(ErrorKind::TimedOut, text).hint(CONTINUE)
 }

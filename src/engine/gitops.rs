@@ -1,7 +1,7 @@
-//! Suspends Argo CD or Flux while they would undo the steps of a plan.
+//! Suspends Argo CD or Flux so that it can't undo a plan's steps.
 
 use super::operator::effect_of;
-use super::{Action, Condition, Step};
+use super::{Action, Condition, Step, Verb};
 use crate::kube::gitops::{GitSync, SyncState};
 use crate::kube::op::Effect;
 use crate::kube::target::Target;
@@ -23,27 +23,26 @@ pub(super) fn add_steps(sync: &GitSync, target: &Target, steps: &mut Vec<Step>) 
 
     match sync.state {
         SyncState::Active if changes_set => {
-            let step = Step::changes(format!("suspend {sync}"), "it would undo the next steps")
-                .effects(vec![format!("suspends {sync}, which would undo the changes")])
-                .run(sync.set_suspended(target, true))
-                .done(format!("{sync} suspended"));
+            let step = Step::changes(Verb::SUSPEND, sync.to_string(), "")
+                .effects(["It would otherwise undo the changes"])
+                .run(sync.set_suspended(target, true));
             steps.insert(0, step);
         }
         SyncState::SuspendedByMqctl => {}
         SyncState::OutOfReach if changes_set => {
-            let advice = "mqctl cannot reach it, so suspend it until the brokers run again";
+            let advice = "mqctl cannot reach it, so suspend it yourself until the brokers are running \
+                 again";
             return Some(format!("{sync} may undo these steps; {advice}").into());
         }
         _ => return None,
     }
 
-    // It stays suspended after a stop, until the start.
+    // After `mqctl stop`, it stays suspended until the brokers are started again.
     if leaves_running {
-        let step = Step::changes(format!("resume {sync}"), "it applies what Git has again")
-            .run(sync.set_suspended(target, false))
-            .done(format!("{sync} resumed"));
+        let step = Step::changes(Verb::RESUME, sync.to_string(), "it will sync from Git again")
+            .run(sync.set_suspended(target, false));
 
-        // A failed check of the health at the end must not leave it suspended.
+        // Resume before the final health check, so that a failed check doesn't leave it suspended.
         let last = steps.iter().rposition(|step| step.actions.iter().any(needs_suspension));
         steps.insert(last.map_or(steps.len(), |last| last + 1), step);
     }

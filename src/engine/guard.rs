@@ -1,5 +1,5 @@
-//! The guards that operations attach to their steps if a check needs to ask the cluster. Planners
-//! are pure, so the engine runs them before it shows a plan.
+//! Guards are checks that need to query the cluster. Planners are pure, so they attach guards to
+//! their steps, and the engine runs them before showing the plan.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use super::Plan;
 use crate::context::Context;
 use crate::text::Text;
 
-/// A check that only reads. Several steps may share one, and it then runs once.
+/// A read-only check. It runs only once, even if several steps share it.
 pub(crate) trait Guard: Debug + Send + Sync {
     /// Returns warnings for the plan.
     ///

@@ -1,5 +1,5 @@
-//! Checks the health of a release by asking every broker. Ready pods prove nothing: an empty broker
-//! is ready, too.
+//! Checks a release's health by querying every broker. Ready pods prove nothing, because an empty
+//! broker is ready too.
 
 use std::time::Duration;
 
@@ -18,12 +18,11 @@ use crate::rabbitmq::{self, BrokerStatus};
 
 pub(crate) const STEP: StepId = StepId("verify the health");
 
-/// The time limit of the check. After a cluster has formed, it may take a moment until every broker
-/// sees all others.
+/// After a cluster forms, it can take a moment for all the brokers to see each other.
 pub(crate) const LIMIT: Duration = Duration::from_secs(60);
 
-/// Asks every broker until all of them report a healthy release. It fails if a broker still reports
-/// a problem or does not answer at the time limit. The exit code depends on the problem.
+/// Polls the brokers until all of them report a healthy release. Fails if one is still unhealthy or
+/// unresponsive when time runs out. The exit code depends on the problem.
 #[derive(Debug)]
 pub(crate) struct VerifyHealth(pub(crate) ExpectedHealth);
 
@@ -41,17 +40,17 @@ impl Task for VerifyHealth {
         wait::poll(run, LIMIT.min(*timeout), || {
             report = query.fetch(&run.context.tools)?;
             let is_healthy = report.problems.is_empty() && report.failed.is_empty();
-            Ok(Some(is_healthy || lasting_problem(&report).is_some()))
+            Ok(Some(is_healthy || persistent_problem(&report).is_some()))
         })?;
 
-        if let Some(failure) = lasting_problem(&report) {
+        if let Some(failure) = persistent_problem(&report) {
             return Err(failure.into());
         }
         if let Some(problem) = report.problems.first() {
             return Err(health::to_failure(problem).into());
         }
         if let Some(FailedRead { read, reason, .. }) = report.failed.first() {
-            return Err(timed_out(format!("the health is unknown: `{read}`: {reason}")).into());
+            return Err(timed_out(format!("cluster health is unknown: `{read}`: {reason}")).into());
         }
 
         if let Some(backends) = report.answers.iter().find_map(BrokerStatus::external_login) {
@@ -61,8 +60,8 @@ impl Task for VerifyHealth {
     }
 }
 
-/// A problem that waiting does not fix, such as a refused login.
-fn lasting_problem(report: &HealthReport) -> Option<Failure> {
+/// A problem that waiting won't fix, such as a rejected login.
+fn persistent_problem(report: &HealthReport) -> Option<Failure> {
     report
         .problems
         .iter()

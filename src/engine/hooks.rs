@@ -1,4 +1,4 @@
-//! Names the Helm hook at which an operation has failed.
+//! Identifies the Helm hook that made an operation fail.
 
 use anyhow::{Error, Result};
 
@@ -30,8 +30,7 @@ pub(super) fn fetch_revision(
     Ok(RevisionHooks::parse(&read(context, &hooks::status(target, revision))?))
 }
 
-/// Adds the hook at which Helm has stopped to its error. After a timeout, Helm's own message does
-/// not name it.
+/// Adds the hook that Helm stopped at to the error. Helm's own timeout message doesn't mention it.
 pub(crate) fn explain_failure(
     run: &Execution<'_>,
     step: &Step,
@@ -48,7 +47,7 @@ pub(crate) fn explain_failure(
     let last = fetch_revision(context, target, None).ok().flatten();
     let Some(failure) = error.downcast_mut::<Failure>() else { return error };
 
-    // Helm deletes the record of the release even if a `post-delete` hook fails.
+    // Helm deletes the release record even if a `post-delete` hook fails.
     let suspects: Vec<&Hook> = step
         .hooks
         .iter()

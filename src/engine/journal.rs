@@ -1,6 +1,6 @@
-//! Writes the journal while a plan runs: its beginning, the progress that steps record, and its end.
+//! Records a plan's start, progress and outcome in the journal.
 //!
-//! Each write names the version that it replaces, so it can't overwrite another process's changes.
+//! Each write specifies the version it replaces, so it can't overwrite another process's changes.
 
 use std::fmt;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
 use crate::ui::output;
 
-/// Returns the action that changes the journal of this release. The plan must lock that release.
+/// Returns an action that edits this release's journal. The plan must lock the release.
 pub(crate) fn record(
     target: &Target,
     edit: impl Fn(&mut Journal) + Send + Sync + 'static,
@@ -55,7 +55,7 @@ impl Task for Record {
 }
 
 impl Execution<'_> {
-    /// Changes the journal of this release.
+    /// Edits this release's journal.
     pub(crate) fn record(&mut self, release: &str, edit: &dyn Fn(&mut Journal)) -> Result<()> {
         let lock = self.lock;
         let mut writers = self.journals.writers.iter_mut();
@@ -66,7 +66,7 @@ impl Execution<'_> {
     }
 }
 
-/// Changes the journal outside of a plan, and without the Lease.
+/// Edits the journal outside of a plan, without holding the Lease.
 pub(crate) fn edit(context: &Context, live: &Live, edit: impl Fn(&mut Journal)) -> Result<()> {
     let request = LeaseRequest::on(live.release(), live);
     Writer::new(context, live.target(), &request).write(&edit, &|| Ok(()))
@@ -78,13 +78,13 @@ pub(crate) struct Journals<'a> {
     writers: Vec<Writer<'a>>,
     /// The operation that the plan runs.
     operation: Option<OperationKind>,
-    /// Its entry in the history. `None` for a plan that only gathers evidence.
+    /// The plan's history entry. `None` for a plan that only gathers evidence.
     entry: Option<Entry>,
     has_begun: bool,
 }
 
 impl<'a> Journals<'a> {
-    /// `operation` is `None` for a plan that only prepares the operation of the command.
+    /// `operation` is `None` for a plan that only prepares for the command's main operation.
     pub(super) fn new(
         context: &'a Context,
         plan: &'a Plan,
@@ -118,8 +118,8 @@ impl<'a> Journals<'a> {
         }
     }
 
-    /// Records the operation and its entry in the history, unless that has been done.
-    /// `confirm_lock` fails if this process has lost the Lease.
+    /// Records the operation and its history entry, if that hasn't happened yet. `confirm_lock`
+    /// fails if this process has lost the Lease.
     pub(super) fn begin(&mut self, confirm_lock: &dyn Fn() -> Result<()>) -> Result<()> {
         let Some(entry) = self.entry.as_ref().filter(|_| !self.has_begun) else { return Ok(()) };
         let operation = self.operation.as_ref().filter(|kind| !kind.records_itself());
@@ -127,8 +127,8 @@ impl<'a> Journals<'a> {
         let begin = |journal: &mut Journal| {
             journal.add_entry(entry.clone());
 
-            // These stay until the plan that replaces them has succeeded, because no broker may
-            // start on what they have left.
+            // These stay until the plan that replaces them succeeds, because no broker may start on
+            // the data they left behind.
             let must_stay = matches!(
                 journal.operation_kind(),
                 Some(OperationKind::Rebuild | OperationKind::Restore)
@@ -137,7 +137,7 @@ impl<'a> Journals<'a> {
                 journal.operation = Some(Operation::Plain(kind.clone()));
             }
 
-            // Whoever goes on to change a restored release has accepted the restore.
+            // Changing a restored release implies accepting the restore.
             let is_unrelated = self.operation.as_ref().is_some_and(|kind| {
                 !matches!(kind, OperationKind::Backup | OperationKind::Restore)
             });
@@ -152,15 +152,16 @@ impl<'a> Journals<'a> {
         Ok(())
     }
 
-    /// Records how the plan has ended, and ends its operation unless that is left half done. A
-    /// failure here must not hide the result of the plan, so it's only a warning.
+    /// Records the plan's outcome, and clears its operation unless it was left unfinished. A
+    /// failure here must not hide the plan's result, so it's only a warning.
     pub(super) fn end(&mut self, report: &ExecutionReport, confirm_lock: &dyn Fn() -> Result<()>) {
         let Some(entry) = &self.entry else { return };
         let ended = Entry { outcome: Some(outcome_of(report)), ..entry.clone() };
         let operation = self.operation.as_ref();
 
         for writer in &mut self.writers {
-            // A plan without changes writes nothing, unless it finds an operation complete.
+            // A plan without changes writes nothing, unless it finds that a recorded operation is
+            // already complete.
             let request = writer.request;
             let finds_complete = request.record.is_some()
                 && request.ends_operation(operation)
@@ -179,14 +180,15 @@ impl<'a> Journals<'a> {
                 }
             };
             if let Err(error) = writer.write(&end, confirm_lock) {
-                output::print_warning(format!("the result is missing from the journal: {error:#}"));
+                output::print_warning(format!(
+                    "could not record the result in the journal: {error:#}"
+                ));
             }
         }
     }
 }
 
-/// The command without its arguments, which may contain secrets, but with what makes it another
-/// operation.
+/// Arguments may contain secrets, so this keeps only the ones that identify the operation.
 fn describe_command(context: &Context) -> String {
     let command = &context.globals.command;
     match context.operation {
@@ -221,7 +223,7 @@ fn end_operation(
         return;
     };
 
-    // An upgrade that fails has a cause, and the journal must not block the commands that cure it.
+    // When an upgrade fails, the journal must not block the commands that fix the cause.
     let Some(kind) = journal.operation_kind() else { return };
     let is_interrupted = matches!(kind_of(error), ErrorKind::Interrupted | ErrorKind::Unreachable);
     let has_stopped_midway = !kind.waits_for_brokers() && !report.done.is_empty();
@@ -231,7 +233,7 @@ fn end_operation(
     }
 }
 
-/// Writes the journal of one release, and keeps it as this process has last seen it.
+/// Writes one release's journal, and caches the last version this process saw.
 struct Writer<'a> {
     context: &'a Context,
     target: &'a Target,
@@ -254,8 +256,8 @@ impl<'a> Writer<'a> {
             return Ok(());
         }
 
-        // An earlier plan of this command may have written the journal. So may `mqctl abandon`,
-        // and then this process must stop.
+        // An earlier plan in this command may have written the journal. It could also have been
+        // `mqctl abandon`, in which case this process must stop.
         confirm_lock()?;
         self.fetch()?;
         self.require_usable(&self.stored)?;
@@ -277,7 +279,7 @@ impl<'a> Writer<'a> {
         let version = self.stored.version();
         let manifest = journal.manifest(self.target, &self.request.journal_name, version);
         if let Err(problem) = StoredJournal::validate(&manifest) {
-            bail!("the next run would find that the journal {problem}");
+            bail!("refusing to write a journal that {problem}");
         }
 
         let call = match version {
@@ -296,7 +298,7 @@ impl<'a> Writer<'a> {
     fn fetch(&mut self) -> Result<()> {
         let get = kubectl::get(self.target, &[format!("configmap/{}", self.request.journal_name)]);
         let reply = self.context.tools.run(&get)?;
-        if !reply.success() || !kubectl::is_whole(&reply) {
+        if !reply.success() || !kubectl::is_complete(&reply) {
             return Err(kubectl::from_output("read the journal", &reply).into());
         }
 

@@ -1,4 +1,4 @@
-//! The actions that change only this computer: its files, and the secrets in the memory of mqctl.
+//! Actions that only affect this machine: local files, and the secrets that mqctl holds in memory.
 
 use std::path::{Path, PathBuf};
 
@@ -12,30 +12,30 @@ use crate::system::secrets_file;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum LocalChange {
-    /// Generates the missing secrets and writes them into the secrets file, before any other step
-    /// needs them.
+    /// Generates any missing secrets and writes them to the secrets file before another step needs
+    /// them.
     WriteSecretsFile { file: PathBuf, generate: Vec<SecretKind>, write: Vec<SecretKind> },
-    /// Generates a secret, such as the new password of a rotation.
+    /// Generates a secret, such as the new password for a rotation.
     Generate(SecretKind),
-    /// Uses the new secret of a rotation as the current one too, if the current one is unknown.
+    /// Falls back to a rotation's new secret if the current one is unknown.
     UseNextIfUnset(SecretKind),
     /// Copies the secrets file. Only its owner can read the copy.
     BackUpSecretsFile { file: PathBuf, copy: PathBuf },
     /// Replaces these secrets in the secrets file.
     ReplaceSecrets { file: PathBuf, names: Vec<SecretKind> },
-    /// Adds the secret values of the chart to this secrets file.
+    /// Adds the chart's secret values to this secrets file.
     WriteSecretValues(PathBuf),
-    /// Makes the new secret of a rotation the current one, also in the secrets file if it is stored
+    /// Makes a rotation's new secret the current one, and updates the secrets file if it's stored
     /// there.
     ActivateNextSecret { name: SecretKind, file: Option<PathBuf> },
-    /// Writes a file that contains no secrets, either completely or not at all.
+    /// Atomically writes a file that contains no secrets.
     WriteFile { path: PathBuf, text: String },
-    /// Extracts one of mqctl's own charts into this folder, where Helm reads it.
+    /// Extracts one of mqctl's own charts into this directory for Helm to read.
     ExtractChart(EmbeddedChart, PathBuf),
 }
 
 impl LocalChange {
-    /// The file beside the profile without which the plan cannot go on.
+    /// The file that must be writable for the plan to continue.
     pub(super) fn required_file(&self) -> Option<&Path> {
         match self {
             Self::ReplaceSecrets { file, .. }
@@ -61,7 +61,7 @@ impl LocalChange {
                 // all credentials.
                 if let Err(error) = secrets_file::write_secrets(file, run.secrets, write) {
                     run.done_message = Some(format!(
-                        "{error:#}; the credentials are only in the Secret in the cluster"
+                        "The credentials are stored only in the cluster's Secret: {error:#}"
                     ));
                 }
             }
@@ -79,8 +79,8 @@ impl LocalChange {
                 }
             }
             Self::WriteFile { path, text } => atomic_file::write(path, text, Readers::Umask)?,
-            Self::ExtractChart(chart, folder) => {
-                chart::extract(*chart, folder).context("cannot extract the chart")?;
+            Self::ExtractChart(chart, dir) => {
+                chart::extract(*chart, dir).context("cannot extract the chart")?;
             }
         }
         Ok(())

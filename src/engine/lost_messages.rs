@@ -11,24 +11,24 @@ use crate::rabbitmq::queues::Queue;
 use crate::system::units::count;
 use crate::ui::page::Page;
 
-/// More queues than this are counted, not listed. The JSON output contains all of them.
+/// Queues beyond this are counted but not listed. The JSON output includes all of them.
 const LISTED: usize = 20;
 
 /// The messages that were in the cluster when the plan was made.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LostMessages {
-    /// The durable queues that are not known to be empty, the largest first. `None` if no broker
-    /// listed its queues.
+    /// The durable queues that aren't known to be empty, largest first. `None` if no broker listed
+    /// its queues.
     queues: Option<Vec<QueueLoss>>,
     in_temporary_queues: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 struct QueueLoss {
-    /// The name, and the virtual host unless that is `/`.
+    /// The queue name, plus the virtual host if it isn't `/`.
     queue: String,
-    /// Ready and unacknowledged messages. `None` for a stream, and if the queue did not answer.
+    /// Ready and unacknowledged messages. `None` for a stream, or if the queue didn't respond.
     messages: Option<u64>,
     stream: bool,
 }
@@ -45,10 +45,7 @@ impl LostMessages {
     /// The total, and one line for each queue.
     pub(crate) fn page(&self) -> Page {
         let Some(queues) = &self.queues else {
-            return Page::from(
-                "all messages will be lost; their number is unknown, because no broker counted \
-                 them",
-            );
+            return Page::from("All messages will be lost (no broker was able to count them)");
         };
         let temporary = self.in_temporary_queues.unwrap_or(0);
         let durable: u64 = queues.iter().filter_map(|loss| loss.messages).sum();
@@ -56,10 +53,10 @@ impl LostMessages {
 
         let mut page = Page::new();
         page.line(match queues.iter().filter(|loss| loss.messages.is_none()).count() {
-            0 => format!("{total} will be lost, and all that clients publish from now on"),
+            0 => format!("{total} will be lost, plus any that are published from now on"),
             unknown => {
                 format!(
-                    "{total} will be lost, and an unknown number in {}",
+                    "{total} will be lost, plus an unknown number in {}",
                     count(unknown, "queue")
                 )
             }
@@ -68,13 +65,13 @@ impl LostMessages {
         for QueueLoss { queue, messages, stream } in queues.iter().take(LISTED) {
             match messages {
                 Some(messages) => page.fact(column(messages), queue),
-                None if *stream => page.fact(column("unknown"), format!("{queue} (a stream)")),
-                None => page.fact(column("unknown"), format!("{queue} (the queue did not answer)")),
+                None if *stream => page.fact(column("unknown"), format!("{queue} (stream)")),
+                None => page.fact(column("unknown"), format!("{queue} (not responding)")),
             }
         }
         if queues.len() > LISTED {
             let rest = count(queues.len() - LISTED, "queue");
-            page.fact(column(""), format!("{rest} more; -o json lists all"));
+            page.fact(column(""), format!("{rest} not shown; use -o json to see them all"));
         }
         if temporary > 0 {
             page.fact(column(temporary), "in temporary queues");
@@ -89,7 +86,7 @@ impl QueueLoss {
     }
 }
 
-/// The number of messages, aligned to the right.
+/// Right-aligns a message count.
 fn column(messages: impl Display) -> String {
     format!("{messages:>10}  ")
 }

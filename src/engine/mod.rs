@@ -21,15 +21,17 @@ pub(crate) use comparison::Loss;
 pub(crate) use guard::Guard;
 pub use lease::{AdditionalLease, LeaseRequest};
 pub use local::LocalChange;
-pub use notes::{Overview, PlanNotes};
+pub use notes::PlanNotes;
 pub(crate) use step::{Action, StepId, Task};
 pub use step::{Condition, Impact, Step};
+pub(crate) use verb::Verb;
 
 mod chart_review;
 mod comparison;
 mod consent;
 pub(crate) mod create_secret;
 mod dead_letters;
+mod disruption;
 pub(crate) mod execution;
 mod gitops;
 mod guard;
@@ -49,50 +51,54 @@ pub(crate) mod roll_call;
 mod run;
 mod session;
 pub mod step;
+mod verb;
 pub(crate) mod wait;
 
 /// The steps of a command, and what mqctl prints about them.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// The name of the command, such as `upgrade` or `definitions sync`.
+    /// The command name, such as `upgrade` or `definitions sync`.
     pub command: &'static str,
     pub target: Target,
     pub names: ResourceNames,
-    /// The text after the target in the first line, such as chart, version and size.
+    /// The headline that follows the cluster's name.
     pub summary: String,
     pub steps: Vec<Step>,
     pub warnings: Vec<Text>,
     /// Says that Argo CD or Flux may undo the steps.
     pub sync_warning: Option<Text>,
-    /// The programs that would undo the steps, until the plan has the steps that suspend them.
+    /// The controllers that would undo the steps. Cleared once steps to suspend them have been
+    /// added.
     pub(crate) controllers: Controllers,
-    /// Who has created the objects that the steps may overwrite or delete, as far as that is known.
+    /// The known owners of the objects that the steps may overwrite or delete.
     pub(crate) owners: Owners,
     /// Explanations, drift and lint warnings, which are printed below the steps.
     pub notes: PlanNotes,
-    /// The objects of the release that the plan creates, changes or removes.
+    /// The release objects that the plan creates, changes or removes.
     pub changes: Vec<ObjectChange>,
-    /// The text that is printed if there are no steps.
+    /// Printed if there are no steps.
     pub no_change_message: Text,
-    /// The lines that are printed after all steps have succeeded.
+    /// Printed after all steps succeed.
     pub next_steps: Vec<Text>,
-    /// The time limit for each wait that has no limit of its own.
+    /// The timeout for any wait that doesn't have its own.
     pub timeout: Duration,
-    /// Whether a wait ends early if a pod has no image or no node. Most plans keep waiting, because
-    /// a node that is under maintenance comes back.
+    /// Whether a wait fails early if a pod can't pull its image or be scheduled. Most plans keep
+    /// waiting, because a node under maintenance will come back.
     pub(crate) fails_on_stuck_pods: bool,
-    /// Whether the profile has `protected: true`, or the cluster records that another one had.
-    /// Destructive steps then need a confirmation at a terminal: `--confirm` is not enough.
+    /// Whether the profile sets `protected: true`, or the cluster records that another profile did.
+    /// If so, destructive steps must be confirmed in a terminal, and `--confirm` isn't enough.
     pub protected: bool,
     /// The Lease that locks the release. `None` if the plan needs no lock.
     pub lease: Option<LeaseRequest>,
-    /// The operation for the journal, if the plan is not the main one of its command.
+    /// The operation to record in the journal, if this isn't the command's main plan.
     pub operation: Option<OperationKind>,
     /// The pods whose broker container was running when the plan was made.
     pub running_pods: Vec<(String, PodState)>,
+    /// The fastest boot among the current pods. The slower ones may have been waiting for a peer.
+    pub(crate) boot_seconds: Option<u32>,
 }
 
-/// The programs that keep a release in the state that they know, as they were before the plan.
+/// The controllers that reconcile a release, as they were before the plan.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Controllers {
     operator: Option<operator::OperatorState>,
@@ -100,7 +106,7 @@ pub(crate) struct Controllers {
 }
 
 impl Plan {
-    /// A plan with these steps. Each planner adds its own texts and warnings.
+    /// A bare plan. Each planner adds its own summary and warnings.
     pub(crate) fn new(
         command: &'static str,
         release: &Release,
@@ -133,18 +139,19 @@ impl Plan {
             protected: profile.protected || state.secret_annotations.is_protected,
             lease: Some(LeaseRequest::on(release, state)),
             operation: None,
+            boot_seconds: state.pods.iter().filter_map(|pod| pod.boot).min(),
             running_pods: running.map(|pod| (pod.name.clone(), pod.state.clone())).collect(),
         }
     }
 
-    /// Puts these steps before the others. Only the creation of mqctl's Secret stays first, because
-    /// it also creates the namespace and the Lease.
+    /// Prepends these steps. The step that creates mqctl's Secret stays first, because it also
+    /// creates the namespace and the Lease.
     pub(crate) fn begin_with(&mut self, steps: impl IntoIterator<Item = Step>) {
         let position = usize::from(self.creates_secret_first());
         self.steps.splice(position..position, steps);
     }
 
-    /// Surrounds the steps with those for the operator, Argo CD and Flux.
+    /// Adds the steps that suspend and resume the operator, Argo CD and Flux.
     fn suspend_controllers(&mut self) {
         let Controllers { operator, git_sync } = take(&mut self.controllers);
         if let Some(state) = &operator {
@@ -155,7 +162,7 @@ impl Plan {
         }
     }
 
-    /// Makes the plan end the unfinished operation, instead of warning of it.
+    /// Makes the plan clear the unfinished operation instead of warning about it.
     pub(crate) fn abandoning(mut self) -> Self {
         if let Some(request) = &mut self.lease {
             request.unfinished = None;
@@ -177,7 +184,7 @@ impl Plan {
         self.steps.iter().filter(|step| step.impact == impact).count()
     }
 
-    /// The operations by which the plan may change something, including those that suspend and
+    /// Every operation in the plan that may change something, including the ones that suspend and
     /// resume controllers.
     pub(crate) fn ops(&self) -> impl Iterator<Item = Op> {
         let mut complete = self.clone();
@@ -186,20 +193,24 @@ impl Plan {
     }
 
     fn stops_running_broker(&self) -> bool {
-        self.ops().any(|op| self.running_pods.iter().any(|(pod, _)| op.stops(pod)))
+        self.steps.iter().any(|step| self.stops_broker_in(step))
+    }
+
+    fn stops_broker_in(&self, step: &Step) -> bool {
+        let ops = step.ops(&self.target, &self.names);
+        ops.iter().any(|op| self.running_pods.iter().any(|(pod, _)| op.stops(pod)))
     }
 
     fn has_only_ready_pods(&self) -> bool {
         self.running_pods.iter().all(|(_, state)| *state == PodState::Ready)
     }
 
-    /// The differences that the steps list.
     pub fn diffs(&self) -> impl Iterator<Item = &Page> {
         self.steps.iter().filter_map(|step| step.diff.as_ref())
     }
 
-    /// The warnings of the planner, and a remark if the protection of the release applies to this
-    /// plan.
+    /// The warnings from the planner and the steps, plus one if the release's protection applies to
+    /// this plan.
     pub(crate) fn all_warnings(&self) -> Vec<Text> {
         let mut warnings = self.warnings.clone();
         for warning in self.steps.iter().flat_map(|step| &step.warnings).chain(&self.sync_warning) {
@@ -209,7 +220,7 @@ impl Plan {
         }
         if self.protected && self.impact() == Impact::Destructive {
             let remark = format!(
-                "`{}` is protected: this plan runs only if you type its name at a terminal",
+                "`{}` is protected: to run this plan, you must type its name in a terminal",
                 self.target.release
             );
             warnings.push(remark.into());
@@ -222,7 +233,8 @@ impl Plan {
         if self.changes() { self.lease.as_ref() } else { None }
     }
 
-    /// The name for hints. A plan without a Lease does not record it, and uses that of the release.
+    /// The name to use in hints. A plan without a Lease doesn't record it, and falls back to the
+    /// release name.
     pub(crate) fn profile_name(&self) -> &str {
         self.lease.as_ref().map_or(&self.target.release, |request| &request.profile)
     }
@@ -244,7 +256,7 @@ mod tests {
             [Impact::ReadOnly, Impact::Additive, Impact::Modifying, Impact::Destructive]
                 .is_sorted()
         );
-        let step = Step::reads("a", "b").wait(Condition::AllReady);
+        let step = Step::reads(Verb::WAIT_FOR, "a", "b").wait(Condition::AllReady);
         assert_eq!(step.word(), "waits");
     }
 }

@@ -2,55 +2,29 @@
 
 use super::lost_messages::LostMessages;
 use crate::diagnosis::compatibility::Compatibility;
-use crate::diagnosis::drift::{self, Difference};
+use crate::diagnosis::drift::Difference;
 use crate::diagnosis::finding::Finding;
-use crate::diagnosis::lint;
+use crate::error::code::ErrorCode;
 use crate::live::journal::RecordedChange;
-use crate::ui::page::Page;
 
-/// The explanations, differences and lint warnings of a plan.
+/// A plan's explanations, drift and lint warnings.
 #[derive(Clone, Debug, Default)]
 pub struct PlanNotes {
-    /// What changes in a running release and what that costs, in one sentence.
-    pub summary: Option<String>,
-    pub overview: Option<Overview>,
-    /// For the history: how the profile differs from the one that was applied last.
+    /// How the profile differs from the last one applied.
     pub profile_changes: Vec<RecordedChange>,
-    /// Pairs of a label and a text: the reason, the costs, the effect on clients, and how to go
-    /// back.
+    /// Labeled rows, such as the reason, the cost, the effect on clients, and how to undo the
+    /// change.
     pub explanations: Vec<(&'static str, String)>,
-    /// Changes that were made outside Helm and that a step reverts. They are printed below that
-    /// step.
+    /// Changes made outside Helm that a step reverts. They're printed under that step.
     pub fixed_by_steps: Vec<Difference>,
-    /// Differences from the profile that no step removes.
+    /// Differences from the profile that no step fixes.
     pub drift: Vec<Difference>,
-    /// Lint warnings for the release as the plan leaves it.
+    /// Lint warnings for the release as it will be after the plan.
     pub forecast: Vec<Finding>,
-    /// What a new version of RabbitMQ does to the applications.
+    /// The warnings in `forecast` that already apply to the release. They share one line.
+    pub standing_risks: Vec<ErrorCode>,
+    /// How a new RabbitMQ version will affect the applications.
     pub compatibility: Option<Compatibility>,
     /// The messages that the plan destroys. They are printed last, right before the prompt.
     pub lost_messages: Option<LostMessages>,
-}
-
-/// The change in the words of the profile. The page has it instead of the steps.
-#[derive(Clone, Debug)]
-pub struct Overview {
-    /// For the first line.
-    pub summary: String,
-    pub page: Page,
-    /// The number of changed objects that only `--diff` adds to the page.
-    pub hidden_objects: usize,
-}
-
-impl PlanNotes {
-    /// The sections between the steps and the warnings.
-    pub(super) fn page(&self) -> Page {
-        let mut page = Page::new();
-        for (label, explanation) in &self.explanations {
-            page.fact(format!("{label:<14}"), explanation);
-        }
-        page.append(drift::page(&self.drift));
-        page.append(lint::page(&self.forecast));
-        page
-    }
 }

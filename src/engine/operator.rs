@@ -1,6 +1,6 @@
-//! Fits a plan to a release that the RabbitMQ Cluster Operator runs. The operator is paused while
-//! it would undo the steps, mqctl waits until it has applied a change, and the volumes are kept
-//! from being deleted with the RabbitmqCluster. This module also plans the operator's installation.
+//! Adapts a plan to a release managed by the RabbitMQ Cluster Operator. mqctl pauses the operator
+//! when it would undo a step, waits for it to apply each change, and keeps the volumes from being
+//! deleted along with the RabbitmqCluster. This module also plans the operator's installation.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 use serde_json::Value;
 
 use super::execution::{Execution, timed_out};
-use super::{Action, Condition, Plan, Step, Task, wait};
+use super::{Action, Condition, Plan, Step, Task, Verb, wait};
 use crate::chart::ResourceNames;
 use crate::error::code::ErrorCode;
 use crate::helm::manifest_diff::object_name;
@@ -23,8 +23,8 @@ use crate::profile::Release;
 use crate::system::units::format_duration;
 use crate::text::{Style, Text};
 
-/// An operator that runs needs a second to apply a change. One that has just restarted first waits
-/// up to 15 seconds for its Lease.
+/// A running operator applies a change in about a second. One that just restarted first waits up to
+/// 15 seconds for its Lease.
 const RECONCILE_LIMIT: Duration = Duration::from_secs(120);
 
 /// The RabbitmqCluster and the volume claims before a plan.
@@ -34,12 +34,12 @@ pub(super) struct OperatorState {
     exists: bool,
     is_paused: bool,
     has_owned_claims: bool,
-    lacks_claims: bool,
+    has_missing_claims: bool,
     is_taken_over: bool,
 }
 
 impl OperatorState {
-    /// `None` if no operator runs the release.
+    /// `None` if the release isn't managed by an operator.
     pub(super) fn of(release: &Release, state: &ClusterState) -> Option<Self> {
         let exists = |name: &String| state.claims.iter().any(|claim| claim.metadata.name == *name);
 
@@ -47,13 +47,13 @@ impl OperatorState {
             exists: state.has_rabbitmq_cluster(),
             is_paused: state.is_operator_paused(),
             has_owned_claims: !state.owned_claims().is_empty(),
-            lacks_claims: !release.names.claims.iter().all(exists),
+            has_missing_claims: !release.names.claims.iter().all(exists),
             is_taken_over: release.profile.unmanaged().is_none(),
         })
     }
 }
 
-/// Adds the steps for the operator, and replaces those of an earlier call.
+/// Adds the operator steps, replacing any from an earlier call.
 pub(super) fn add_steps(target: &Target, before: &OperatorState, steps: Vec<Step>) -> Vec<Step> {
     let mut plan = OperatorSteps {
         target,
@@ -71,7 +71,7 @@ pub(super) fn add_steps(target: &Target, before: &OperatorState, steps: Vec<Step
     }
 
     // The RabbitmqCluster will own the claims that do not exist yet.
-    plan.has_owned_claims |= before.lacks_claims;
+    plan.has_owned_claims |= before.has_missing_claims;
 
     for step in steps {
         plan.add(step);
@@ -82,7 +82,7 @@ pub(super) fn add_steps(target: &Target, before: &OperatorState, steps: Vec<Step
     plan.steps
 }
 
-/// The steps so far, and the state that they leave.
+/// The steps so far, and the state they result in.
 #[expect(clippy::struct_excessive_bools, reason = "each changes independently of the others")]
 struct OperatorSteps<'a> {
     target: &'a Target,
@@ -92,9 +92,9 @@ struct OperatorSteps<'a> {
     is_paused: bool,
     /// Whether the steps leave brokers running. A resumed operator would start stopped ones.
     must_resume: bool,
-    /// Whether the RabbitmqCluster owns volume claims, or will own those that are missing now.
+    /// Whether the RabbitmqCluster owns volume claims, or will own ones that don't exist yet.
     has_owned_claims: bool,
-    /// mqctl leaves the owners as they are in a release that it has not taken over.
+    /// mqctl doesn't touch owner references in a release that it hasn't taken over.
     may_disown: bool,
 }
 
@@ -142,25 +142,24 @@ impl OperatorSteps<'_> {
         }
     }
 
-    /// A recovery must also work while the operator is down, so the step does not insist on its
-    /// answer.
+    /// Recovery has to work even when the operator is down, so the step doesn't require an
+    /// acknowledgment.
     fn pause(&mut self) {
         if !self.exists || self.is_paused {
             return;
         }
 
-        let step = Step::changes("pause the operator", "it would undo the next steps")
+        let step = Step::changes(Verb::PAUSE, "the operator", "so it doesn't undo the next steps")
             .run(operator::pause(self.target))
-            .try_run(operator::wait_until_paused(self.target))
-            .done("operator paused");
+            .try_run(operator::wait_until_paused(self.target));
         self.steps.push(step);
         self.is_paused = true;
     }
 
     fn resume(&mut self) {
-        let mut step = Step::changes("resume the operator", "it applies the RabbitmqCluster again")
-            .run(operator::resume(self.target))
-            .done("operator resumed");
+        let mut step =
+            Step::changes(Verb::RESUME, "the operator", "it will reapply the RabbitmqCluster")
+                .run(operator::resume(self.target));
         if self.steps.last().is_some_and(deploys) {
             step = step.action(Action::WaitForOperator);
         }
@@ -170,17 +169,15 @@ impl OperatorSteps<'_> {
     }
 
     fn protect_volumes(&mut self) {
-        let why = "so that a deletion of the RabbitmqCluster keeps them";
-        let step = Step::changes("protect the volumes", why)
-            .action(DisownClaims)
-            .done("volumes protected");
+        let why = "so they outlive the RabbitmqCluster";
+        let step = Step::changes(Verb::PROTECT, "the volumes", why).action(DisownClaims);
         self.steps.push(step);
         self.has_owned_claims = false;
     }
 }
 
-/// The wait until the operator has let the RabbitmqCluster go, and its StatefulSet is gone. Helm
-/// does not wait.
+/// Waits until the operator has finalized the RabbitmqCluster and its StatefulSet is gone, which
+/// Helm doesn't do.
 #[expect(clippy::disallowed_methods, reason = "Helm has already deleted both objects")]
 fn wait_until_uninstalled(target: &Target) -> Op {
     let objects = [
@@ -205,11 +202,11 @@ pub(crate) fn deploys(step: &Step) -> bool {
     step.actions.iter().any(|action| matches!(effect_of(action), Effect::Deploys { .. }))
 }
 
-/// Waits until the StatefulSet follows the RabbitmqCluster, and the volume claims exist. Until
-/// then, the old pods would count as the new ones.
+/// Waits until the StatefulSet matches the RabbitmqCluster and the volume claims exist. Until then,
+/// the old pods would be mistaken for new ones.
 ///
 /// # Errors
-/// The time limit expires: exit 75, with the operator's reason if it gives one.
+/// The wait times out (exit 75). The error includes the operator's reason, if it gives one.
 pub(crate) fn until_reconciled(run: &Execution<'_>) -> Result<()> {
     let Plan { target, names, timeout, .. } = run.plan;
     let limit = RECONCILE_LIMIT.min(*timeout);
@@ -225,7 +222,7 @@ pub(crate) fn until_reconciled(run: &Execution<'_>) -> Result<()> {
         Ok(Some(state.is_reconciled() && state.claims.len() == names.claims.len()))
     })?;
 
-    // The wait for the pods explains why volume claims are missing.
+    // If volume claims are still missing, the wait for the pods will explain why.
     if state.is_reconciled() {
         return Ok(());
     }
@@ -238,7 +235,8 @@ pub(crate) fn until_reconciled(run: &Execution<'_>) -> Result<()> {
     Err(timed_out(text).hint(show_pods(target)).code(ErrorCode::Operator).into())
 }
 
-/// Removes the RabbitmqCluster from the owners of the volume claims that exist by then.
+/// Removes the RabbitmqCluster's owner reference from whichever volume claims exist when the task
+/// runs.
 #[derive(Debug)]
 pub(crate) struct DisownClaims;
 
@@ -249,14 +247,14 @@ impl Task for DisownClaims {
     }
 
     /// # Errors
-    /// The claims cannot be read or changed. The plan must end then, because its next step may
-    /// delete their owner.
+    /// The claims can't be read or changed. The plan has to stop, because its next step may delete
+    /// their owner.
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let target = &run.plan.target;
         let reply = run.require(&kubectl::list(target, "persistentvolumeclaims"))?;
         ensure!(
-            kubectl::is_whole_list(&reply),
-            "`kubectl get`: the answer is incomplete or damaged"
+            kubectl::is_complete_list(&reply),
+            "the output of `kubectl get` is incomplete or corrupt"
         );
 
         let state = ClusterState { claims: objects::read_all(&reply)?, ..ClusterState::default() };
@@ -268,9 +266,8 @@ impl Task for DisownClaims {
     }
 }
 
-/// Plans the installation of the operator from a manifest, which is a file or a URL. The plan lists
-/// and applies the `objects` that were read from it, so a later change of the manifest has no
-/// effect.
+/// Plans to install the operator from a manifest file or URL. The plan lists and applies the
+/// `objects` that were already read from it, so later changes to the manifest have no effect.
 pub(crate) fn install(
     release: &Release,
     command: &'static str,
@@ -281,30 +278,29 @@ pub(crate) fn install(
     let target = &release.target;
     let checksum = format!("{}{}", operator::CHECKSUM_PREFIX, operator::checksum(objects));
     let steps = vec![
-        Step::changes("kubectl apply", manifest)
-            .effects(vec![format!(
-                "to accept only these objects, append {checksum} to the manifest"
+        Step::changes(Verb::INSTALL, "the operator", manifest)
+            .effects([format!(
+                "To accept only these objects, append {checksum} to the manifest's path or URL"
             )])
             .notes(objects.iter().map(describe_added))
-            .run(operator::install(target, objects))
-            .done("operator installed"),
-        Step::reads("the operator starts", format!("up to {}", format_duration(timeout)))
+            .run(operator::install(target, objects)),
+        Step::reads(Verb::WAIT_FOR, "the operator", format!("up to {}", format_duration(timeout)))
             .run(operator::wait_until_available(target, timeout))
-            .done("operator started"),
+            .done("The operator is running"),
     ];
 
-    let warning =
-        "the operator works in all namespaces, may read their Secrets, and stays after `delete`";
+    let warning = "the operator watches all namespaces, can read their Secrets, and isn't removed by \
+         `mqctl delete`";
     Plan {
-        summary: "install the RabbitMQ Cluster Operator".to_owned(),
+        summary: "Install the RabbitMQ Cluster Operator".to_owned(),
         warnings: vec![warning.into()],
         lease: None,
         ..Plan::new(command, release, &ClusterState::default(), steps)
     }
 }
 
-/// The kind and the name of an object, with the images that it runs or the role that it grants. It
-/// reads the plain JSON, so that a field of an unexpected type cannot hide an image from the user.
+/// An object's kind and name, plus the images it runs or the role it grants. This reads the raw
+/// JSON, so that a field with an unexpected type can't hide an image from the user.
 fn describe_added(object: &Value) -> Text {
     let mut line = format!("+ {}", object_name(object));
 

@@ -14,11 +14,11 @@ use crate::text::Text;
 use crate::ui::output;
 use crate::ui::page::Page;
 
-/// Brokers that boot change the state once each, so a command that resumes a rollout may need
-/// several attempts.
+/// Each booting broker changes the state once, so a command that resumes a rollout may need several
+/// attempts.
 const MAX_ATTEMPTS: usize = 5;
 
-/// The error for a plan that was not started because the state has changed.
+/// The error for a plan that wasn't started because the state changed.
 #[derive(Debug)]
 pub(crate) struct OutdatedPlan {
     pub(crate) release: String,
@@ -35,11 +35,11 @@ impl fmt::Display for OutdatedPlan {
 
 impl std::error::Error for OutdatedPlan {}
 
-/// Runs a command, and runs it again from the start if its plan was outdated. The new plan needs
-/// its own consent.
+/// Runs a command, and starts over if its plan turns out to be outdated. The new plan has to be
+/// confirmed again.
 ///
 /// # Errors
-/// The error of the command, or exit 75 if the release keeps changing.
+/// The command's own error, or exit 75 if the release keeps changing.
 pub(crate) fn plan_again_if_outdated(command: impl Fn() -> Result<ExitCode>) -> Result<ExitCode> {
     let mut attempt = 1;
     loop {
@@ -50,21 +50,19 @@ pub(crate) fn plan_again_if_outdated(command: impl Fn() -> Result<ExitCode>) -> 
 
         if attempt == MAX_ATTEMPTS {
             return Err(Failure::before_changes(ErrorKind::TimedOut, outdated.to_string())
-                .hint("run the same command again when the release has settled")
+                .hint("run the same command again once the release has settled")
                 .into());
         }
 
-        output::print_status_always(format!(
-            "{outdated}; that plan did not run, and mqctl plans again"
-        ));
+        output::print_status_always(format!("{outdated}. That plan didn't run; planning again."));
         attempt += 1;
     }
 }
 
-/// Reads each release that the plan locks once more.
+/// Rereads each release that the plan locks.
 ///
 /// # Errors
-/// [`OutdatedPlan`] if a release has changed, or the error of a read.
+/// A release has changed ([`OutdatedPlan`]), or a read fails.
 pub(crate) fn require_same_state(context: &Context, plan: &Plan) -> Result<()> {
     let Some(request) = plan.lease_request() else { return Ok(()) };
     let additional = request.additional.iter().map(|other| (&other.target, &other.claim));
@@ -79,38 +77,38 @@ pub(crate) fn require_same_state(context: &Context, plan: &Plan) -> Result<()> {
     Ok(())
 }
 
-/// Plans once more, and compares the steps with those that the user has agreed to. While the prompt
-/// waited, clients may have filled a queue that the plan deletes, or the user may have edited a
-/// file that it replaces.
+/// Plans again, and compares the steps with the ones the user agreed to. While the prompt was open,
+/// clients may have filled a queue that the plan deletes, or the user may have edited a file that
+/// it replaces.
 ///
 /// # Errors
-/// [`OutdatedPlan`] if a step differs, or the error of the planner.
+/// A step differs ([`OutdatedPlan`]), or the planner fails.
 pub(crate) fn require_same_effects(
     context: &Context,
     agreed: &Plan,
     plan_again: &dyn Fn() -> Result<Plan>,
 ) -> Result<()> {
-    // The objects give the better reason, and the planner may refuse the new state without saying
-    // that it is new.
+    // Check the objects first, because they give a clearer reason. The planner may reject the new
+    // state without mentioning that it changed.
     require_same_state(context, agreed)?;
 
     let before = effects(agreed);
     let now = effects(&output::quietly(plan_again)?);
     let mut changed: BTreeSet<&Effect> = now.difference(&before).collect();
     if !changed.is_empty() {
-        // A chart may render a random value or the time. Such a line differs in every plan.
+        // A chart may render a random value or a timestamp, which differs in every plan.
         let again = effects(&output::quietly(plan_again)?);
         changed.retain(|effect| again.contains(effect));
     }
 
-    // A step that is gone is a change too.
+    // A step that disappeared also counts as a change.
     changed.extend(before.difference(&now).filter(|effect| effect.line.is_none()));
     if changed.is_empty() {
         return Ok(());
     }
 
     let steps: BTreeSet<String> =
-        changed.iter().map(|effect| format!("the step `{}`", effect.step)).collect();
+        changed.iter().map(|effect| format!("step \"{}\"", effect.step)).collect();
     let release = agreed.target.release.clone();
     Err(OutdatedPlan { release, changes: Vec::from_iter(steps) }.into())
 }
@@ -128,13 +126,13 @@ fn effects(plan: &Plan) -> BTreeSet<Effect> {
     let mut effects = BTreeSet::new();
     for step in &plan.steps {
         let mut add =
-            |line| effects.insert(Effect { step: step.title.clone(), impact: step.impact, line });
+            |line| effects.insert(Effect { step: step.title(), impact: step.impact, line });
         add(None);
 
-        // The numbers of messages and clients change all the time. Which queues and users are
-        // affected must not.
+        // Message and client counts change all the time, but the set of affected queues and users
+        // must not.
         let diff = step.diff.iter().flat_map(Page::texts);
-        for line in step.notes.iter().cloned().chain(diff).chain(step.consent_lines()) {
+        for line in step.all_notes().iter().cloned().chain(diff).chain(step.consent_lines()) {
             add(Some(line.without_volatile()));
         }
 

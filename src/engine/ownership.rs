@@ -1,5 +1,5 @@
-//! Keeps every plan from overwriting or deleting an object that isn't mqctl's. Each operation names
-//! the objects that it affects, so no planner has to remember this check.
+//! Keeps every plan from overwriting or deleting an object that mqctl doesn't own. Each operation
+//! declares the objects it affects, so no planner has to remember this check.
 
 use anyhow::Result;
 
@@ -10,14 +10,14 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::owner::{Affected, MANAGED_BY, Owners};
 use crate::kube::target::INSTANCE;
-use crate::live::observe::readable::require_whole;
+use crate::live::observe::readable::require_complete;
 use crate::text::printable::one_line;
 
-/// Returns the plan without the deletions of other people's objects, which would otherwise keep a
-/// release from ever being removed.
+/// Drops any deletions of other people's objects from the plan. Refusing them instead would make
+/// the release impossible to remove.
 ///
 /// # Errors
-/// The plan would change such an object, or mqctl can't read an object to find its owner.
+/// The plan would modify such an object, or mqctl can't read an object to find its owner.
 pub(super) fn protect_others(context: &Context, plan: &Plan) -> Result<Plan> {
     let mut plan = plan.clone();
     fetch_unknown_owners(context, &mut plan)?;
@@ -36,7 +36,7 @@ fn affected_by(plan: &Plan) -> Vec<Affected> {
     plan.ops().flat_map(|op| op.affected().to_vec()).collect()
 }
 
-/// Reads the objects that the observation of the release hasn't covered. Most plans have none.
+/// Reads any objects that weren't observed with the release. Most plans have none.
 fn fetch_unknown_owners(context: &Context, plan: &mut Plan) -> Result<()> {
     let mut unknown = affected_by(plan);
     unknown.retain(|affected| plan.owners.allow(affected).is_none());
@@ -53,7 +53,7 @@ fn fetch_unknown_owners(context: &Context, plan: &mut Plan) -> Result<()> {
         if !reply.success() {
             return Err(kubectl::from_output("kubectl get", &reply).into());
         }
-        require_whole(&reply)?;
+        require_complete(&reply)?;
         plan.owners.note(target, &get, &reply);
     }
     Ok(())
@@ -64,7 +64,7 @@ fn skip_foreign_deletions(step: &mut Step, owners: &Owners) {
     step.actions.retain_mut(|action| {
         let (Action::Do(op) | Action::Try(op)) = action else { return true };
         let spared = op.spare(|affected| owners.allow(affected) == Some(false));
-        let has_nothing_left = !spared.is_empty() && !op.names_objects();
+        let has_nothing_left = !spared.is_empty() && !op.targets_named_objects();
 
         kept.extend(spared.iter().map(|object| one_line(&object.to_string())));
         !has_nothing_left
@@ -74,9 +74,10 @@ fn skip_foreign_deletions(step: &mut Step, owners: &Owners) {
     }
 
     kept.dedup();
-    step.effects
-        .extend(kept.iter().map(|name| format!("keeps {name}, which isn't mqctl's").into()));
-    step.done = format!("{}, except for {}", step.done, kept.join(", "));
+    step.effects.extend(
+        kept.iter().map(|name| format!("Will keep {name}, which mqctl doesn't own").into()),
+    );
+    step.done = Some(format!("{}, except for {}", step.result(), kept.join(", ")));
 }
 
 fn refusal(foreign: &Affected) -> Failure {

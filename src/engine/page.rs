@@ -1,28 +1,40 @@
-//! The forms in which mqctl prints a plan: in full, in brief for a pipeline, as commands and as
-//! JSON.
+//! Prints a plan: as a page for people, as commands, or as JSON.
+
+use std::fmt;
 
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::disruption::{self, Usage};
 use super::lost_messages::LostMessages;
-use super::{Impact, Overview, Plan, Step};
+use super::{Impact, Plan, Step};
+use crate::context::Context;
 use crate::diagnosis::compatibility::Compatibility;
-use crate::diagnosis::drift::DriftEntry;
+use crate::diagnosis::drift::{self, DriftEntry};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::lint;
 use crate::helm::hooks::Hook;
 use crate::helm::manifest_diff::ObjectChange;
 use crate::helm::privileges::Privilege;
 use crate::kube::target::Target;
+use crate::live::journal::RecordedChange;
 use crate::system::units::count;
 use crate::text::{Style, Text, text};
 use crate::ui::document::Document;
 use crate::ui::page::{Page, Table};
 
-/// The width of the longest word for an impact, `DESTROYS`.
-const IMPACT_WIDTH: usize = 8;
-/// The column in which the title of a step begins.
-const TITLE_COLUMN: usize = 15;
+/// A longer step title doesn't push the details of the other steps to the right.
+const MAX_TITLE_WIDTH: usize = 44;
+
+/// How much of a plan to show. Every level includes everything that consent has to cover.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Detail {
+    Normal,
+    /// `--diff` adds the changed fields of each object.
+    Manifests,
+    /// `-v` also adds internal steps, and spells out the risks that the release already has.
+    Steps,
+}
 
 /// What a command would do.
 #[derive(Serialize, JsonSchema)]
@@ -30,7 +42,7 @@ const TITLE_COLUMN: usize = 15;
 pub struct PlanDocument<'a> {
     target: &'a Target,
     /// The command that carries out the plan.
-    verb: &'static str,
+    command: &'static str,
     steps: Vec<PlannedStep<'a>>,
     /// Whether any step changes something.
     changes: bool,
@@ -49,11 +61,11 @@ impl Document for PlanDocument<'_> {}
 
 #[derive(Serialize, JsonSchema)]
 struct PlannedStep<'a> {
-    /// The number of the step, starting at 1.
+    /// The step number, starting at 1.
     step: usize,
-    title: &'a str,
+    title: String,
     detail: &'a str,
-    danger: String,
+    impact: &'static str,
     /// The commands that the step runs.
     calls: Vec<String>,
     /// How the step affects clients and permissions.
@@ -73,126 +85,133 @@ struct PlanExplanation<'a> {
     text: &'a str,
 }
 
+impl Context {
+    /// The page for a plan. If `is_for_review`, someone is going to read it before deciding, so
+    /// it's worth asking a broker how many clients and messages are affected.
+    pub(crate) fn plan_page(&self, plan: &Plan, is_for_review: bool) -> Page {
+        let detail = match (self.globals.verbose, self.globals.diff) {
+            (0, false) => Detail::Normal,
+            (0, true) => Detail::Manifests,
+            _ => Detail::Steps,
+        };
+        let usage = if is_for_review { Usage::fetch(self, plan) } else { Usage::default() };
+        plan.page(detail, &usage)
+    }
+}
+
+/// The plan in full detail, without asking the cluster for anything.
+impl fmt::Display for Plan {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.page(Detail::Steps, &Usage::default()).fmt(formatter)
+    }
+}
+
 impl Plan {
-    pub fn page(&self) -> Page {
-        if let Some(overview) = &self.notes.overview {
-            return self.overview_page(overview);
-        }
-
-        let mut page = Page::new();
-        let headline = format!("{}     ", self.target.headline());
-
-        if self.steps.is_empty() {
-            page.line(text![headline, &self.no_change_message]);
+    fn page(&self, detail: Detail, usage: &Usage) -> Page {
+        let summary = if self.steps.is_empty() {
+            self.no_change_message.clone()
         } else {
-            page.line(format!("{headline}{}", self.summary));
-            if let Some(summary) = &self.notes.summary {
-                page.labeled(Style::Label, "summary:", summary);
-            }
+            text![&self.summary]
+        };
+        let mut page = Page::from(text![self.target.headline(), "     ", summary]);
 
+        // What changes.
+        let mut sections = Vec::new();
+        if self.changes() {
+            sections.push(table(self.notes.profile_changes.iter().flat_map(profile_rows)));
+        }
+        sections.push(self.steps_page(detail));
+        sections.extend(self.diffs().cloned());
+
+        // What follows from that.
+        let mut facts = disruption::rows(self, usage);
+        facts.extend(self.notes.explanations.clone());
+        sections.push(table(facts.into_iter().map(|(label, fact)| [label.into(), fact.into()])));
+        sections.extend(self.notes.compatibility.as_ref().map(Compatibility::page));
+        sections.push(self.warnings_page(detail));
+        sections.extend(self.footer(detail).map(Page::from));
+
+        for section in sections.into_iter().filter(|section| !section.is_empty()) {
             page.blank();
-            page.append(self.steps_page());
-            page.blank();
-
-            for diff in self.diffs() {
-                page.append(diff.clone());
-                page.blank();
-            }
+            page.append(section);
         }
-
-        page.append(self.notes.page());
-        page.append(self.warnings_page());
         page
     }
 
-    /// Leaves out the steps, except for what the consent must cover.
-    fn overview_page(&self, overview: &Overview) -> Page {
-        let mut page = Page::from(format!("{}     {}", self.target.headline(), overview.summary));
-        page.blank();
-        page.append(overview.page.clone());
+    /// A planner can mark a step as internal, but can't hide anything that needs consent that way.
+    fn listed_steps(&self, detail: Detail) -> Vec<&Step> {
+        let is_listed = |step: &&Step| {
+            !step.is_internal
+                || step.impact == Impact::Destructive
+                || step.needs_release_name.is_some()
+                || !step.notes.is_empty()
+                || step.consent_lines().next().is_some()
+                || self.stops_broker_in(step)
+        };
 
-        page.lines(
-            self.notes
-                .fixed_by_steps
-                .iter()
-                .map(|difference| text!["  reverts: ", &difference.message]),
-        );
-        for step in &self.steps {
-            if step.impact == Impact::Destructive {
-                page.line(text!["  ", impact_of(step), "   ", &step.title, ": ", &step.detail]);
-                page.lines(step.notes.iter().map(|note| text!["    ", note]));
-            }
-            page.lines(step.consent_lines().map(|line| text!["  ", line]));
+        let listed: Vec<&Step> = self.steps.iter().filter(is_listed).collect();
+        if detail == Detail::Steps || listed.is_empty() {
+            return self.steps.iter().collect();
         }
-        page.blank();
-
-        for diff in self.diffs() {
-            page.append(diff.clone());
-        }
-        let steps = count(self.steps.len(), "step");
-        page.line(match overview.hidden_objects {
-            0 => format!("-v shows the {steps}"),
-            hidden => {
-                format!("--diff shows the {}, -v the {steps}", count(hidden, "changed object"))
-            }
-        });
-        page.append(self.notes.page());
-        page.append(self.warnings_page());
-        page
+        listed
     }
 
-    /// The page for the log of a pipeline. It only counts the steps, but has all that the consent
-    /// must cover.
-    pub(super) fn brief_page(&self) -> Page {
+    fn steps_page(&self, detail: Detail) -> Page {
+        let steps = self.listed_steps(detail);
+        let widths = steps.iter().map(|step| step.title().chars().count());
+        let title_width = widths.filter(|width| *width <= MAX_TITLE_WIDTH).max().unwrap_or(0);
+
         let mut page = Page::new();
-        page.line(format!(
-            "{}: {}: {} to change, {} to destroy",
-            self.target.path(),
-            self.command,
-            self.count(Impact::Modifying),
-            self.count(Impact::Destructive)
-        ));
+        for step in steps {
+            let title = Text::from(step.title());
+            let remark = match (step.impact, step.detail.as_str()) {
+                (Impact::Destructive, "") => Style::Bad.text("DESTRUCTIVE"),
+                (Impact::Destructive, rest) => text![Style::Bad.text("DESTRUCTIVE:"), " ", rest],
+                (_, rest) => rest.into(),
+            };
 
-        // Without their steps, the same effect of several steps would read like a stutter.
-        let mut effects: Vec<Text> = self.steps.iter().flat_map(Step::consent_lines).collect();
-        effects.dedup();
-        page.lines(effects);
-        for diff in self.diffs() {
-            page.append(diff.clone());
-        }
-        page.lines(self.notes.forecast.iter().map(lint::in_one_line));
-        page.append(self.warnings_page());
-        page
-    }
+            // Notes go between the steps, so each step is a one-row table with a padded title.
+            let title = if remark.is_empty() { title } else { title.padded(title_width) };
+            page.table(Table::new([[sign_of(step), title, remark]]).indent(2).gap(2));
 
-    fn steps_page(&self) -> Page {
-        let titles = self.steps.iter().map(|step| step.title.chars().count());
-        let title_width = titles.max().unwrap_or(0);
-        let indent = " ".repeat(TITLE_COLUMN);
-
-        // Notes stand between the steps, so each step is a table of one row with padded cells.
-        let mut page = Page::new();
-        for (number, step) in (1..).zip(&self.steps) {
-            let mut row = vec![format!("{number:>3}").into(), impact_of(step).padded(IMPACT_WIDTH)];
-            let title = Text::from(&step.title);
-            match step.detail.trim_end() {
-                "" => row.push(title),
-                detail => row.extend([title.padded(title_width), detail.into()]),
-            }
-            page.table(Table::new([row]).gap(2));
-
-            page.lines(step.notes.iter().map(|note| text![&indent, note]));
-            page.lines(step.consent_lines().map(|line| text![&indent, line]));
+            let notes = if detail == Detail::Normal { &step.notes } else { step.all_notes() };
+            let lines = notes.iter().cloned().chain(step.consent_lines());
+            page.lines(lines.map(|line| text!["       ", line]));
         }
         page
     }
 
-    /// The end of a page, which the user reads right before the prompt.
-    fn warnings_page(&self) -> Page {
-        let mut page = Page::new();
-        if let Some(compatibility) = &self.notes.compatibility {
-            page.append(compatibility.page());
+    fn footer(&self, detail: Detail) -> Option<String> {
+        let hides_steps = self.listed_steps(detail).len() < self.steps.len();
+        let hides_fields = detail == Detail::Normal
+            && self.steps.iter().any(|step| step.all_notes() != step.notes);
+
+        let steps = match self.steps.len() {
+            2 => "-v to see both steps".to_owned(),
+            total => format!("-v to see all {}", count(total, "step")),
+        };
+        match (hides_fields, hides_steps) {
+            (true, true) => Some(format!("Use --diff to see the manifests, or {steps}.")),
+            (true, false) => Some("Use --diff to see the manifests.".to_owned()),
+            (false, true) => Some(format!("Use {steps}.")),
+            (false, false) => None,
         }
+    }
+
+    /// Ends with what matters most, because that is what the user reads right before the prompt.
+    fn warnings_page(&self, detail: Detail) -> Page {
+        let mut page = drift::page(&self.notes.drift);
+
+        let (standing, explained): (Vec<_>, Vec<_>) =
+            self.notes.forecast.iter().cloned().partition(|risk| {
+                detail < Detail::Steps && self.notes.standing_risks.contains(&risk.code)
+            });
+        if !standing.is_empty() {
+            let codes = Text::join(standing.iter().map(|risk| risk.code.as_str()), ", ");
+            page.line(text!["Existing risks: ", codes, " (use -v for details)"]);
+        }
+        page.append(lint::page(&explained));
+
         for warning in self.all_warnings() {
             page.warning(warning);
         }
@@ -202,11 +221,11 @@ impl Plan {
         page
     }
 
-    /// Every command by which the plan changes something, below the title of its step.
+    /// Every command in the plan that changes something, grouped under its step's title.
     pub(crate) fn commands_in_text(&self) -> String {
         let mut page = Page::new();
         for (number, step) in (1..).zip(&self.steps) {
-            page.line(format!("# {number} {}", step.title));
+            page.line(format!("# {number} {}", step.title()));
             for op in step.ops(&self.target, &self.names) {
                 page.lines(op.command().with_code().lines());
             }
@@ -220,9 +239,9 @@ impl Plan {
             let ops = step.ops(&self.target, &self.names);
             PlannedStep {
                 step: number,
-                title: &step.title,
+                title: step.title(),
                 detail: &step.detail,
-                danger: step.word().to_lowercase(),
+                impact: step.word(),
                 calls: ops.iter().map(|op| op.command().with_code()).collect(),
                 effects: &step.effects,
                 hooks: &step.hooks,
@@ -235,7 +254,7 @@ impl Plan {
 
         PlanDocument {
             target: &self.target,
-            verb: self.command,
+            command: self.command,
             steps: steps.collect(),
             changes: self.changes(),
             objects: &self.changes,
@@ -249,10 +268,33 @@ impl Plan {
     }
 }
 
-fn impact_of(step: &Step) -> Text {
-    match step.impact {
-        Impact::ReadOnly | Impact::Additive => step.word().into(),
-        Impact::Modifying => Style::Warning.text(step.word()),
-        Impact::Destructive => Style::Bad.text(step.word()),
+fn sign_of(step: &Step) -> Text {
+    match (step.impact, step.verb.sign) {
+        (Impact::ReadOnly, _) => "·".into(),
+        (Impact::Destructive, _) => Style::Bad.text("!"),
+        (_, '+') => Style::Added.text("+"),
+        (_, '-') => Style::Removed.text("-"),
+        _ => Style::Changed.text("~"),
     }
+}
+
+fn profile_rows(RecordedChange { field, old, new }: &RecordedChange) -> Vec<[Text; 2]> {
+    let row = |style: Style, sign: char, value: &str| {
+        [style.text(format!("{sign}  {field}")), value.into()]
+    };
+
+    match (old.as_slice(), new.as_slice()) {
+        ([], []) => vec![row(Style::Changed, '~', "reordered")],
+        ([old], [new]) => vec![row(Style::Changed, '~', &format!("{old} -> {new}"))],
+        _ => {
+            let removed = old.iter().map(|entry| row(Style::Removed, '-', entry));
+            removed.chain(new.iter().map(|entry| row(Style::Added, '+', entry))).collect()
+        }
+    }
+}
+
+/// An indented table, or an empty page if there are no rows.
+fn table(rows: impl Iterator<Item = [Text; 2]>) -> Page {
+    let rows: Vec<_> = rows.collect();
+    if rows.is_empty() { Page::new() } else { Table::new(rows).indent(2).into() }
 }

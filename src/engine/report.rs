@@ -1,5 +1,4 @@
-//! The result of a run: the steps that are done, failed or not reached, and what their tasks have
-//! found.
+//! The result of a run: which steps completed, failed or never started, and what their tasks found.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -10,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::Plan;
 use super::comparison::{Comparison, DataCheck};
-use super::roll_call::Attendance;
+use super::roll_call::Reconnections;
 use crate::error;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
@@ -29,7 +28,7 @@ pub(crate) struct ExecutionReport {
     pub(super) outputs: Vec<Box<dyn TaskOutput>>,
     /// The data after the plan, compared with the data before it.
     pub(super) comparison: Option<Comparison>,
-    pub(super) attendance: Option<Attendance>,
+    pub(super) reconnections: Option<Reconnections>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -44,7 +43,7 @@ pub(crate) struct CompletedStep {
 pub(crate) struct ReportDocument<'a> {
     target: &'a Target,
     /// The command that ran.
-    verb: &'static str,
+    command: &'static str,
     /// The name of the exit code, such as `Success` or `TimedOut`.
     outcome: String,
     exit_code: u8,
@@ -54,10 +53,10 @@ pub(crate) struct ReportDocument<'a> {
     not_reached: &'a [String],
     #[serde(skip_serializing_if = "Option::is_none")]
     comparison: Option<DataCheck<'a>>,
-    /// Only after brokers with clients have restarted.
+    /// Only present if brokers with connected clients were restarted.
     #[serde(skip_serializing_if = "Option::is_none")]
-    applications: Option<&'a Attendance>,
-    /// What the command prints after it has succeeded, such as the applications to restart.
+    applications: Option<&'a Reconnections>,
+    /// What the command prints on success, such as which applications to restart.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     next_steps: &'a [Text],
     #[serde(flatten)]
@@ -74,7 +73,7 @@ struct FailedStep<'a> {
     code: Option<ErrorCode>,
 }
 
-/// A field that only some commands add to the JSON report. Add a new one to the list in
+/// A field that only some commands add to the JSON report. New ones must also be listed in
 /// `app::output_schema`.
 pub(crate) trait ReportSection: Serialize + JsonSchema {
     const KEY: &'static str;
@@ -89,15 +88,14 @@ impl Section {
     }
 }
 
-/// What tasks have found out, for later tasks of the plan and for the user. A report has at most
-/// one of each type.
+/// What a task found, for later tasks and for the user. A report holds at most one of each type.
 pub(crate) trait TaskOutput: Any + Send {
     /// The output's part of the JSON report, if it has one.
     fn section(&self) -> Option<Section> {
         None
     }
 
-    /// For standard output, after all steps have succeeded.
+    /// Printed to stdout after all steps succeed.
     fn result(&self) -> Option<Page> {
         None
     }
@@ -111,8 +109,8 @@ pub(crate) trait TaskOutput: Any + Send {
         None
     }
 
-    /// Whether messages or queues are missing without the user's consent. The plan then counts as
-    /// partly done.
+    /// Whether messages or queues were lost without the user's consent, which makes the run a
+    /// partial failure.
     fn has_losses(&self) -> bool {
         false
     }
@@ -150,7 +148,7 @@ impl ExecutionReport {
             Some(_) if self.has_unannounced_losses() => ExitCode::PartialFailure,
             Some((_, error)) => error::kind_of(error).exit_code(),
             None if self.has_losses() => ExitCode::PartialFailure,
-            None if self.attendance.as_ref().is_some_and(Attendance::has_missing) => {
+            None if self.reconnections.as_ref().is_some_and(Reconnections::has_missing) => {
                 ExitCode::ApplicationsMissing
             }
             None => ExitCode::Success,
@@ -167,14 +165,14 @@ impl ExecutionReport {
 
         ReportDocument {
             target: &plan.target,
-            verb: plan.command,
+            command: plan.command,
             outcome: self.outcome().to_string(),
             exit_code: self.outcome().code(),
             done: &self.done,
             failed,
             not_reached: &self.not_reached,
             comparison: self.comparison.as_ref().map(Comparison::data_check),
-            applications: self.attendance.as_ref(),
+            applications: self.reconnections.as_ref(),
             next_steps: if self.outcome().is_done() { &plan.next_steps } else { &[] },
             sections: sections.map(|Section(key, value)| (key, value)).collect(),
         }

@@ -1,5 +1,5 @@
-//! Executes the steps of a plan in order, stops at the first failure or at Ctrl-C, and records the
-//! result of each step.
+//! Executes a plan's steps in order and records each result. Stops on the first failure or on
+//! Ctrl-C.
 
 use std::path::Path;
 use std::time::Instant;
@@ -8,16 +8,16 @@ use anyhow::Result;
 
 use super::execution::Execution;
 use super::report::{CompletedStep, ExecutionReport};
-use super::{Action, Plan, Step, hooks, operator, wait};
+use super::{Action, Impact, Plan, Step, hooks, operator, wait};
 use crate::error::{ErrorKind, Failure};
 use crate::system::atomic_file;
 
-/// Refuses a plan if one of its files cannot be written. Otherwise a rotation could fail halfway:
-/// the brokers would have a secret that the secrets file lacks, and no later run could complete the
-/// rotation.
+/// Refuses a plan if any of its files isn't writable. Otherwise a rotation could fail halfway,
+/// leaving the brokers with a secret that isn't in the secrets file, and no later run could finish
+/// it.
 ///
 /// # Errors
-/// The first file that cannot be written, with a hint that names an alternative.
+/// Reports the first file that can't be written, and suggests an alternative.
 pub(crate) fn require_writable(plan: &Plan) -> Result<()> {
     let actions = plan.steps.iter().flat_map(|step| &step.actions);
     for (path, hint) in actions.filter_map(file_to_write) {
@@ -29,13 +29,15 @@ pub(crate) fn require_writable(plan: &Plan) -> Result<()> {
     Ok(())
 }
 
-/// The file that the action must write, and the hint for the error if it cannot be written.
+/// The file that the action has to write, and the hint to show if it can't.
 fn file_to_write(action: &Action) -> Option<(&Path, &'static str)> {
     match action {
         Action::Local(change) => {
-            Some((change.required_file()?, "use a profile in a folder that you can write to"))
+            Some((change.required_file()?, "use a profile in a writable directory"))
         }
-        Action::Task(task) => Some((task.backup_file()?, "add --backup-dir /a/writable/folder")),
+        Action::Task(task) => {
+            Some((task.backup_file()?, "add --backup-dir with a writable directory"))
+        }
         Action::Do(_)
         | Action::Try(_)
         | Action::Repeat(_)
@@ -46,34 +48,56 @@ fn file_to_write(action: &Action) -> Option<(&Path, &'static str)> {
 }
 
 /// Runs the steps in order until one fails. The steps after it are reported as not reached.
-#[expect(clippy::disallowed_methods, reason = "door: the report says how long each step took")]
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: the report times each step")]
 pub(crate) fn execute(run: &mut Execution<'_>) -> ExecutionReport {
     for step in &run.plan.steps {
         if run.report.failed.is_some() {
-            run.report.not_reached.push(step.title.clone());
+            run.report.not_reached.push(step.title());
             continue;
         }
 
         let begun = Instant::now();
         if let Err(error) = run_step(run, step) {
-            run.report.failed = Some((step.title.clone(), error));
+            run.report.failed = Some((step.title(), name_step(run.context.advise(error), step)));
             continue;
         }
 
         if let Some(roll_call) = &mut run.roll_call {
-            roll_call.note_step(run.plan, step);
+            roll_call.record_step(run.plan, step);
         }
 
         let seconds = begun.elapsed().as_secs_f64();
-        let title = run.done_message.take().unwrap_or_else(|| step.done.clone());
-        run.progress.finish_step(&title, seconds);
+        let title = run.done_message.take().unwrap_or_else(|| step.result());
+        // Bookkeeping stays out of sight, as it does in the plan. A passed check is worth a line.
+        let is_bookkeeping = step.is_internal && step.impact > Impact::ReadOnly;
+        if !is_bookkeeping || run.context.globals.verbose > 0 {
+            run.progress.finish_step(&title, seconds);
+        }
         run.report.done.push(CompletedStep { title, seconds: (seconds * 10.0).round() / 10.0 });
     }
     std::mem::take(&mut run.report)
 }
 
+/// Makes an error say what mqctl was doing when it happened.
+fn name_step(mut error: anyhow::Error, step: &Step) -> anyhow::Error {
+    let activity = format!("{} {}", step.verb.running.to_lowercase(), step.object);
+
+    if let Some(failure) = error.downcast_mut::<Failure>()
+        && failure.kind == ErrorKind::Interrupted
+    {
+        failure.message = format!("{} while {activity}", failure.message);
+        return error;
+    }
+
+    // "Could not check" would be wrong for a check that ran and found a problem.
+    if step.impact == Impact::ReadOnly {
+        return error.context(format!("failed while {activity}"));
+    }
+    error.context(format!("could not {} {}", step.verb.planned.to_lowercase(), step.object))
+}
+
 fn run_step(run: &mut Execution<'_>, step: &Step) -> Result<()> {
-    run.progress.start_step(&step.title);
+    run.progress.start_step(&step.activity());
 
     // In a new namespace, the first step creates the Lease along with the Secret.
     let lock = run.lock;

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use anyhow::Result;
 
-use super::comparison::NotedData;
+use super::comparison::DataBaseline;
 use super::consent::{Consent, require_consent};
 use super::execution::Execution;
 use super::journal::Journals;
@@ -38,9 +38,9 @@ impl Context {
         self.run_renewable_plan(plan, secrets, None)
     }
 
-    /// Executes a plan like `run_plan`. `plan_again` is for a plan that rests on queues, clients or
-    /// files, which no Lease protects. It runs after a prompt, and its plan must have the effects
-    /// that the user has agreed to.
+    /// Like `run_plan`, for a plan that depends on queues, clients or files, which no Lease
+    /// protects. `plan_again` runs after a prompt, and its plan must have the same effects that the
+    /// user agreed to.
     pub(crate) fn run_renewable_plan(
         &self,
         plan: &Plan,
@@ -73,7 +73,7 @@ impl Context {
         Ok(self.print_report(plan, report))
     }
 
-    /// Executes a plan of a command that prints another result, such as the evidence of
+    /// Executes a plan for a command whose result is something else, such as the evidence from
     /// `mqctl recover --evidence-only`. Messages about the plan go to stderr, so that stdout
     /// contains only that result.
     pub(crate) fn run_secondary_plan(&self, plan: &Plan) -> Result<ExitCode> {
@@ -88,7 +88,7 @@ impl Context {
     ) -> Result<ExitCode> {
         if self.globals.dry_run || plan.steps.is_empty() {
             for step in &plan.steps {
-                output::print_status(format!("skipped because of --dry-run: {}", step.title));
+                output::print_status(format!("Skipped because of --dry-run: {}", step.title()));
             }
             return Ok(ExitCode::Success);
         }
@@ -102,15 +102,15 @@ impl Context {
         let journals = Journals::new(self, plan, None, secrets);
         let report = self.execute(plan, secrets, journals)?;
         report.outputs.iter().filter_map(|task| task.result()).for_each(output::print_status);
-        Ok(self.print_problems(plan, report))
+        Ok(Self::print_problems(plan, report))
     }
 
-    /// Executes the plan that ends what a failed one has begun, also after Ctrl-C. The consent to
-    /// the failed plan covers it. Returns whether it has succeeded.
+    /// Executes a plan that cleans up after a failed one, even after Ctrl-C. The consent given for
+    /// the failed plan covers it. Returns whether it succeeded.
     pub(crate) fn clean_up(&self, plan: impl Fn() -> Result<Plan>) -> bool {
         self.tools.interrupted.store(false, Ordering::SeqCst);
 
-        // The pod of a broker that has just stopped may lose its readiness right now.
+        // If a broker just stopped, its pod may become unready at any moment.
         let outcome = outdated::plan_again_if_outdated(|| {
             let mut plan = plan()?;
             plan.suspend_controllers();
@@ -118,7 +118,7 @@ impl Context {
             let secrets = &mut SecretStore::default();
             let journals = Journals::new(self, &plan, None, secrets);
             let report = self.execute(&plan, secrets, journals)?;
-            Ok(self.print_problems(&plan, report))
+            Ok(Self::print_problems(&plan, report))
         });
         outcome.unwrap_or_else(|error| output::print_error(&error)).is_done()
     }
@@ -134,7 +134,7 @@ impl Context {
             return Ok(None);
         }
 
-        output::print_status(plan.page());
+        self.announce(plan);
         if self.globals.dry_run {
             return Ok(None);
         }
@@ -153,8 +153,8 @@ impl Context {
         }
     }
 
-    /// Gets the consent for a plan that its command executes, because the output of a program is
-    /// the result. With `--dry-run`, prints the plan and returns false.
+    /// Gets consent for a plan that the command executes itself, because its result is another
+    /// program's output. With `--dry-run`, prints the plan and returns false.
     pub(crate) fn confirm_plan(&self, plan: &Plan) -> Result<bool> {
         if self.globals.dry_run {
             self.print_plan(plan);
@@ -183,7 +183,7 @@ impl Context {
         Ok(plan)
     }
 
-    /// Whether the user can confirm a plan: at a terminal, or by a flag.
+    /// Whether the user can confirm a plan, either in a terminal or with a flag.
     pub(crate) fn can_confirm(&self) -> bool {
         self.interactivity == Interactivity::Interactive
             || self.globals.yes
@@ -204,16 +204,17 @@ impl Context {
             && let Err(error) = known.remember()
         {
             output::print_warning(format!(
-                "mqctl cannot detect if the kube context changes to another cluster: {error:#}"
+                "mqctl won't notice if this kube context later points to a different \
+                 cluster: {error:#}"
             ));
         }
 
         let lock = ReleaseLease::new(self, plan);
         lock.acquire()?;
 
-        // This can take a while, so it comes before the last check of the state.
-        let (noted, roll_call) =
-            lock.with_renewal(|| (NotedData::read(self, plan), RollCall::begin(self, plan)));
+        // This can take a while, so it comes before the final state check.
+        let (baseline, roll_call) =
+            lock.with_renewal(|| (DataBaseline::read(self, plan), RollCall::begin(self, plan)));
         outdated::require_same_state(self, plan).inspect_err(|_| lock.release_unused())?;
 
         let is_animated = self.interactivity == Interactivity::Interactive && !self.globals.quiet;
@@ -229,8 +230,8 @@ impl Context {
             roll_call,
             done_message: None,
         };
-        let mut report = lock.with_renewal(|| match &noted {
-            Some(noted) => noted.compare_after(&progress, || run::execute(&mut run)),
+        let mut report = lock.with_renewal(|| match &baseline {
+            Some(baseline) => baseline.compare_after(&progress, || run::execute(&mut run)),
             None => run::execute(&mut run),
         });
 
@@ -241,21 +242,22 @@ impl Context {
         if report.failed.is_none() {
             lease::remove_abandoned(self, plan);
 
-            // The change is complete, so others needn't wait for the applications too.
+            // The change is complete, so there's no need to hold the lock while waiting for the
+            // applications.
             let roll_call = run.roll_call.filter(|_| !self.interrupted());
-            report.attendance = roll_call.and_then(|it| it.finish(self, plan, &progress));
+            report.reconnections = roll_call.and_then(|it| it.finish(self, plan, &progress));
         }
         Ok(report)
     }
 
-    /// Prints a plan that will not run as the result of the command.
+    /// Prints a plan that isn't going to run. In that case, the plan is the command's result.
     fn print_plan(&self, plan: &Plan) {
         if self.json() {
             output::print_json(plan.document());
             return;
         }
 
-        output::print_result(plan.page());
+        output::print_result(self.plan_page(plan, true));
         if self.globals.verbose > 0 && !plan.steps.is_empty() {
             output::print_verbatim(&plan.commands_in_text());
         }
@@ -268,13 +270,11 @@ impl Context {
         }
     }
 
-    /// Prints a plan that is about to run to stderr.
+    /// Prints the plan to stderr before it runs.
     fn announce(&self, plan: &Plan) {
-        if self.interactivity == Interactivity::Interactive || self.globals.verbose > 0 {
-            output::print_status(plan.page());
-        } else {
-            output::print_status(plan.brief_page());
-        }
+        let mut page = self.plan_page(plan, self.interactivity == Interactivity::Interactive);
+        page.blank();
+        output::print_status(page);
     }
 
     fn print_report(&self, plan: &Plan, report: ExecutionReport) -> ExitCode {
@@ -285,19 +285,18 @@ impl Context {
                 output::print_result(page);
             }
 
-            // The next steps would suggest success although messages or queues are missing.
+            // The next steps would suggest success even though messages or queues are missing.
             if !report.has_losses() {
                 for line in &plan.next_steps {
                     output::print_result(line.clone());
                 }
             }
         }
-        self.print_problems(plan, report)
+        Self::print_problems(plan, report)
     }
 
-    /// Prints the warnings of the tasks, the error of the step that has failed, and the data that
-    /// is missing.
-    fn print_problems(&self, plan: &Plan, report: ExecutionReport) -> ExitCode {
+    /// Prints task warnings, the failed step's error, and any data loss.
+    fn print_problems(plan: &Plan, report: ExecutionReport) -> ExitCode {
         for task in &report.outputs {
             for warning in task.warnings() {
                 output::print_warning(warning);
@@ -308,14 +307,15 @@ impl Context {
         }
 
         let outcome = report.outcome();
-        if let Some((step, error)) = report.failed {
-            output::print_error(&self.advise(error).context(format!("{}: {step}", plan.command)));
+        if let Some((_, error)) = report.failed {
+            output::print_error(&error);
             if !report.not_reached.is_empty() {
-                output::print_status(format!("steps not run: {}", report.not_reached.join(", ")));
+                output::print_status(format!("Steps not run: {}", report.not_reached.join(", ")));
             }
         }
 
-        if let Some(page) = report.attendance.map(|it| it.page()).filter(|page| !page.is_empty()) {
+        if let Some(page) = report.reconnections.map(|it| it.page()).filter(|page| !page.is_empty())
+        {
             output::print_status_always(page);
         }
         if let Some(comparison) = report.comparison {

@@ -1,4 +1,4 @@
-//! A step of a plan: its text, its impact and its actions.
+//! A plan step: its text, impact and actions.
 
 use std::fmt::Debug;
 use std::path::Path;
@@ -11,8 +11,8 @@ use strum::IntoStaticStr;
 use super::comparison::Loss;
 use super::execution::Execution;
 use super::guard::Guard;
-use super::journal;
 use super::local::LocalChange;
+use super::{Verb, journal};
 use crate::chart::ResourceNames;
 use crate::helm::hooks::Hook;
 use crate::helm::privileges::Privilege;
@@ -25,30 +25,36 @@ use crate::ui::page::Page;
 #[derive(Clone, Debug)]
 pub struct Step {
     pub(crate) id: Option<StepId>,
-    pub title: String,
+    pub(crate) verb: Verb,
+    /// What the verb acts on, such as `3 brokers`.
+    pub(crate) object: String,
+    /// Bookkeeping or a check, which a plan lists only with `-v`.
+    pub(crate) is_internal: bool,
     pub detail: String,
     pub impact: Impact,
     pub(crate) actions: Vec<Action>,
-    /// The text for the report after the step has succeeded.
-    pub done: String,
-    /// Lines that are printed below the step, such as the fields that change.
+    /// The result, if there is more to say than the title in the past tense.
+    pub done: Option<String>,
+    /// Lines to print below the step, such as the objects that change.
     pub notes: Vec<Text>,
-    /// Effects on clients and permissions. Unlike the notes, pipelines and JSON show them too.
+    /// A longer version of the notes, for `--diff`.
+    pub(crate) detailed_notes: Option<Vec<Text>>,
+    /// Effects on clients and permissions. Unlike the notes, these are also in the JSON output.
     pub effects: Vec<Text>,
     /// Risks that the plan prints right before the prompt.
     pub(crate) warnings: Vec<Text>,
     /// Checks that must pass before the plan is shown.
     pub(crate) guards: Vec<Arc<dyn Guard>>,
-    /// The data that the text of the step gives up. Any other loss fails the command.
+    /// The data that the step says it may lose. Any other loss fails the command.
     pub(crate) losses: Vec<Loss>,
     /// The Helm hooks that the step runs.
     pub hooks: Vec<Hook>,
-    /// What the objects and hooks of the step may do beyond running brokers in their namespace.
+    /// What the step's objects and hooks can do beyond running brokers in their namespace.
     pub privileges: Vec<Privilege>,
-    /// The step deploys the built-in chart with its usual image and without `values`. That has
-    /// neither hooks nor privileges, so the engine saves the time to render it.
+    /// The step deploys the built-in chart with the default image and no `values`. That has no
+    /// hooks or privileges, so the engine can skip rendering it.
     pub(crate) has_default_chart: bool,
-    /// The differences that are printed below all steps, also in a pipeline.
+    /// A diff to print after the list of steps.
     pub diff: Option<Page>,
     /// Why `--yes` isn't enough, such as "this runs code from the backup". A destructive step sets
     /// this if "this deletes data" would be the wrong reason.
@@ -56,12 +62,19 @@ pub struct Step {
 }
 
 impl Step {
-    pub(crate) fn new(impact: Impact, title: impl Into<String>, detail: impl Into<String>) -> Self {
-        let title = title.into();
+    pub(crate) fn new(
+        impact: Impact,
+        verb: Verb,
+        object: impl Into<String>,
+        detail: impl Into<String>,
+    ) -> Self {
         Self {
             id: None,
-            done: title.clone(),
-            title,
+            verb,
+            object: object.into(),
+            is_internal: impact == Impact::ReadOnly,
+            done: None,
+            detailed_notes: None,
             detail: detail.into(),
             impact,
             actions: Vec::new(),
@@ -79,18 +92,57 @@ impl Step {
     }
 
     /// A step that changes the cluster or a file.
-    pub(crate) fn changes(title: impl Into<String>, detail: impl Into<String>) -> Self {
-        Self::new(Impact::Modifying, title, detail)
+    pub(crate) fn changes(
+        verb: Verb,
+        object: impl Into<String>,
+        detail: impl Into<String>,
+    ) -> Self {
+        Self::new(Impact::Modifying, verb, object, detail)
     }
 
     /// A step that may lose data.
-    pub(crate) fn destroys(title: impl Into<String>, detail: impl Into<String>) -> Self {
-        Self::new(Impact::Destructive, title, detail)
+    pub(crate) fn destroys(
+        verb: Verb,
+        object: impl Into<String>,
+        detail: impl Into<String>,
+    ) -> Self {
+        Self::new(Impact::Destructive, verb, object, detail)
     }
 
     /// A step that only reads, or waits.
-    pub(crate) fn reads(title: impl Into<String>, detail: impl Into<String>) -> Self {
-        Self::new(Impact::ReadOnly, title, detail)
+    pub(crate) fn reads(verb: Verb, object: impl Into<String>, detail: impl Into<String>) -> Self {
+        Self::new(Impact::ReadOnly, verb, object, detail)
+    }
+
+    /// What will happen: "Restart mq-0".
+    pub fn title(&self) -> String {
+        format!("{} {}", self.verb.planned, self.object)
+    }
+
+    /// What is happening: "Restarting mq-0".
+    pub(super) fn activity(&self) -> String {
+        format!("{} {}", self.verb.running, self.object)
+    }
+
+    /// What happened: "Restarted mq-0".
+    pub(crate) fn result(&self) -> String {
+        self.done.clone().unwrap_or_else(|| format!("{} {}", self.verb.done, self.object))
+    }
+
+    /// Marks bookkeeping, which the plan lists only with `-v`.
+    pub(crate) fn internal(mut self) -> Self {
+        self.is_internal = true;
+        self
+    }
+
+    /// Lists the step in the plan even though it only reads.
+    pub(crate) fn listed(mut self) -> Self {
+        self.is_internal = false;
+        self
+    }
+
+    pub(super) fn all_notes(&self) -> &[Text] {
+        self.detailed_notes.as_ref().unwrap_or(&self.notes)
     }
 
     pub(crate) fn id(mut self, id: StepId) -> Self {
@@ -121,7 +173,7 @@ impl Step {
         self.action(Action::Repeat(op))
     }
 
-    /// Adds a change of this release's journal.
+    /// Adds an edit to this release's journal.
     pub(crate) fn record(
         self,
         target: &Target,
@@ -135,7 +187,7 @@ impl Step {
     }
 
     pub(crate) fn done(mut self, done: impl Into<String>) -> Self {
-        self.done = done.into();
+        self.done = Some(done.into());
         self
     }
 
@@ -157,26 +209,26 @@ impl Step {
         self
     }
 
-    /// Tells the comparison at the end of the plan which losses the text of this step announces.
+    /// Tells the final data check which losses this step warned the user about.
     pub(crate) fn loses(mut self, losses: impl IntoIterator<Item = Loss>) -> Self {
         self.losses.extend(losses);
         self
     }
 
-    /// The lines that every form of the plan shows, because the consent must cover them.
+    /// The lines that a plan shows at every level of detail, because consent has to cover them.
     pub(crate) fn consent_lines(&self) -> impl Iterator<Item = Text> {
-        let hooks = self.hooks.iter().map(|hook| format!("runs Helm hook {hook}"));
-        let privileges = self.privileges.iter().map(|privilege| format!("review: {privilege}"));
+        let hooks = self.hooks.iter().map(|hook| format!("Will run Helm hook {hook}"));
+        let privileges = self.privileges.iter().map(|privilege| format!("Review: {privilege}"));
         self.effects.iter().cloned().chain(hooks.chain(privileges).map(Text::from))
     }
 
-    /// The word for the impact. A read-only step that waits is shown as `waits`.
+    /// The step's `impact` in the JSON output. A read-only step that waits is reported as `waits`.
     pub fn word(&self) -> &'static str {
         let waits = self.actions.iter().any(Action::is_wait);
         if waits && self.impact == Impact::ReadOnly { "waits" } else { self.impact.word() }
     }
 
-    /// The operations by which the step may change something.
+    /// Every operation in the step that may change something.
     pub fn ops(&self, target: &Target, names: &ResourceNames) -> Vec<Op> {
         self.actions.iter().flat_map(|action| action.ops(target, names)).collect()
     }
@@ -194,11 +246,11 @@ pub enum Impact {
     #[strum(serialize = "reads")]
     ReadOnly,
     /// Only adds data, so it needs no confirmation.
-    #[strum(serialize = "keeps")]
+    #[strum(serialize = "adds")]
     Additive,
     #[strum(serialize = "changes")]
     Modifying,
-    #[strum(serialize = "DESTROYS")]
+    #[strum(serialize = "destroys")]
     Destructive,
 }
 
@@ -208,7 +260,6 @@ impl Impact {
     }
 }
 
-/// One action of a step.
 #[derive(Clone, Debug)]
 pub(crate) enum Action {
     Do(Op),
@@ -216,8 +267,8 @@ pub(crate) enum Action {
     Try(Op),
     /// Repeats an operation until it succeeds.
     Repeat(Op),
-    /// Repeats an operation until a booting broker accepts it. Meanwhile mqctl shows the state of
-    /// each pod.
+    /// Repeats an operation until a booting broker accepts it, showing each pod's state in the
+    /// meantime.
     RepeatWhileBooting(Op),
     Wait(Condition),
     Local(LocalChange),
@@ -258,16 +309,16 @@ impl Action {
     }
 }
 
-/// An action whose calls depend on the answers that it gets, such as an import that is read back.
-/// It lives with its feature.
+/// An action whose calls depend on the responses it gets, such as an import that is read back. Each
+/// task is defined next to the feature that uses it.
 pub(crate) trait Task: Debug + Send + Sync {
-    /// Every operation by which the task may change something, for the plan and the check of
-    /// permissions. An operation lacks its input if that is known only when the task runs.
+    /// Every operation in the task that may change something, for the plan and the permission
+    /// check. Input that is only known at run time is left out.
     fn ops(&self, target: &Target, names: &ResourceNames) -> Vec<Op>;
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()>;
 
-    /// Whether the plan shows a read-only step with this task as `waits`.
+    /// Whether the JSON plan reports a read-only step with this task as `waits`.
     fn is_wait(&self) -> bool {
         false
     }
@@ -281,12 +332,11 @@ pub(crate) trait Task: Debug + Send + Sync {
 /// The condition that ends a wait.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Condition {
-    /// Every replica runs the newest template and is ready.
+    /// Every replica is ready and running the latest template.
     AllReady,
     /// These pods no longer exist.
     Deleted(Vec<String>),
-    /// These pods wait for the other brokers of their cluster, or have already passed that point of
-    /// their boot.
+    /// These pods are waiting for their peers, or are already past that point in the boot.
     WaitingForPeers(Vec<String>),
     /// The brokers in these pods have booted, even if their probes fail.
     Booted(Vec<String>),
@@ -296,7 +346,7 @@ pub enum Condition {
     Started(Vec<String>),
     /// This helper pod accepts commands.
     Running(String),
-    /// This helper pod has completed. It has its own time limit, because work on a large volume
+    /// This helper pod has completed. It has its own timeout, because working on a large volume
     /// takes longer than a boot.
     Completed(String, Duration),
 }

@@ -1,5 +1,5 @@
-//! The codes of errors and findings, and their pages for `mqctl explain`. Each page is a text file
-//! that is printed as it is. The program contains all pages, so they need no network.
+//! Codes for errors and findings, and their `mqctl explain` pages. Each page is a plain text file
+//! embedded in the binary, so it's available offline.
 
 use std::fmt;
 
@@ -7,8 +7,8 @@ use clap::ValueEnum;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-/// Defines the codes in the order in which `mqctl explain` lists them. Each code has a page of the
-/// same name in `pages`.
+/// Defines the codes, in the order that `mqctl explain` lists them. Each needs a file with the same
+/// name in `pages`.
 macro_rules! error_codes {
     ($($variant:ident = $name:literal,)+) => {
         /// The stable code of an error or a finding that has a page in `mqctl explain`.
@@ -19,7 +19,7 @@ macro_rules! error_codes {
         }
 
         impl ErrorCode {
-            /// Returns the whole page, without a line break at its end.
+            /// Returns the whole page, without the trailing newline.
             pub fn page(self) -> &'static str {
                 match self {
                     $(Self::$variant => include_str!(concat!("pages/", $name, ".txt")),)+
@@ -137,8 +137,7 @@ impl ErrorCode {
         Self::value_variants()
     }
 
-    /// Returns the code and its title from the first line of the page, where two spaces separate
-    /// them.
+    /// Splits the page's first line into the code and its title.
     fn headline(self) -> (&'static str, &'static str) {
         let first = self.page().split('\n').next().unwrap_or_default();
         first.split_once("  ").unwrap_or((first, ""))
@@ -148,12 +147,12 @@ impl ErrorCode {
         self.headline().0
     }
 
-    /// Returns the meaning of the code in one line.
+    /// A one-line summary of what the code means.
     pub fn title(self) -> &'static str {
         self.headline().1
     }
 
-    /// Returns the lines below a heading, without the indentation of the page.
+    /// Returns the lines under a heading, unindented.
     pub(crate) fn section(self, heading: &str) -> String {
         let below = self.page().lines().skip_while(|line| *line != heading).skip(1);
         let lines: Vec<&str> = below

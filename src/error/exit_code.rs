@@ -1,7 +1,7 @@
-//! The exit codes of mqctl.
+//! mqctl's exit codes.
 
-/// The result of a command. The numbers follow `sysexits.h` if it defines one for the case.
-/// The names are the values of `outcome` in JSON.
+/// The result of a command. The numbers follow `sysexits.h` where possible, and the variant names
+/// appear as `outcome` in JSON.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
 pub enum ExitCode {
     Success,
@@ -18,7 +18,7 @@ pub enum ExitCode {
     PermissionDenied,
     Mismatch,
     Interrupted,
-    /// The exit code of the command that `connect -- COMMAND` or `ctl` has run.
+    /// Passed through from the command run by `connect -- COMMAND` or `ctl`.
     OfCommand(u8),
 }
 
@@ -41,7 +41,7 @@ impl ExitCode {
         Self::Interrupted,
     ];
 
-    /// Whether a plan has run all its steps without a loss.
+    /// Whether a plan ran to completion without losing data.
     pub(crate) fn is_done(self) -> bool {
         matches!(self, Self::Success | Self::ApplicationsMissing)
     }
@@ -66,27 +66,27 @@ impl ExitCode {
         }
     }
 
-    /// Returns the meaning of the exit code, in the words of
+    /// Describes the exit code. Keep the wording in sync with
     /// `docs/reference/exit-codes-and-json.md`.
     pub fn meaning(self) -> &'static str {
         match self {
             Self::Success => "done or healthy",
             Self::Failed => "failed",
             Self::ChangesFound => {
-                "difference or warning, with `--detailed-exitcode` or from `diff`"
+                "differences or warnings, from `diff` or with `--detailed-exitcode`"
             }
             Self::PartialFailure => "partly done, or data is missing",
-            Self::ErrorsFound => "unhealthy, as `doctor` found",
-            Self::ApplicationsMissing => "done, but an application did not come back",
+            Self::ErrorsFound => "the release is unhealthy (`status` and `doctor`)",
+            Self::ApplicationsMissing => "done, but an application did not reconnect",
             Self::Usage => "usage error or missing confirmation",
             Self::InvalidProfile => "invalid profile or secrets file",
-            Self::Unreachable => "state unknown: a cluster, broker or program did not answer",
+            Self::Unreachable => "state unknown: a cluster, broker or program did not respond",
             Self::InternalError => "a bug in mqctl",
             Self::TimedOut => "timed out, safe to run again",
             Self::PermissionDenied => "missing permission",
             Self::Mismatch => "profile and cluster do not match",
             Self::Interrupted => "interrupted",
-            Self::OfCommand(_) => "the exit code of the command",
+            Self::OfCommand(_) => "the command's exit code",
         }
     }
 }

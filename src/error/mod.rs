@@ -1,5 +1,4 @@
-//! Errors for the user: a message, at most two hints, an exit code, and the code of a page in
-//! `mqctl explain`.
+//! User-facing errors: a message, up to two hints, an exit code, and a code for `mqctl explain`.
 
 use std::fmt;
 
@@ -10,21 +9,20 @@ use exit_code::ExitCode;
 pub mod code;
 pub mod exit_code;
 
-/// Why a command has failed. Code that handles an error asks for this, never for the exit code or
-/// the message.
+/// Why a command failed. Error handling should match on this, never on the exit code or message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ErrorKind {
     /// None of the other kinds.
     Failed,
-    /// The user has answered a prompt with no.
+    /// The user answered no at a prompt.
     Declined,
-    /// The steps have run, but a part of their work is left undone.
+    /// The steps ran, but left some of their work undone.
     PartialFailure,
-    /// A mistake on the command line, or a confirmation that mqctl cannot ask for.
+    /// Invalid arguments, or a confirmation that mqctl can't prompt for.
     Usage,
-    /// A mistake in the profile or in a file that it names.
+    /// An error in the profile or in a file it refers to.
     InvalidProfile,
-    /// A cluster, a broker or a program did not answer, so the state is unknown.
+    /// A cluster, broker or program didn't respond, so the state is unknown.
     Unreachable,
     /// A bug in mqctl.
     Internal,
@@ -51,7 +49,7 @@ impl ErrorKind {
         }
     }
 
-    /// Whether the same call may succeed a moment later.
+    /// Whether a retry might succeed.
     pub fn is_transient(self) -> bool {
         matches!(self, Self::TimedOut | Self::Unreachable)
     }
@@ -63,10 +61,10 @@ pub struct Failure {
     pub kind: ErrorKind,
     pub message: String,
     pub hints: Vec<Text>,
-    /// The page of `mqctl explain` about this error, if there is one.
+    /// The `mqctl explain` page for this error, if there is one.
     pub code: Option<ErrorCode>,
-    /// mqctl had changed nothing when the error occurred. The printed message says so at the end of
-    /// its first line.
+    /// Whether the error occurred before any changes. If so, "nothing was changed" is appended to
+    /// the message's first line.
     pub unchanged: bool,
 }
 

@@ -1,5 +1,5 @@
-//! Helm hooks: objects that Helm creates around an operation. They are in no manifest, but a Job
-//! among them runs with access to the Secrets of the namespace.
+//! Helm hooks are objects that Helm creates before or after an operation. They don't appear in the
+//! manifest, yet a hook Job runs with access to the namespace's Secrets.
 //!
 //! Source: Helm documentation, Chart Hooks.
 
@@ -26,14 +26,14 @@ pub(crate) const ANNOTATION: &str = "helm.sh/hook";
 pub struct Hook {
     /// Kind and name, such as `Job/tidy`.
     pub object: String,
-    /// The events of this operation at which it runs, such as `pre-upgrade`.
+    /// The events that trigger the hook in this operation, such as `pre-upgrade`.
     pub events: Vec<String>,
     pub images: BTreeSet<String>,
 }
 
 impl fmt::Display for Hook {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The chart chooses these names, so they must not begin a line of their own.
+        // The chart controls these names, so escape them to keep it from forging output lines.
         write!(f, "{} ({})", self.object.escape_debug(), self.events.join(", "))?;
         for (position, image) in self.images.iter().enumerate() {
             let separator = if position == 0 { ":" } else { "," };
@@ -43,7 +43,7 @@ impl fmt::Display for Hook {
     }
 }
 
-/// An operation of Helm that runs hooks.
+/// A Helm operation that runs hooks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Display)]
 #[strum(serialize_all = "lowercase")]
 pub(crate) enum Operation {
@@ -54,7 +54,7 @@ pub(crate) enum Operation {
 }
 
 impl Operation {
-    /// Returns those of the objects that this operation runs as hooks.
+    /// Returns the objects that this operation runs as hooks.
     pub(crate) fn hooks(self, objects: &[Value]) -> Vec<Hook> {
         let mut hooks = Vec::new();
         for object in objects {
@@ -66,7 +66,7 @@ impl Operation {
         hooks
     }
 
-    /// The events of this operation at which Helm runs the object as a hook.
+    /// Returns the events in this operation that trigger the object as a hook.
     pub(crate) fn events_of(self, object: &Value) -> Vec<String> {
         let listed = objects::annotation(object, ANNOTATION).unwrap_or_default().to_lowercase();
         let mut events = vec![format!("pre-{self}"), format!("post-{self}")];
@@ -75,12 +75,12 @@ impl Operation {
     }
 }
 
-/// Searches the whole object, because each kind has its containers at another path.
+/// Searches the whole object, because each kind keeps its containers at a different path.
 fn images(value: &Value) -> BTreeSet<String> {
     match value {
         Value::Array(items) => items.iter().flat_map(images).collect(),
         Value::Object(fields) => {
-            // In a Secret or a ConfigMap, `image` may be any key, with a secret value.
+            // In a Secret or ConfigMap, `image` is just another key, and its value may be secret.
             let nested =
                 fields.iter().filter(|(key, _)| !matches!(key.as_str(), "data" | "stringData"));
             let own = fields.get("image").and_then(Value::as_str).map(str::to_owned);
@@ -90,11 +90,11 @@ fn images(value: &Value) -> BTreeSet<String> {
     }
 }
 
-/// The hooks of one revision, as `helm status` and a dry run print them.
+/// A revision's hooks, as reported by `helm status` or a dry run.
 pub(crate) struct RevisionHooks {
     pub(crate) revision: Option<u64>,
     pub(crate) objects: Vec<Value>,
-    /// Kind and name of the hooks whose last run has failed or has not ended.
+    /// The kind and name of each hook whose last run failed or hasn't finished.
     pub(crate) unfinished: Vec<String>,
     /// The objects that aren't hooks.
     pub(crate) manifest: String,
@@ -113,7 +113,7 @@ impl RevisionHooks {
             let manifest = hook["manifest"].as_str().unwrap_or_default();
             let mut documents = yaml::parse_documents(manifest);
             if documents.is_empty() || !yaml::is_unambiguous(manifest) {
-                // Helm accepts YAML that mqctl does not. That must not hide a hook.
+                // Helm accepts some YAML that mqctl doesn't, and that must not hide a hook.
                 documents.push(unreadable(hook));
             }
             for document in &mut documents {
@@ -131,7 +131,8 @@ impl RevisionHooks {
     }
 }
 
-/// Helm runs a hook at the events in its record. In a forged record, the annotation may differ.
+/// Helm goes by the events in its release record. In a forged record, the annotation could say
+/// otherwise.
 fn use_recorded_events(hook: &Value, document: &mut Value) {
     let Some(events) = recorded_events(hook) else { return };
     match document.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut) {
@@ -147,7 +148,7 @@ fn recorded_events(hook: &Value) -> Option<String> {
     Some(events.join(","))
 }
 
-/// Returns an object with the facts that Helm itself reports about the hook.
+/// Builds a stand-in object from what Helm itself reports about the hook.
 fn unreadable(hook: &Value) -> Value {
     json!({
         "kind": hook["kind"],
@@ -156,8 +157,7 @@ fn unreadable(hook: &Value) -> Value {
     })
 }
 
-/// Reads one revision, or the newest one. The output contains the values and the Secrets of the
-/// release.
+/// Reads the given revision, or the latest. The output contains the release's values and Secrets.
 pub(crate) fn status(target: &Target, revision: Option<u64>) -> CommandSpec {
     let revision = revision.map(|number| number.to_string());
     let mut args = vec!["status", &target.release, "--output", "json"];

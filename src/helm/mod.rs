@@ -1,9 +1,9 @@
-//! Builds helm commands and reads their output. A function that returns a `CommandSpec` runs
-//! nothing: its comment says what the command does.
+//! Builds Helm commands and parses their output. Functions that return a `CommandSpec` don't run
+//! anything; their comments describe what the command does.
 //!
-//! Helm 3.8 to 4.x accept the same arguments for all of this. Only this module handles the
-//! differences: Helm 2 has no `list --filter`, and Helm 4 has no `list --all`, so that the states
-//! are listed one by one.
+//! Helm 3.8 through 4.x accept the same arguments for all of this, and version differences are
+//! confined to this module. Helm 2 has no `list --filter`, and Helm 4 has no `list --all`, so each
+//! state is listed explicitly.
 
 use std::time::Duration;
 
@@ -32,22 +32,22 @@ pub mod removed_apis;
 const ANY_STATE: [&str; 6] =
     ["--deployed", "--failed", "--pending", "--uninstalling", "--uninstalled", "--superseded"];
 
-/// The operator rewrites fields of a RabbitmqCluster, such as `1024Mi` to `1Gi`. Server-side apply
-/// would then refuse every upgrade as a conflict.
+/// The operator normalizes RabbitmqCluster fields, such as `1024Mi` to `1Gi`, so server-side apply
+/// would reject every upgrade as a conflict.
 const CLIENT_SIDE: &str = "--server-side=false";
 
-/// The text with which the charts of Bitnami report that they did not find the existing passwords.
+/// What Bitnami charts print when they can't find the existing passwords.
 const PASSWORDS: &str = "PASSWORDS ERROR";
 
-/// The text with which Helm refuses to import an existing object.
+/// What Helm prints when it refuses to import an existing object.
 const OWNERSHIP: &str = "invalid ownership metadata";
 
-/// The chart arguments of a helm command.
+/// The chart arguments for a Helm command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChartSource {
-    /// The path of the chart, or a chart reference.
+    /// A local path or a chart reference.
     pub reference: String,
-    /// The version of a chart that is not on this computer.
+    /// Set only for remote charts.
     pub version: Option<String>,
 }
 
@@ -72,27 +72,27 @@ pub struct HelmRelease {
 }
 
 impl HelmRelease {
-    /// Returns whether the last operation has not finished: helm still runs, or helm or its
-    /// computer was stopped.
+    /// Returns whether the last operation is unfinished, because Helm is either still running or
+    /// was interrupted.
     pub fn pending(&self) -> bool {
         self.status.starts_with("pending-") || self.status == "uninstalling"
     }
 
-    /// Whether Helm was interrupted in a state that has no revision to go back to.
+    /// Whether Helm was interrupted with no revision to roll back to.
     pub(crate) fn needs_uninstall(&self) -> bool {
         matches!(self.status.as_str(), "pending-install" | "uninstalling")
     }
 
-    /// Returns whether an upgrade or a rollback has not finished. Then there are pods of the
-    /// previous revision, and perhaps some of the next one.
+    /// Returns whether an upgrade or rollback is unfinished. If so, the pods may be a mix of the
+    /// previous and the next revision.
     pub fn is_interrupted_upgrade(&self) -> bool {
         matches!(self.status.as_str(), "pending-upgrade" | "pending-rollback")
     }
 
-    /// Returns when the last operation began, or `None` if the time cannot be read.
+    /// Returns when the last operation started, or `None` if the timestamp can't be parsed.
     pub fn started_at(&self) -> Option<Timestamp> {
-        // Go prints a time as `2026-11-22 08:57:17.15775346 +0000 UTC`. The name of the time zone
-        // at the end is not needed.
+        // Go formats times as `2026-11-22 08:57:17.15775346 +0000 UTC`. Drop the trailing zone
+        // name.
         let words: Vec<&str> = self.updated.splitn(4, ' ').take(3).collect();
         Timestamp::strptime("%Y-%m-%d %H:%M:%S%.f %z", words.join(" ")).ok()
     }
@@ -107,11 +107,11 @@ impl HelmRelease {
 pub struct Revision {
     pub revision: u64,
     pub status: String,
-    /// Name and version of the chart, such as `rabbitmq-16.0.16`.
+    /// The chart name and version, such as `rabbitmq-16.0.16`.
     pub chart: String,
 }
 
-/// A command in the namespace of the release. `args` begin with the subcommand.
+/// Builds a command for the release's namespace. `args` starts with the subcommand.
 fn call(target: &Target, args: &[&str]) -> CommandSpec {
     let mut command = call_without_cluster(args);
     command.args.extend(["--namespace".to_owned(), target.namespace.clone()]);
@@ -129,18 +129,18 @@ fn call_without_cluster(args: &[&str]) -> CommandSpec {
     CommandSpec { subcommand, ..CommandSpec::new(Program::Helm, args.iter().copied()) }
 }
 
-/// Prints a part of a chart: `chart` for its Chart.yaml, `values` for its default values. This
-/// needs no cluster.
+/// Prints part of a chart: `chart` for its Chart.yaml, `values` for its default values. Doesn't
+/// need a cluster.
 pub fn show(part: &str, chart: &ChartSource) -> CommandSpec {
     let mut args = vec!["show", part];
     args.extend(chart.args());
     call_without_cluster(&args).with_timeout(Duration::from_secs(60))
 }
 
-/// Reads the release, whatever its state is.
+/// Reads the release, regardless of its state.
 pub fn list(target: &Target) -> CommandSpec {
-    // The filter is a regular expression. Names in profiles have no special character, but other
-    // releases may have dots.
+    // The filter is a regex. Release names from profiles have no special characters, but others may
+    // contain dots.
     let filter = format!("^{}$", target.release.replace('.', r"\."));
     let args = [&["list", "--filter", &filter, "--output", "json"], &ANY_STATE[..]].concat();
 
@@ -148,7 +148,7 @@ pub fn list(target: &Target) -> CommandSpec {
     CommandSpec { known_output, ..call(target, &args) }
 }
 
-/// Reads all releases of the namespace, whatever their states are.
+/// Reads all releases in the namespace, regardless of state.
 pub fn list_all(target: &Target) -> CommandSpec {
     call(target, &[&["list", "--output", "json"], &ANY_STATE[..]].concat())
 }
@@ -156,7 +156,8 @@ pub fn list_all(target: &Target) -> CommandSpec {
 /// Returns the release, or `None` if it does not exist.
 ///
 /// # Errors
-/// Helm 2, an unreachable cluster, a missing permission, an answer that is not JSON.
+/// `helm` is Helm 2, the cluster is unreachable, a permission is missing, or the output is not
+/// JSON.
 pub fn read_list(reply: &CommandOutput) -> Result<Option<HelmRelease>> {
     Ok(read_list_of_all(reply)?.into_iter().next())
 }
@@ -164,37 +165,35 @@ pub fn read_list(reply: &CommandOutput) -> Result<Option<HelmRelease>> {
 /// Returns all releases in the output of `list_all`.
 ///
 /// # Errors
-/// As `read_list`.
+/// Same as `read_list`.
 pub fn read_list_of_all(reply: &CommandOutput) -> Result<Vec<HelmRelease>> {
     if !reply.success() && reply.stderr.contains("unknown flag: --filter") {
-        let text = "`helm` is Helm 2; mqctl needs Helm 3.8 or later";
+        let text = "`helm` is Helm 2, but mqctl requires Helm 3.8 or later";
         let convert = Command::new(["helm", "2to3", "convert", "RELEASE"]);
-        let hint = text!["install Helm 3 or 4, then move the release: ", convert];
+        let hint = text!["install Helm 3 or 4, then convert the release: ", convert];
         return Err(Failure::new(ErrorKind::Unreachable, text).hint(hint).into());
     }
     parse_json("helm list", reply)
 }
 
-/// Parses the output of a successful command. The error quotes nothing, because the output may
-/// contain secrets.
+/// Parses a command's JSON output. Parse errors never quote the output, which may contain secrets.
 pub(crate) fn parse_json<T: DeserializeOwned>(command: &str, reply: &CommandOutput) -> Result<T> {
     if !reply.success() {
         return Err(kubectl::from_output(command, reply).into());
     }
-    Ok(serde_json::from_str(&reply.stdout).map_err(|_| no_json(command))?)
+    Ok(serde_json::from_str(&reply.stdout).map_err(|_| invalid_json(command))?)
 }
 
-fn no_json(command: &str) -> Failure {
-    Failure::new(ErrorKind::Failed, format!("`{command}` printed no valid JSON"))
+fn invalid_json(command: &str) -> Failure {
+    Failure::new(ErrorKind::Failed, format!("`{command}` returned invalid JSON"))
 }
 
-/// Reads the revisions of a release. The last revision may have failed while an earlier one is
-/// deployed.
+/// Reads a release's revisions. The latest may have failed while an earlier one is still deployed.
 pub fn history(target: &Target) -> CommandSpec {
     call(target, &["history", &target.release, "--output", "json"])
 }
 
-/// Returns the revisions, the oldest first.
+/// Returns the revisions, oldest first.
 ///
 /// # Errors
 /// Helm fails, or its output is not JSON.
@@ -202,8 +201,8 @@ pub fn read_history(reply: &CommandOutput) -> Result<Vec<Revision>> {
     parse_json("helm history", reply)
 }
 
-/// Reads the values that were given to one revision, or with `all` also the chart's default values.
-/// Without `--revision`, helm would read the last revision, even if it failed.
+/// Reads a revision's user-supplied values, plus the chart defaults if `all` is set. Without
+/// `--revision`, Helm would read the latest revision even if it failed.
 pub fn values(target: &Target, revision: u64, all: bool) -> CommandSpec {
     let revision = revision.to_string();
     let mut args =
@@ -224,10 +223,10 @@ pub fn read_values(reply: &CommandOutput) -> Result<Map<String, Value>> {
 }
 
 /// Installs or upgrades the release. The values come from `Profile::values_for_stdin` and are
-/// passed on standard input, so that no argument list and no file contains a secret.
+/// passed on stdin to keep secrets out of argument lists and files.
 ///
-/// `limit` is the time limit of helm's own requests; helm does not wait for pods. The helm process
-/// gets 20 seconds more.
+/// `limit` is the timeout for Helm's own requests; Helm doesn't wait for pods. The process gets an
+/// extra 20 seconds.
 pub fn upgrade_install(
     target: &Target,
     chart: &ChartSource,
@@ -251,11 +250,11 @@ pub fn upgrade_install(
         .with_timeout(limit + Duration::from_secs(20))
 }
 
-/// Returns the command for Helm 3 if that has refused this one.
+/// Returns a Helm 3 equivalent to retry with, if that's why the command was rejected.
 pub fn for_helm_3(refused: &CommandSpec, reply: &CommandOutput) -> Option<CommandSpec> {
     let mut command = refused.clone();
 
-    // Helm 3 never applies on the server side, and has no flag for it.
+    // Helm 3 never uses server-side apply, so it doesn't have this flag.
     if reply.stderr.contains("unknown flag: --server-side") {
         command.args.retain(|arg| arg != CLIENT_SIDE);
     }
@@ -271,10 +270,10 @@ pub fn for_helm_3(refused: &CommandSpec, reply: &CommandOutput) -> Option<Comman
     (command != *refused).then_some(command)
 }
 
-/// Renders what `upgrade_install` would send, with the versions that the cluster has, and prints
-/// the release as JSON.
+/// Renders what `upgrade_install` would send, using the cluster's versions, and prints the release
+/// as JSON.
 ///
-/// `--dry-run` has no value, because Helm before 3.13 accepts none.
+/// `--dry-run` is passed without a value, because Helm doesn't accept one before 3.13.
 pub fn dry_run(target: &Target, chart: &ChartSource, values: Vec<StdinPart>) -> CommandSpec {
     let mut args = vec!["upgrade", "--install", &target.release];
     args.extend(chart.args());
@@ -282,15 +281,14 @@ pub fn dry_run(target: &Target, chart: &ChartSource, values: Vec<StdinPart>) -> 
     call(target, &args).with_stdin(values)
 }
 
-/// Returns whether the chart failed because it did not find its Secret. Charts that look up their
-/// Secret, such as bitnami/rabbitmq 15.0.3 and later, cannot find it in a dry run without the API
-/// server.
+/// Returns whether the chart failed to find its Secret. Charts that look it up, such as
+/// bitnami/rabbitmq 15.0.3 and later, can't do so in a client-side dry run.
 pub fn needs_server_lookup(reply: &CommandOutput) -> bool {
     !reply.success() && reply.stderr.contains(PASSWORDS)
 }
 
-/// Changes the command of `dry_run` so that the chart can look up objects in the cluster. It needs
-/// Helm 3.13 or later.
+/// Lets the chart in a `dry_run` command look up objects in the cluster. Requires Helm 3.13 or
+/// later.
 pub fn with_server_lookup(mut render: CommandSpec) -> CommandSpec {
     for arg in render.args.iter_mut().filter(|arg| *arg == "--dry-run") {
         "--dry-run=server".clone_into(arg);
@@ -303,7 +301,7 @@ pub fn lacks_server_lookup(reply: &CommandOutput) -> bool {
     reply.stderr.contains("for \"--dry-run\" flag")
 }
 
-/// Returns whether helm refused to import existing objects that do not belong to the release.
+/// Returns whether Helm refused to import existing objects that don't belong to the release.
 pub fn is_about_ownership(error: &anyhow::Error) -> bool {
     format!("{error:#}").contains(OWNERSHIP)
 }
@@ -311,17 +309,17 @@ pub fn is_about_ownership(error: &anyhow::Error) -> bool {
 /// Returns the manifest in the output of `dry_run`.
 ///
 /// # Errors
-/// The chart rejects the values, or helm fails for another reason.
+/// The chart rejects the values, or Helm fails for another reason.
 pub fn read_rendered(reply: &CommandOutput) -> Result<String> {
     if !reply.success() {
         return Err(rendering_failure(reply).into());
     }
 
-    let release = parse_release(reply).ok_or_else(|| no_json("helm upgrade --dry-run"))?;
+    let release = parse_release(reply).ok_or_else(|| invalid_json("helm upgrade --dry-run"))?;
     Ok(release["manifest"].as_str().unwrap_or_default().to_owned())
 }
 
-/// The release that a dry run or `helm status` has printed.
+/// Parses the release printed by a dry run or `helm status`.
 fn parse_release(reply: &CommandOutput) -> Option<Value> {
     // Helm 4 warns on stderr; Helm 3.8 to 3.12 may print notes before the JSON.
     let start = reply.stdout.find('{')?;
@@ -334,20 +332,21 @@ pub(crate) fn failure_without_chart_text(reply: &CommandOutput) -> Option<Failur
         return Some(rendering_failure(reply));
     }
 
-    let message = format!("an object of the chart exists already, with {OWNERSHIP}");
+    let message = format!("one of the chart's objects already exists and has {OWNERSHIP}");
     reply.stderr.contains(OWNERSHIP).then(|| Failure::before_changes(ErrorKind::Mismatch, message))
 }
 
 fn rendering_failure(reply: &CommandOutput) -> Failure {
     if lacks_server_lookup(reply) {
-        let text = "this chart reads its Secret from the cluster, but a dry run of `helm` before \
-                    3.13 cannot";
+        let text = "this chart reads its Secret from the cluster, which Helm versions before 3.13 \
+             cannot do in a dry run";
         return Failure::before_changes(ErrorKind::Unreachable, text)
-            .hint("install helm 3.13 or later");
+            .hint("install Helm 3.13 or later");
     }
 
     if reply.stderr.contains(PASSWORDS) {
-        let text = "the chart did not find password and cookie in its Secret (PASSWORDS ERROR)";
+        let text = "the chart could not find the password and Erlang cookie in its Secret \
+             (PASSWORDS ERROR)";
         return Failure::before_changes(ErrorKind::Mismatch, text).code(ErrorCode::HelmPasswords);
     }
 
@@ -356,15 +355,14 @@ fn rendering_failure(reply: &CommandOutput) -> Failure {
         && !reply.stderr.contains("current release manifest")
     {
         let text = format!("the cluster has no matches for kind {kind}, which the chart creates");
-        let hint = "turn that object off in `values`; if it is a custom resource, you can install \
-                    its CRD instead";
+        let hint = "disable that object in `values`, or install its CRD if it's a custom resource";
         return Failure::before_changes(ErrorKind::InvalidProfile, text).hint(hint);
     }
 
     Failure { unchanged: true, ..chart_failure("helm upgrade --dry-run", reply) }
 }
 
-/// If Helm cannot render a chart and names no other known cause, the chart has rejected the values.
+/// When rendering fails with no recognized cause, assume that the chart rejected the values.
 fn chart_failure(command: &str, reply: &CommandOutput) -> Failure {
     let mut failure = kubectl::from_output(command, reply);
     if failure.kind == ErrorKind::Failed {
@@ -373,12 +371,12 @@ fn chart_failure(command: &str, reply: &CommandOutput) -> Failure {
     failure
 }
 
-/// Reads the manifest of the newest revision.
+/// Reads the latest revision's manifest.
 pub fn manifest(target: &Target) -> CommandSpec {
     call(target, &["get", "manifest", &target.release])
 }
 
-/// Reads the metadata of the release as JSON.
+/// Reads the release metadata as JSON.
 pub fn metadata(target: &Target) -> CommandSpec {
     call(target, &["get", "metadata", &target.release, "--output", "json"])
 }
@@ -388,7 +386,7 @@ pub fn manifest_of(target: &Target, revision: u64) -> CommandSpec {
     call(target, &["get", "manifest", &target.release, "--revision", &revision.to_string()])
 }
 
-/// Returns the manifest as helm stores it.
+/// Returns the manifest as Helm stores it.
 ///
 /// # Errors
 /// Helm fails.
@@ -399,7 +397,7 @@ pub fn read_manifest(reply: &CommandOutput) -> Result<String> {
     Ok(reply.stdout.to_string())
 }
 
-/// Renders the chart without asking any cluster.
+/// Renders the chart without contacting a cluster.
 pub fn template(target: &Target, chart: &ChartSource, values: Vec<StdinPart>) -> CommandSpec {
     let mut args = vec!["template", &target.release];
     args.extend(chart.args());
@@ -407,8 +405,8 @@ pub fn template(target: &Target, chart: &ChartSource, values: Vec<StdinPart>) ->
     call(target, &args).with_stdin(values)
 }
 
-/// Replaces the secrets in the values of a command with their names. A chart can encode a secret in
-/// ways that no mask recognizes, so mqctl prints only text that was rendered from these values.
+/// Replaces the secrets in a command's values with their names. A chart can encode a secret in ways
+/// that defeat masking, so mqctl only prints text rendered from these placeholders.
 pub fn with_placeholders(render: &CommandSpec) -> CommandSpec {
     let without_secret = |part: &StdinPart| match part {
         StdinPart::JsonWithReferences(json) => StdinPart::Text(json.clone()),
@@ -417,10 +415,10 @@ pub fn with_placeholders(render: &CommandSpec) -> CommandSpec {
     render.clone().with_stdin(render.stdin.0.iter().map(without_secret).collect())
 }
 
-/// Turns the command of `dry_run` into one that prints the manifest without asking the cluster.
+/// Turns a `dry_run` command into one that prints the manifest without contacting the cluster.
 pub fn as_template(mut dry_run: CommandSpec) -> CommandSpec {
     if let Some(flag) = dry_run.args.iter().position(|arg| arg.starts_with("--dry-run")) {
-        // `--output json` follows it.
+        // Also drop the `--output json` that follows it.
         dry_run.args.drain(flag..flag + 3);
     }
     dry_run.args.splice(..2, ["template".to_owned()]);
@@ -428,14 +426,13 @@ pub fn as_template(mut dry_run: CommandSpec) -> CommandSpec {
     CommandSpec { subcommand: Some("template".to_owned()), ..dry_run }
 }
 
-/// Changes the command of `template` so that the chart renders for `OpenShift`. Charts then set no
-/// user ids.
+/// Makes a `template` command render for `OpenShift`, where charts don't set user IDs.
 pub fn for_openshift(mut render: CommandSpec) -> CommandSpec {
     render.args.extend(["--api-versions", "security.openshift.io/v1"].map(str::to_owned));
     render
 }
 
-/// Changes the command of `template` so that the chart renders for this version of Kubernetes.
+/// Makes a `template` command render for this Kubernetes version.
 pub fn for_kubernetes(mut render: CommandSpec, version: &str) -> CommandSpec {
     render.args.extend(["--kube-version", version].map(str::to_owned));
     render
@@ -444,7 +441,7 @@ pub fn for_kubernetes(mut render: CommandSpec, version: &str) -> CommandSpec {
 /// Returns the objects in the output of `template`.
 ///
 /// # Errors
-/// The chart rejects the values, or helm fails for another reason.
+/// The chart rejects the values, or Helm fails for another reason.
 pub fn read_template(reply: &CommandOutput) -> Result<&str, Failure> {
     if !reply.success() {
         return Err(chart_failure("helm template", reply));
@@ -452,13 +449,12 @@ pub fn read_template(reply: &CommandOutput) -> Result<&str, Failure> {
     Ok(&reply.stdout)
 }
 
-/// Lists the repositories that were added to Helm.
+/// Lists the configured chart repositories.
 pub fn repositories() -> CommandSpec {
     call_without_cluster(&["repo", "list", "--output", "json"])
 }
 
-/// Uninstalls the release. Volumes and mqctl's Secret stay, because they do not belong to the
-/// release.
+/// Uninstalls the release. The volumes and mqctl's Secret are kept, because they aren't part of it.
 pub fn uninstall(target: &Target) -> Op {
     uninstall_with(target, &[])
 }
@@ -474,7 +470,7 @@ fn uninstall_with(target: &Target, flags: &[&str]) -> Op {
         .stopping_from(target, 0)
 }
 
-/// Rolls the release back to this revision, or else to the previous one.
+/// Rolls the release back to `revision`, or to the previous one by default.
 pub fn rollback(target: &Target, revision: Option<u64>) -> Op {
     let number = revision.map(|revision| revision.to_string());
     let mut args = vec!["rollback", &target.release];
@@ -488,12 +484,12 @@ fn change_release(target: &Target, args: &[&str], effect: Effect) -> Op {
         .with_timeout(Duration::from_secs(200))
 }
 
-/// Returns the object in which helm stores one revision.
+/// Returns the Secret where Helm stores a revision.
 pub fn record_name(target: &Target, revision: &str) -> ObjectName {
     Kind::Secret.named(&format!("sh.helm.release.v1.{}.v{revision}", target.release))
 }
 
-/// Prints the version of helm, such as `v3.22.0` or `v4.3.1`.
+/// Prints the Helm version, such as `v3.22.0` or `v4.3.1`.
 pub fn version() -> CommandSpec {
     call_without_cluster(&["version", "--short"])
 }

@@ -20,13 +20,13 @@ use crate::text::printable::one_line;
 /// The RabbitMQ images that the built-in chart and the known charts use by default.
 const BROKER_IMAGES: [&str; 3] = ["rabbitmq", "bitnami/rabbitmq", "bitnamilegacy/rabbitmq"];
 
-/// The init containers in which the charts of groundhog2k and `CloudPirates` run `busybox`.
+/// The init containers that run `busybox` in the groundhog2k and `CloudPirates` charts.
 const BUSYBOX_CONTAINERS: [&str; 2] = ["rabbitmq-init", "init-erlang-cookie"];
 
 /// What peer discovery needs. The known charts grant nothing else.
 const DISCOVERY_RESOURCES: [&str; 3] = ["endpoints", "endpointslices", "events"];
 
-/// The namespaced kinds that charts commonly have.
+/// Namespaced kinds that are common in charts.
 const ORDINARY_KINDS: &str = "\
     Certificate ConfigMap CronJob DaemonSet Deployment HTTPRoute HorizontalPodAutoscaler Ingress \
     Issuer Job NetworkPolicy PersistentVolumeClaim Pod PodDisruptionBudget PodMonitor \
@@ -40,7 +40,7 @@ const CLUSTER_WIDE_KINDS: &str = "\
     RuntimeClass StorageClass ValidatingAdmissionPolicy ValidatingAdmissionPolicyBinding \
     ValidatingWebhookConfiguration";
 
-/// Fields in which users choose the keys. `image` means nothing there, and its value may be secret.
+/// Fields with user-defined keys, where `image` has no special meaning and its value may be secret.
 const FREE_FORM_FIELDS: [&str; 7] =
     ["metadata", "data", "stringData", "binaryData", "selector", "matchLabels", "nodeSelector"];
 
@@ -53,7 +53,7 @@ pub struct Privilege {
     pub container: Option<String>,
     #[serde(rename = "type")]
     pub kind: PrivilegeKind,
-    /// The rest of a sentence about the object or the container, such as `runs as root`.
+    /// Completes a sentence about the object or container, such as `runs as root`.
     pub detail: String,
     /// Identifies who or what gets the privilege. A new command in a privileged container, or a new
     /// subject in a binding, makes it a new privilege.
@@ -78,7 +78,7 @@ pub enum PrivilegeKind {
 }
 
 impl Privilege {
-    /// Stands for objects that mqctl couldn't review. `why` continues "the chart …".
+    /// Stands in for objects that mqctl couldn't review. `why` completes "the chart …".
     pub(crate) fn unknown(why: &str) -> Self {
         Self {
             object: "the chart".to_owned(),
@@ -93,8 +93,8 @@ impl Privilege {
         matches!(self.kind, PrivilegeKind::ClusterWide | PrivilegeKind::OtherNamespace)
     }
 
-    /// Whether the release has this privilege already. Another tag of an image isn't new, but what
-    /// mqctl couldn't review always is.
+    /// Whether the release already has this privilege. A different image tag doesn't count as new,
+    /// but anything that mqctl couldn't review does.
     pub(crate) fn is_among(&self, deployed: &BTreeSet<Self>) -> bool {
         if self.kind == PrivilegeKind::Image {
             return deployed.iter().any(|old| old.kind == self.kind && old.holder == self.holder);
@@ -107,10 +107,10 @@ impl fmt::Display for Privilege {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { object, detail, .. } = self;
         let sentence = match &self.container {
-            Some(container) => format!("container `{container}` of {object} {detail}"),
+            Some(container) => format!("container `{container}` in {object} {detail}"),
             None => format!("{object} {detail}"),
         };
-        // The chart chooses these names, so they must not begin a line of their own.
+        // The chart controls these names, so keep it from forging output lines.
         f.write_str(&one_line(&sentence))
     }
 }
@@ -135,7 +135,7 @@ fn unreadable() -> Privilege {
 pub(crate) fn in_objects(objects: &[Value], namespace: &str) -> BTreeSet<Privilege> {
     let mut privileges = BTreeSet::new();
     for object in objects {
-        // Kubernetes takes anything with `items` for a list of objects.
+        // Kubernetes treats anything with `items` as a list of objects.
         if let Some(items) = object["items"].as_array() {
             privileges.extend(in_objects(items, namespace));
             continue;
@@ -145,7 +145,7 @@ pub(crate) fn in_objects(objects: &[Value], namespace: &str) -> BTreeSet<Privile
         review.check_scope(namespace);
         review.check_permissions();
 
-        // The schema of a resource may describe a pod, but it runs none.
+        // A CRD's schema may describe a pod, but it doesn't run one.
         if objects::kind(object) != "CustomResourceDefinition" {
             review.check_fields(object, None);
         }
@@ -171,7 +171,7 @@ impl Review<'_> {
             let detail = format!("is in another namespace, `{}`", as_text(namespace));
             self.add_for_object(PrivilegeKind::OtherNamespace, detail);
         } else if !is_among(ORDINARY_KINDS) {
-            let detail = "has a kind that mqctl doesn't know, and may be cluster-wide".to_owned();
+            let detail = "has an unrecognized kind and may be cluster-wide".to_owned();
             self.add_for_object(PrivilegeKind::Unknown, detail);
         }
     }
@@ -201,7 +201,7 @@ impl Review<'_> {
         }
     }
 
-    /// Searches the whole object, because each kind has its pods at another path.
+    /// Searches the whole object, because each kind keeps its pod spec at a different path.
     fn check_fields(&mut self, value: &Value, container: Option<&Value>) {
         for element in elements(value) {
             self.check_fields(element, container);
@@ -235,7 +235,7 @@ impl Review<'_> {
             && container
                 .is_some_and(|it| BUSYBOX_CONTAINERS.iter().any(|name| it["name"] == *name));
 
-        // The containers of a broker share one image, so the line names none of them.
+        // A broker's containers share one image, so report it without a container name.
         if !BROKER_IMAGES.contains(&repository) && !is_init_of_known_chart {
             let detail = format!("runs the image `{image}`");
             self.add(None, PrivilegeKind::Image, detail, repository.to_owned());
@@ -243,7 +243,7 @@ impl Review<'_> {
     }
 
     fn add_for_object(&mut self, kind: PrivilegeKind, detail: String) {
-        // The labels change with every version of a chart.
+        // Skip the metadata, because the labels change with every chart version.
         let fields = self.object.as_object().into_iter().flatten();
         let content: Vec<_> = fields.filter(|(key, _)| *key != "metadata").collect();
         self.add(None, kind, detail, digest_of(&json!(content)));
@@ -262,7 +262,7 @@ impl Review<'_> {
     }
 }
 
-/// The privilege that a field of a pod, a container or a volume grants.
+/// Returns the privilege granted by a pod, container or volume field.
 fn granted_by(key: &str, value: &Value) -> Option<(PrivilegeKind, String)> {
     use PrivilegeKind::{Capabilities, HostAccess, HostPath, Privileged, Root};
 
@@ -284,7 +284,7 @@ fn granted_by(key: &str, value: &Value) -> Option<(PrivilegeKind, String)> {
         "runAsUser" if value.as_u64().is_none_or(|id| id == 0) => (Root, "runs as root".to_owned()),
         "runAsNonRoot" if *value != true => (Root, "may run as root".to_owned()),
         "hostNetwork" if may_be_true => (HostAccess, "uses the node's network".to_owned()),
-        "hostPID" if may_be_true => (HostAccess, "sees the node's processes".to_owned()),
+        "hostPID" if may_be_true => (HostAccess, "can see the node's processes".to_owned()),
         "hostIPC" if may_be_true => (HostAccess, "shares the node's IPC namespace".to_owned()),
         "hostPort" if *value != 0 => (HostAccess, format!("opens port {value} on the node")),
         "hostPath" => (HostPath, format!("mounts the host path `{}`", as_text(&value["path"]))),
@@ -293,10 +293,10 @@ fn granted_by(key: &str, value: &Value) -> Option<(PrivilegeKind, String)> {
     Some((kind, detail))
 }
 
-/// The image without its tag, its digest and the prefixes that Docker Hub implies.
+/// Strips an image's tag, digest and implicit Docker Hub prefixes.
 pub(crate) fn repository_of(image: &str) -> &str {
     let mut name = image.split('@').next().unwrap_or_default();
-    // A colon before a slash belongs to the port of the registry.
+    // A colon before a slash introduces the registry port, not a tag.
     if let Some((repository, tag)) = name.rsplit_once(':')
         && !tag.contains('/')
     {
@@ -313,7 +313,7 @@ pub(crate) fn is_usual_image(image: &str) -> bool {
     BROKER_IMAGES.contains(&repository_of(image))
 }
 
-/// Such as ``ServiceAccount `shop/worker` ``.
+/// Formats a subject, such as ``ServiceAccount `shop/worker` ``.
 fn subject(subject: &Value) -> String {
     let namespace = subject["namespace"].as_str().map(|name| format!("{name}/"));
     let name = namespace.unwrap_or_default() + &as_text(&subject["name"]);

@@ -1,8 +1,8 @@
-//! Helm's record of one revision: a Secret whose text is base64 of gzip of JSON. It contains the
-//! chart's values and all objects, so mqctl never prints its contents.
+//! Helm's record of a revision: a Secret that holds gzipped, base64-encoded JSON. It includes the
+//! chart's values and every object, so mqctl never prints its contents.
 //!
-//! Source: helm, pkg/storage/driver/util.go (`encodeRelease`) and secrets.go (labels of the
-//! Secret). Both are the same in Helm 3 and Helm 4.
+//! Source: helm, pkg/storage/driver/util.go (`encodeRelease`) and secrets.go (the Secret's labels).
+//! Both are the same in Helm 3 and Helm 4.
 
 use std::fmt;
 use std::io::{Read as _, Write as _};
@@ -29,7 +29,7 @@ pub struct ReleaseRecord {
 }
 
 impl ReleaseRecord {
-    /// Reads the record from its Secret. Returns `None` if the Secret is not a record of Helm.
+    /// Returns `None` if the Secret is not a Helm release record.
     pub fn read(object: &Value) -> Option<Self> {
         let release = unpack(object["data"]["release"].as_str()?)?;
         let is_record = object["metadata"]["labels"]["owner"] == "helm"
@@ -44,7 +44,7 @@ impl ReleaseRecord {
             .unwrap_or(0)
     }
 
-    /// Returns the status as helm lists it, such as `deployed` or `uninstalling`.
+    /// Returns the status that `helm list` shows, such as `deployed` or `uninstalling`.
     pub fn status(&self) -> &str {
         self.release["info"]["status"].as_str().unwrap_or_default()
     }
@@ -63,7 +63,7 @@ impl ReleaseRecord {
             metadata => format!("{}-{}", text(&metadata["name"]), text(&metadata["version"])),
         };
 
-        // The record contains the time as RFC 3339, but `helm list` prints another format.
+        // The record uses RFC 3339, but `helm list` prints Go's default format.
         let updated = match text(&self.release["info"]["last_deployed"]).parse::<Timestamp>() {
             Ok(time) => time.strftime("%Y-%m-%d %H:%M:%S%.f +0000 UTC").to_string(),
             Err(_) => String::new(),
@@ -107,8 +107,8 @@ fn wipe(value: &mut Value) {
     }
 }
 
-/// Decodes the text of a record. It is encoded as base64 twice: by Helm, and by Kubernetes as in
-/// every Secret. Helm also reads records that are not compressed.
+/// Decodes a record. It's base64-encoded twice: once by Helm, and once by Kubernetes like any
+/// Secret. Like Helm, this also accepts uncompressed records.
 fn unpack(data: &str) -> Option<Value> {
     let bytes = Zeroizing::new(STANDARD.decode(STANDARD.decode(data).ok()?).ok()?);
     if !bytes.starts_with(&[0x1f, 0x8b, 0x08]) {
@@ -145,7 +145,7 @@ mod tests {
 
     /// Helm's own `list` reads the same record.
     #[test]
-    fn a_record_says_what_helm_lists() {
+    fn record_matches_helm_list() {
         let info = json!({
             "last_deployed": "2026-11-22T09:57:17.15775346+01:00",
             "status": "pending-upgrade",

@@ -1,4 +1,4 @@
-//! Kubectl commands for Helm's release records and for the APIs that a server serves.
+//! The kubectl commands for reading Helm release records and discovering APIs.
 
 use serde::Deserialize;
 
@@ -7,7 +7,7 @@ use crate::kube::kubectl::{self, call};
 use crate::kube::target::Target;
 use crate::system::process::{CommandOutput, CommandSpec};
 
-/// Reads all records of a release, with their contents.
+/// Reads all of a release's records, including their contents.
 pub fn list(target: &Target) -> CommandSpec {
     let selector = format!("owner=helm,name={}", target.release);
     call(target, &["get", "secrets", "--selector", &selector, "--output", "json"])
@@ -33,7 +33,7 @@ struct ApiResource {
 /// the group version.
 ///
 /// # Errors
-/// The command failed for any other reason, or its output is damaged.
+/// The command failed for any other reason, or its output is malformed.
 pub fn read_resources(reply: &CommandOutput) -> Result<Vec<String>, Failure> {
     if !reply.success() {
         if reply.stderr.contains("(NotFound)") {
@@ -43,7 +43,7 @@ pub fn read_resources(reply: &CommandOutput) -> Result<Vec<String>, Failure> {
     }
 
     let Ok(list) = serde_json::from_str::<ApiResourceList>(&reply.stdout) else {
-        let text = "`kubectl get --raw`: the answer is incomplete or damaged";
+        let text = "`kubectl get --raw`: the response is truncated or malformed";
         return Err(Failure::new(ErrorKind::Unreachable, text));
     };
     Ok(list.resources.into_iter().flatten().map(|resource| resource.kind).collect())
@@ -61,7 +61,7 @@ mod tests {
         assert_eq!(read_resources(&reply(0, listed, "")).unwrap(), ["CronJob"]);
         assert!(
             read_resources(&reply(0, &listed[..40], "")).is_err(),
-            "a truncated answer proves nothing"
+            "a truncated response proves nothing"
         );
 
         let gone = "Error from server (NotFound): the server could not find the requested resource";

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::manifest_diff::object_name;
 use crate::system::yaml;
 
-/// Group versions that every current API server serves, so that mqctl need not ask for them.
+/// Group versions that every current API server serves, so there's no need to query them.
 const SERVED: [&str; 7] = [
     "v1",
     "apps/v1",
@@ -20,8 +20,8 @@ const SERVED: [&str; 7] = [
     "coordination.k8s.io/v1",
 ];
 
-/// The kinds that an API server serves in each group version that mqctl asked for. The list is
-/// empty if the server does not serve the group version.
+/// The kinds served in each group version that mqctl queried. An empty list means that the group
+/// version isn't served.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ServedApis(pub BTreeMap<String, Vec<String>>);
 
@@ -95,6 +95,9 @@ mod tests {
         };
         assert_eq!(objects(&serving("PodMonitor")), ["PodDisruptionBudget/q", "ServiceMonitor/q"]);
         assert_eq!(objects(&serving("ServiceMonitor")), ["PodDisruptionBudget/q"]);
-        assert!(objects(&ServedApis::default()).is_empty(), "an API that was not asked for");
+        assert!(
+            objects(&ServedApis::default()).is_empty(),
+            "APIs that weren't queried don't count"
+        );
     }
 }

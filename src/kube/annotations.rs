@@ -1,25 +1,24 @@
-//! Annotations that describe the credentials and the volumes. The progress of operations is in the
+//! Annotations that describe the credentials and volumes. An operation's progress goes in the
 //! journal instead.
 
-/// The annotation of mqctl's Secret with the profile of the last change, in base64.
+/// On mqctl's Secret: the last applied profile, in base64.
 pub const PROFILE: &str = "mqctl/profile";
 
-/// The annotation of mqctl's Secret that names the image tag whose brokers have booted on the
-/// volumes. The annotation `mqctl/image-tag` names the requested tag, which may be a typing error
-/// and may never have run.
+/// On mqctl's Secret: the image tag that actually booted on the volumes. By contrast,
+/// `mqctl/image-tag` is the requested tag, which could be a typo that never ran.
 pub const BOOTED_TAG: &str = "mqctl/booted-tag";
 
-/// The annotation of mqctl's Secret that records `protected: true`.
+/// On mqctl's Secret: records `protected: true`.
 pub const PROTECTED: &str = "mqctl/protected";
 
-/// The annotation of mqctl's Secret that lists the Secrets of applications, as `NAMESPACE/NAME`.
+/// On mqctl's Secret: the application Secrets, as `NAMESPACE/NAME`.
 pub const BINDINGS: &str = "mqctl/bindings";
 
-/// The annotation of mqctl's Secret that marks a rehearsal, with the namespace of production.
+/// On mqctl's Secret: marks a rehearsal. The value is the production namespace.
 pub const REHEARSAL_OF: &str = "mqctl/rehearsal-of";
 
-/// The annotation of a claim whose data was moved to it: the creation time of the first claim.
+/// On a PVC that data was moved to: the creation time of the original PVC.
 pub const DATA_SINCE: &str = "mqctl/data-since";
 
-/// The annotation of an application's Secret that names its owner, as `NAMESPACE/RELEASE`.
+/// On an application Secret: its owner, as `NAMESPACE/RELEASE`.
 pub const BINDING_OF: &str = "mqctl/binding-of";

@@ -1,5 +1,4 @@
-//! Turns the error output of helm and kubectl into a `Failure`: its kind, hints, and the lines
-//! that the user sees.
+//! Turns Helm and kubectl error output into a `Failure` with a kind, a message and hints.
 
 use zeroize::Zeroizing;
 
@@ -8,11 +7,11 @@ use crate::error::{ErrorKind, Failure};
 use crate::system::process::CommandOutput;
 use crate::text::{Command, Text, mqctl, text};
 
-/// The failure for a command that did not succeed. The message quotes the error output of the
-/// program. `command` names it, such as `kubectl get`.
+/// Builds the error for a failed command, quoting its stderr. `command` is a label such as `kubectl
+/// get`.
 pub fn from_output(command: &str, reply: &CommandOutput) -> Failure {
     if reply.timed_out {
-        return Failure::new(ErrorKind::TimedOut, format!("`{command}` did not answer in time"));
+        return Failure::new(ErrorKind::TimedOut, format!("`{command}` timed out"));
     }
 
     let cause = Cause::from_stderr(&reply.stderr);
@@ -20,7 +19,7 @@ pub fn from_output(command: &str, reply: &CommandOutput) -> Failure {
     let message = match cause {
         Cause::Admission => admission_message(&reply.stderr),
         Cause::Kubelet => format!("the API server cannot reach the kubelet: {line}"),
-        Cause::HelmBusy => format!("{line}: another helm process is changing this release"),
+        Cause::HelmBusy => format!("{line}: another Helm process is changing this release"),
         _ => line,
     };
 
@@ -28,7 +27,7 @@ pub fn from_output(command: &str, reply: &CommandOutput) -> Failure {
     cause.add_hints(failure, &reply.stderr)
 }
 
-/// The failure that a single line of error output describes.
+/// Like `from_output`, for a single line of stderr.
 pub fn from_error_line(command: &str, line: &str) -> Failure {
     let reply = CommandOutput {
         code: Some(1),
@@ -43,16 +42,17 @@ pub fn kind_of(stderr: &str) -> ErrorKind {
     Cause::from_stderr(stderr).kind()
 }
 
-/// Returns the line that says why a program failed, without its `Error:`. It is never more than one
-/// line, so that no secret from other lines gets into the message.
+/// Returns the line that explains why a program failed, without the `Error:` prefix. Sticking to
+/// one line keeps secrets on other lines out of the message.
 pub fn last_error_line(reply: &CommandOutput) -> String {
     if reply.timed_out {
-        return "it did not answer in time".to_owned();
+        return "the command timed out".to_owned();
     }
 
     let container_line = container_error(&reply.stderr).and_then(|message| message.lines().next());
     let last_line = reply.stderr.lines().rfind(|line| !line.trim().is_empty());
-    let line = container_line.or(last_line).unwrap_or("it failed without an error message");
+    let line =
+        container_line.or(last_line).unwrap_or("the command failed without an error message");
     strip_error_prefix(line).to_owned()
 }
 
@@ -63,36 +63,35 @@ pub fn container_error(stderr: &str) -> Option<&str> {
     Some(message.split_once("Error:").map_or(message, |(_, reason)| reason).trim())
 }
 
-/// The cause of an error that helm or kubectl reports.
+/// The cause of a Helm or kubectl error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Cause {
-    /// Another helm operation on the release is in progress.
+    /// Another Helm operation on the release is in progress.
     HelmBusy,
-    /// The API server or etcd runs, but cannot handle the request at the moment.
+    /// The API server or etcd is up, but can't handle the request right now.
     Busy,
     /// The namespace is being deleted and accepts no new objects. The API server reports this as
     /// `forbidden`, like a missing permission.
     NamespaceTerminating,
-    /// A quota or a policy of the cluster rejects the object. This may be reported as `forbidden`,
-    /// too.
+    /// A quota or admission policy rejected the object. This can also be reported as `forbidden`.
     Admission,
-    /// The API server cannot reach a node's kubelet, or the kubelet rejects it. Then `exec` and
-    /// `logs` fail.
+    /// The API server can't reach a node's kubelet or is rejected by it, which breaks `exec` and
+    /// `logs`.
     Kubelet,
-    /// 401: the credentials of the kube context are invalid or expired.
+    /// HTTP 401: the kube context's credentials are invalid or expired.
     Login,
     Forbidden,
     Context,
     /// There is no kube context, so kubectl connects to `localhost:8080`.
     NoContext,
     Unreachable,
-    /// The program does not have a flag that mqctl uses: its version is too old.
+    /// The program is too old to support a flag that mqctl uses.
     TooOld,
     Other,
 }
 
-/// The texts that identify each cause, in lower case. The order matters: an error with an earlier
-/// cause may also contain texts of a later one.
+/// The lowercase phrases that identify each cause. Order matters, because an error can also contain
+/// phrases from a later entry.
 const MARKERS: [(Cause, &[&str]); 11] = [
     (Cause::HelmBusy, &["another operation (install/upgrade/rollback) is in progress"]),
     (
@@ -174,14 +173,15 @@ const MARKERS: [(Cause, &[&str]); 11] = [
 
 impl Cause {
     fn from_stderr(stderr: &str) -> Self {
-        // This is the code of `call.sh` for a sentence of the broker, which may quote the name of a
-        // queue. A queue named `unauthorized` says nothing about the kube context.
+        // `call.sh` exits with this code when the message comes from the broker, and that message
+        // may quote a queue name. A queue named `unauthorized` says nothing about the kube context.
         if stderr.trim_end().ends_with("command terminated with exit code 70") {
             return Self::Other;
         }
 
         let message = stderr.to_lowercase();
-        // In `context "prod" does not exist`, the name separates the two texts.
+        // `context "prod" does not exist` has the name in the middle, so it can't be a plain
+        // marker.
         if message.contains("context \"") && message.contains("\" does not exist") {
             return Self::Context;
         }
@@ -210,30 +210,30 @@ impl Cause {
                 failure.hint("run the same command again in a minute").code(ErrorCode::HelmPending)
             }
             Self::Busy => failure
-                .hint("run the same command again in a moment: it continues where it stopped"),
+                .hint("run the same command again in a moment; it will pick up where it left off"),
             Self::NamespaceTerminating => failure
-                .hint("run the same command again when the namespace is gone")
+                .hint("run the same command again once the namespace is gone")
                 .code(ErrorCode::Namespace),
             Self::Admission => {
-                let hint = "change the profile, or ask an administrator for a larger quota or an \
-                            exception; then run the same command again";
+                let hint = "change the profile or ask an administrator for a larger quota or an \
+                     exception, then run the same command again";
                 failure.hint(hint).code(ErrorCode::Admission)
             }
             Self::Kubelet => failure.hint(kubelet_hint(stderr)).code(ErrorCode::Unreachable),
             Self::Login => {
-                let hint = "the login of the kube context is invalid or expired: log in again, or \
-                            use another --context";
+                let hint = "the kube context's credentials are invalid or expired; log in again or \
+                     use a different --context";
                 let test = Command::new(["kubectl", "auth", "whoami"])
-                    .comment("shows whether the API server accepts the login");
+                    .comment("checks whether the API server accepts your credentials");
                 failure.hint(hint).hint(test)
             }
             Self::Forbidden => {
                 let permission = match missing_permission(stderr) {
-                    Some(name) => format!("the permission `{name}`"),
-                    None => "the permission".to_owned(),
+                    Some(name) => format!("the `{name}` permission"),
+                    None => "access".to_owned(),
                 };
                 let hint =
-                    format!("ask an administrator for {permission}, or use another --context");
+                    format!("ask an administrator for {permission}, or use a different --context");
                 failure.hint(hint).code(ErrorCode::Rights)
             }
             Self::Context => failure
@@ -241,16 +241,16 @@ impl Cause {
                 .code(ErrorCode::Context),
             Self::NoContext => {
                 let hint = Command::new(["kubectl", "config", "use-context", "NAME"])
-                    .comment("without a context, kubectl connects to this computer");
+                    .comment("without a context, kubectl connects to localhost");
                 failure.hint(hint).code(ErrorCode::Unreachable)
             }
             Self::Unreachable => {
                 let hint = Command::new(["kubectl", "cluster-info"])
-                    .comment("does the API server answer?");
+                    .comment("checks whether the API server responds");
                 failure.hint(hint).code(ErrorCode::Unreachable)
             }
             Self::TooOld => failure.hint(text![
-                "mqctl needs helm 3.8 or later and kubectl 1.22 or later: ",
+                "mqctl requires at least Helm 3.8 and kubectl 1.22; check with: ",
                 mqctl!["version"].offline()
             ]),
             Self::Other => failure,
@@ -265,18 +265,18 @@ fn missing_permission(stderr: &str) -> Option<String> {
     Some(format!("{verb} {}", rest.split_once('"')?.0))
 }
 
-/// Returns the hint that helps the API server to reach the kubelets again. Certificates,
-/// permissions and the network fail with different texts.
+/// Picks a hint depending on whether the kubelet error is about certificates, permissions or the
+/// network.
 fn kubelet_hint(stderr: &str) -> Text {
     let message = stderr.to_lowercase();
     if contains_any(&message, &["tls:", "x509", "certificate"]) {
         Command::new(["kubectl", "get", "csr"])
             .comment("approve the kubelets' pending requests: kubectl certificate approve NAME")
     } else if contains_any(&message, &["unauthorized", "forbidden"]) {
-        "the API server's user for kubelets needs the ClusterRole `system:kubelet-api-admin`".into()
+        "the API server's kubelet client needs the ClusterRole `system:kubelet-api-admin`".into()
     } else {
         Command::new(["kubectl", "get", "nodes"])
-            .comment("the API server must reach port 10250 of each node")
+            .comment("the API server needs access to port 10250 on every node")
     }
 }
 
@@ -284,8 +284,8 @@ fn contains_any(message: &str, markers: &[&str]) -> bool {
     markers.iter().any(|marker| message.contains(marker))
 }
 
-/// Returns the error output from the refusal on, because a policy may list its requirements on many
-/// lines. `CommandRunner` has already masked the secrets that it knows.
+/// Returns stderr from the rejection onward, because a policy may list its requirements over
+/// several lines. `CommandRunner` has already masked known secrets.
 fn admission_message(stderr: &str) -> String {
     let mut lines = stderr
         .lines()
@@ -300,7 +300,7 @@ fn admission_message(stderr: &str) -> String {
     message
 }
 
-/// Removes the prefixes that helm and kubectl write before every error.
+/// Strips the prefixes that Helm and kubectl put on every error.
 fn strip_error_prefix(line: &str) -> &str {
     let prefixes = [
         "Error: ",
@@ -465,7 +465,7 @@ mod tests {
     }
 
     #[test]
-    fn name_of_a_queue_is_no_error_of_kubernetes() {
+    fn does_not_mistake_a_queue_name_for_a_kubernetes_error() {
         let sentence = "Error: 2 queues still need this broker, such as `/ orders.unauthorized`";
         let stderr = format!("{sentence}\ncommand terminated with exit code 70\n");
         assert_eq!(kind_of(&stderr), ErrorKind::Failed);

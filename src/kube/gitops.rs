@@ -1,4 +1,4 @@
-//! The object of Argo CD or Flux that keeps a release as Git has it, and its suspension.
+//! Suspends and resumes the Argo CD or Flux object that syncs a release from Git.
 //!
 //! Sources: Argo CD documentation, Resource Tracking and Skip Application Reconcile; Flux
 //! documentation, Kustomization and `HelmRelease`, "Suspend".
@@ -16,7 +16,7 @@ use crate::text::Command;
 
 const SKIP_RECONCILE: &str = "argocd.argoproj.io/skip-reconcile";
 
-/// mqctl resumes only what has this annotation, with its namespace and release.
+/// mqctl only resumes objects where this annotation matches its namespace and release.
 const SUSPENDED_FOR: &str = "mqctl/suspended-for";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,12 +38,12 @@ impl SyncKind {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SyncState {
-    /// It undoes changes, or applies the next commit.
+    /// It will revert changes or apply the next commit.
     Active,
     SuspendedByMqctl,
-    /// A person has suspended it, or starts each sync by hand.
+    /// Someone else suspended it, or it's only synced manually.
     Inactive,
-    /// It is in another cluster, the user may not read or change it, or it doesn't list the
+    /// It's in another cluster, the user isn't allowed to read or change it, or it doesn't list the
     /// release.
     OutOfReach,
 }
@@ -86,7 +86,7 @@ impl GitSync {
         Op::unchecked(self.patch(target, is_suspended, &[], kubectl::call))
     }
 
-    /// Succeeds if the user may suspend it.
+    /// Succeeds if the user is allowed to suspend it.
     pub fn try_suspension(&self, target: &Target) -> CommandSpec {
         self.patch(target, true, &["--dry-run=server"], kubectl::call)
     }
@@ -112,7 +112,8 @@ impl GitSync {
             patch["spec"] = json!({"suspend": is_suspended.then_some(true)});
         }
 
-        // A Kustomization that has created this object removes the fields of the manager `kubectl`.
+        // Use our own field manager, because a Kustomization that created this object would remove
+        // fields owned by `kubectl`.
         let object = format!("{}/{}", self.kind.resource(), self.name);
         let patch = patch.to_string();
         let args =

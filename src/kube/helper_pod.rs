@@ -1,7 +1,7 @@
-//! A pod that reads or writes one volume while the broker's own pod does not run.
+//! A pod that reads or writes a volume while the broker's own pod isn't running.
 //!
-//! The helper pod copies many fields of the broker's pods. The cluster accepted those, so it also
-//! accepts the helper pod under the same quotas and admission policies.
+//! It copies many fields from the broker pods. The cluster admitted those, so the helper pod passes
+//! the same quotas and admission policies.
 
 use serde_json::{Map, Value, json};
 
@@ -13,35 +13,37 @@ use super::target::Target;
 
 pub(crate) const CONTAINER: &str = "reader";
 
-/// Runs the script with a time limit. The shell must stay process 1. As process 1, `timeout` of
-/// coreutils 9.8 ends at once with exit code 125, because its child treats a parent with PID 1 as a
-/// missing parent.
+/// Runs the script with a timeout. The shell must remain PID 1. When `timeout` from coreutils 9.8
+/// is PID 1, it exits immediately with code 125, because its child takes a parent PID of 1 to mean
+/// that the parent died.
 const RUN_WITH_TIMEOUT: &str = "timeout -k 2 \"$2\" sh -c \"$1\"; exit";
 
-/// A helper pod for one volume. It runs with the image and the user of the broker, because the
-/// files on the volume belong to that user. No Service sends clients to it: it lacks the labels by
-/// which the StatefulSet selects its pods, and it is never ready.
+/// A helper pod for one volume. It uses the broker's image and user, because that user owns the
+/// files. Services never route clients to it, since it doesn't have the StatefulSet's selector
+/// labels and never becomes ready.
 pub struct HelperPod<'a> {
     pub name: &'a str,
     pub release: &'a str,
     pub claim: &'a str,
-    /// The Kubernetes node that the volume is attached to, if it is known.
+    /// The node that the volume is attached to, if known.
     pub machine: Option<&'a str>,
-    /// The path at which the volume is mounted, the same as in the broker's container.
+    /// The mount path, which is the same as in the broker container.
     pub volume: &'a str,
-    /// The name of the broker's container in the pods of the release.
+    /// The name of the broker container.
     pub broker: &'a str,
-    /// The manifest of the StatefulSet; null if it neither exists nor can be rendered. It is not
-    /// parsed, because the helper pod copies whole sections with fields that mqctl does not know.
+    /// The StatefulSet manifest, or null if it doesn't exist and can't be rendered. It stays
+    /// untyped, because the helper pod copies whole sections, including fields that mqctl doesn't
+    /// know.
     pub set: &'a Value,
-    /// The image to use if the StatefulSet names none.
+    /// The image to use if the StatefulSet doesn't specify one.
     pub image: &'a str,
-    /// The user id to use if the StatefulSet sets none; `None` if the platform assigns user ids.
+    /// The user ID to use if the StatefulSet doesn't set one, or `None` if the platform assigns
+    /// user IDs.
     pub user: Option<u32>,
     pub script: String,
     /// Whether the script may write. Otherwise, the volume is mounted read-only.
     pub writes: bool,
-    /// The time limit of the script, in seconds.
+    /// The script's timeout.
     pub seconds: u32,
 }
 
@@ -69,15 +71,15 @@ impl HelperPod<'_> {
             },
         });
 
-        // Bypasses the scheduler, which may choose another node and never chooses a cordoned one.
-        // The scheduler is not needed to bind the claim either: a claim that waits for its first
-        // consumer was bound before the broker's own pod was assigned to its node.
+        // Bypass the scheduler, which might pick a different node and never picks a cordoned one.
+        // It isn't needed to bind the PVC either: a `WaitForFirstConsumer` claim was bound before
+        // the broker's own pod was assigned to its node.
         if let Some(node) = self.machine {
             pod["spec"]["nodeName"] = json!(node);
         }
 
-        // The platform may allow the user id for this service account only. A quota may have room
-        // for this priority class only.
+        // The platform may allow the user ID only for this service account, and a quota may have
+        // room only for this priority class.
         for key in ["serviceAccountName", "priorityClassName"] {
             if spec[key].is_string() {
                 pod["spec"][key] = spec[key].clone();
@@ -86,8 +88,7 @@ impl HelperPod<'_> {
         pod
     }
 
-    /// Returns the time limit of the pod in seconds. It includes the time that the pod needs to
-    /// start.
+    /// Returns the pod's deadline in seconds, including time to start up.
     fn lifetime(&self) -> u32 {
         self.seconds + 70
     }
@@ -96,8 +97,8 @@ impl HelperPod<'_> {
         &self.set["spec"]["template"]["spec"]
     }
 
-    /// Returns the labels of the broker's pods, because a policy may demand some of them. The
-    /// labels that the StatefulSet selects by are left out.
+    /// Copies the broker pods' labels, since a policy may require some of them, but omits the
+    /// StatefulSet's selector labels.
     fn labels(&self) -> Map<String, Value> {
         let spec = &self.set["spec"];
         let pod_labels = &spec["template"]["metadata"]["labels"];
@@ -109,9 +110,9 @@ impl HelperPod<'_> {
         labels
     }
 
-    /// Returns the security context of the broker's pods. If that sets no user, the image may start
-    /// as root and switch to the broker's user later. The helper pod runs as the broker's user from
-    /// the start, because root without capabilities may not read the broker's files.
+    /// Copies the broker pods' security context. If it doesn't set a user, the image may start as
+    /// root and drop to the broker's user later. The helper pod runs as that user from the start,
+    /// because root without capabilities can't read the broker's files.
     fn pod_security(&self) -> Value {
         let pod_context = &self.pod_spec()["securityContext"];
         let broker_context = &self.broker_container()["securityContext"];
@@ -125,9 +126,9 @@ impl HelperPod<'_> {
             }
         }
 
-        // A chart without `fsGroup` may store the Erlang cookie on the volume, and only the owner
-        // may have access to that file. So a default `fsGroup` is set only if the StatefulSet does
-        // not exist.
+        // A chart without `fsGroup` may store the Erlang cookie on the volume, and that file must
+        // be accessible only to its owner. So only set a default `fsGroup` if there is no
+        // StatefulSet.
         if self.pod_spec().is_null()
             && let Some(user) = self.user
         {
@@ -168,9 +169,8 @@ impl HelperPod<'_> {
                     "memory": "256Mi",
                 },
             },
-            // A policy may demand both probes. No process listens on the port, so the pod is never
-            // ready and no Service sends clients to it. The pod ends before the first liveness
-            // probe.
+            // A policy may require both probes. Nothing listens on the port, so the pod never
+            // becomes ready and gets no traffic. It exits before the first liveness probe.
             "livenessProbe": {
                 "tcpSocket": {"port": 5672},
                 "initialDelaySeconds": 2 * self.lifetime(),
@@ -191,15 +191,15 @@ impl HelperPod<'_> {
     }
 }
 
-/// Mounts a second volume in the manifest of a helper pod.
+/// Adds a second volume mount to a helper pod manifest.
 pub(crate) fn add_volume(pod: &mut Value, path: &str, volume: &Value) {
     let mounts = &mut pod["spec"]["containers"][0]["volumeMounts"];
     *mounts = json!([mounts[0], {"name": volume["name"], "mountPath": path}]);
     pod["spec"]["volumes"] = json!([pod["spec"]["volumes"][0], volume]);
 }
 
-/// Returns whether a security context determines the user, either by its id or by the demand that
-/// the image's user is not root.
+/// Returns whether a security context determines the user, either by ID or by requiring a non-root
+/// image.
 fn sets_user(context: &Value) -> bool {
     context["runAsUser"].is_u64() || context["runAsNonRoot"] == true
 }
@@ -212,7 +212,7 @@ fn value_or(value: &Value, otherwise: Value) -> Value {
 }
 
 /// Deletes helper pods, and waits until they are gone.
-#[expect(clippy::disallowed_methods, reason = "helper pods run no broker of the release")]
+#[expect(clippy::disallowed_methods, reason = "helper pods don't run the release's brokers")]
 pub(crate) fn delete(target: &Target, helpers: &[impl AsRef<str>]) -> Op {
     let pods: Vec<_> = helpers.iter().map(|helper| Kind::Pod.named(helper.as_ref())).collect();
     kubectl::delete_any(target, &pods).affecting(target, &pods)

@@ -1,4 +1,4 @@
-//! Reads the kubeconfig files that kubectl reads, too: they say which contexts and clusters exist.
+//! Reads the same kubeconfig files as kubectl to find out which contexts and clusters exist.
 
 use std::path::{Path, PathBuf};
 use std::{io, mem, slice};
@@ -11,7 +11,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::system::input_file::{self, Kind};
 use crate::system::{digest, yaml};
 
-/// The lists of a kubeconfig; each entry has a name.
+/// The lists of named entries in a kubeconfig.
 const LISTS: [&str; 3] = ["clusters", "contexts", "users"];
 
 /// Checks before the first command that there is a usable kubeconfig.
@@ -37,9 +37,12 @@ pub(crate) fn require(files: &[PathBuf], in_a_pod: bool) -> Result<()> {
         return Ok(());
     }
 
-    let searched =
-        if missing.is_empty() { "no file: HOME is not set".to_owned() } else { missing.join(", ") };
-    Err(unusable(format!("no kubeconfig; looked for {searched}")).into())
+    let searched = if missing.is_empty() {
+        "HOME is not set".to_owned()
+    } else {
+        format!("tried {}", missing.join(", "))
+    };
+    Err(unusable(format!("no kubeconfig found ({searched})")).into())
 }
 
 fn unusable(text: String) -> Failure {
@@ -64,14 +67,14 @@ fn read_file(file: &Path) -> Result<Value, FileError> {
     yaml::parse_lenient(&text).map_err(FileError::Broken)
 }
 
-/// The merged kubeconfig of a whole run. It is read once, so that a later change of the files
-/// cannot redirect the run to another cluster.
+/// The merged kubeconfig for a run. It's read once, so that editing the files mid-run can't
+/// redirect mqctl to another cluster.
 pub(crate) struct Kubeconfig(Value);
 
 impl Kubeconfig {
-    /// Merges the files as kubectl does. The first entry of each name wins, and relative paths
-    /// start at the folder of their file. Missing and broken files are skipped, because `require`
-    /// has checked them before.
+    /// Merges the files the way kubectl does: the first entry with a given name wins, and relative
+    /// paths resolve against their file's directory. Missing and broken files are skipped, because
+    /// `require` already checked them.
     pub(crate) fn read(files: &[PathBuf]) -> Self {
         let mut merged = json!({"apiVersion": "v1", "kind": "Config", "current-context": ""});
         for file in files {
@@ -107,8 +110,8 @@ impl Kubeconfig {
             .collect()
     }
 
-    /// Returns the address of the context's API server and a digest of its certificate authority.
-    /// Together they distinguish clusters whose contexts have the same name.
+    /// Returns the context's API server address and a digest of its CA. Together they tell apart
+    /// clusters whose contexts share a name.
     pub(crate) fn cluster(&self, context: &str) -> Option<String> {
         let cluster = self.cluster_of(context);
         let authority = ["certificate-authority-data", "certificate-authority"]
@@ -117,8 +120,8 @@ impl Kubeconfig {
         Some(format!("{} (authority {digest})", cluster["server"].as_str()?))
     }
 
-    /// Returns whether the address of the API server has no path. Behind a proxy such as Rancher,
-    /// the path selects the cluster, and `kubectl get --raw` may replace it.
+    /// Returns whether the API server URL has no path. Behind a proxy such as Rancher, the path
+    /// selects the cluster, and `kubectl get --raw` may overwrite it.
     pub(crate) fn allows_raw_paths(&self, context: &str) -> bool {
         let server =
             self.cluster_of(context)["server"].as_str().and_then(|url| url.split_once("://"));
@@ -130,9 +133,9 @@ impl Kubeconfig {
         &find(&self.0, "clusters", name)["cluster"]
     }
 
-    /// Returns the text for the private copy that helm and kubectl read. Returns `None` if a user
-    /// logs in with an `auth-provider`: kubectl writes new tokens of such a user back into the
-    /// file, and the old tokens may become invalid.
+    /// Returns the contents of the private copy that Helm and kubectl read. Returns `None` if any
+    /// user has an `auth-provider`, because kubectl writes refreshed tokens back to the file and
+    /// the old ones may stop working.
     pub(crate) fn to_copy(&self) -> Option<Zeroizing<String>> {
         let writes_back =
             entries(&self.0, "users").any(|user| user["user"]["auth-provider"].is_object());
@@ -151,51 +154,51 @@ fn find<'a>(config: &'a Value, list: &str, name: &Value) -> &'a Value {
     entries(config, list).find(|entry| entry["name"] == *name).unwrap_or(&Value::Null)
 }
 
-/// Makes the relative paths of a kubeconfig absolute, like client-go's `ResolveLocalPaths`. The
-/// command of an `exec` plugin is a path only if it contains a slash.
+/// Makes a kubeconfig's relative paths absolute, like client-go's `ResolveLocalPaths`. An `exec`
+/// plugin's command counts as a path only if it contains a slash.
 fn make_absolute(config: &mut Value, file: &Path) {
     let Ok(file) = std::path::absolute(file) else { return };
-    let Some(folder) = file.parent() else { return };
+    let Some(dir) = file.parent() else { return };
 
     for cluster in config["clusters"].as_array_mut().into_iter().flatten() {
-        resolve_path(cluster, "/cluster/certificate-authority", folder);
+        resolve_path(cluster, "/cluster/certificate-authority", dir);
     }
 
     for user in config["users"].as_array_mut().into_iter().flatten() {
         for key in ["client-certificate", "client-key", "tokenFile"] {
-            resolve_path(user, &format!("/user/{key}"), folder);
+            resolve_path(user, &format!("/user/{key}"), dir);
         }
         if user["user"]["exec"]["command"].as_str().is_some_and(|command| command.contains('/')) {
-            resolve_path(user, "/user/exec/command", folder);
+            resolve_path(user, "/user/exec/command", dir);
         }
     }
 }
 
-fn resolve_path(entry: &mut Value, pointer: &str, folder: &Path) {
+fn resolve_path(entry: &mut Value, pointer: &str, dir: &Path) {
     if let Some(Value::String(path)) = entry.pointer_mut(pointer)
         && !path.is_empty()
     {
-        *path = folder.join(&*path).to_string_lossy().into_owned();
+        *path = dir.join(&*path).to_string_lossy().into_owned();
     }
 }
 
 #[cfg(test)]
-#[expect(clippy::disallowed_methods, reason = "tests make the files that are looked at")]
+#[expect(clippy::disallowed_methods, reason = "tests create their own fixture files")]
 mod tests {
     use super::*;
 
     #[test]
     fn ignores_missing_files_but_rejects_invalid_ones() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let file = |name: &str, text: &str| {
-            let path = folder.path().join(name);
+            let path = dir.path().join(name);
             fs_err::write(&path, text).unwrap();
             path
         };
         let good = file("good", "{\"kind\": Config, \"current-context\": a}");
         let broken = file("broken", "a: [\n");
         let list = file("list", "- a\n");
-        let missing = folder.path().join("missing");
+        let missing = dir.path().join("missing");
 
         let refused = |files: &[&PathBuf], in_a_pod| {
             let files: Vec<PathBuf> = files.iter().map(|&file| file.clone()).collect();
@@ -203,17 +206,17 @@ mod tests {
         };
         assert_eq!(refused(&[&missing, &good], false), None);
         assert_eq!(refused(&[&missing], true), None);
-        assert!(refused(&[&missing], false).unwrap().starts_with("no kubeconfig; looked for "));
-        assert!(refused(&[&good, &broken], true).unwrap().contains("not YAML"));
-        assert!(refused(&[&list], false).unwrap().ends_with(": no mapping"));
+        assert!(refused(&[&missing], false).unwrap().starts_with("no kubeconfig found (tried "));
+        assert!(refused(&[&good, &broken], true).unwrap().contains("not valid YAML"));
+        assert!(refused(&[&list], false).unwrap().ends_with(": not a YAML mapping"));
         assert_eq!(Kubeconfig::read(&[missing, good]).current_context().as_deref(), Some("a"));
     }
 
     #[test]
     fn merges_files_like_kubectl() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let file = |name: &str, server: &str, context: &str| {
-            let path = folder.path().join(name).join("config");
+            let path = dir.path().join(name).join("config");
             fs_err::create_dir_all(path.parent().unwrap()).unwrap();
             let text = format!(
                 "current-context: {context}\n\
@@ -239,7 +242,7 @@ mod tests {
             "the first cluster `c` wins"
         );
 
-        let here = folder.path().display().to_string();
+        let here = dir.path().display().to_string();
         let user = |name: &str| find(&merged.0, "users", &name.into())["user"].clone();
         assert_eq!(
             user("b"),

@@ -1,5 +1,5 @@
-//! Builds kubectl commands and reads their output. A function that returns a `CommandSpec` runs
-//! nothing: its comment says what the command does.
+//! Builds kubectl commands and parses their output. Functions that return a `CommandSpec` don't run
+//! anything; their comments describe what the command does.
 
 use std::time::Duration;
 
@@ -15,18 +15,18 @@ pub use super::errors::{container_error, from_error_line, from_output, kind_of, 
 pub use super::permissions::Permission;
 pub use super::version::{VersionInfo, Versions, version, versions};
 
-/// The label of helper pods that read or write volumes. It differs from the brokers' labels,
-/// because no Service may send clients to these pods.
+/// The label on helper pods that read or write volumes. It differs from the brokers' labels so that
+/// Services never route clients to these pods.
 pub const VOLUME_READER_LABEL: &str = "mqctl/reader";
 
-/// The annotation by which the preStop hook of a pod learns that all brokers are being stopped.
+/// The annotation that tells a pod's preStop hook that all brokers are being stopped.
 const STOPPING: &str = "mqctl/stopping";
 
-/// Takes the fields of a manifest from other programs. Client-side apply would copy a whole Secret
-/// into an annotation.
+/// Takes over a manifest's fields from other field managers. Client-side apply would copy a whole
+/// Secret into an annotation.
 const FORCED_APPLY: [&str; 3] = ["apply", "--server-side", "--force-conflicts"];
 
-/// A command in the namespace of the release. `args` begin with the subcommand.
+/// Builds a command for the release's namespace. `args` starts with the subcommand.
 pub(crate) fn call(target: &Target, args: &[&str]) -> CommandSpec {
     call_with_flags(target, &["--namespace", &target.namespace], args)
 }
@@ -51,22 +51,21 @@ fn call_with_flags(target: &Target, global_flags: &[&str], args: &[&str]) -> Com
 
 // Reading objects
 
-/// Reads objects of any kinds by their names, such as `pod/q-0`. This needs only the permission to
-/// `get` them.
+/// Reads objects of any kind by name, such as `pod/q-0`. Only requires the `get` permission.
 pub fn get(target: &Target, names: &[String]) -> CommandSpec {
     let mut args = vec!["get", "--ignore-not-found", "--output", "json"];
     args.extend(names.iter().map(String::as_str));
     call(target, &args)
 }
 
-/// Reads the StatefulSet of the release, including which program has changed which of its fields.
+/// Reads the release's StatefulSet, including its `managedFields`.
 pub fn get_with_managers(target: &Target) -> CommandSpec {
     let set = format!("statefulset/{}", target.stateful_set);
     call(target, &["get", "--ignore-not-found", "--show-managed-fields", "--output", "json", &set])
 }
 
-/// Reads all objects of these kinds that have the label of the release. If the pods do not have
-/// this label, the command reads the whole namespace, and the callers select objects by name.
+/// Reads all objects of these kinds that have the release label. If the pods don't carry that
+/// label, this reads the whole namespace and callers filter by name.
 pub fn list(target: &Target, kinds: &str) -> CommandSpec {
     if target.labels_pods() {
         call(target, &["get", kinds, "--selector", &target.selector(), "--output", "json"])
@@ -75,7 +74,8 @@ pub fn list(target: &Target, kinds: &str) -> CommandSpec {
     }
 }
 
-/// Reads objects in one namespace, or in all. `objects` has their kind, and perhaps a selector.
+/// Reads objects in one namespace or in all of them. `objects` is a kind, optionally followed by a
+/// selector.
 pub fn list_in(target: &Target, namespace: Option<&str>, objects: &[&str]) -> CommandSpec {
     let args = [&["get"], objects, &["--output", "json"]].concat();
     match namespace {
@@ -84,8 +84,8 @@ pub fn list_in(target: &Target, namespace: Option<&str>, objects: &[&str]) -> Co
     }
 }
 
-/// Reads one kind like `list_in`. With `is_raw`, kubectl passes the answer on without converting
-/// it, which takes most of its time for many objects. The objects then have no `kind`.
+/// Like `list_in`, for a single kind. With `is_raw`, kubectl skips converting the response, which
+/// dominates its run time on large lists. Raw items have no `kind`.
 pub fn list_many(
     target: &Target,
     namespace: Option<&str>,
@@ -104,49 +104,49 @@ pub fn list_all(target: &Target, kind: &str) -> CommandSpec {
     call(target, &["get", kind, "--output", "json"])
 }
 
-/// Lists objects in a single request. `objects` has their kind, and perhaps a selector.
+/// Lists objects in a single request. `objects` is a kind, optionally followed by a selector.
 pub(crate) fn list_at_once(target: &Target, objects: &[&str]) -> CommandSpec {
     call(target, &[&["get"], objects, &["--chunk-size=0", "--output", "json"]].concat())
 }
 
-/// Reads the Secrets of the namespace, except for Helm's records, which are large.
+/// Reads the namespace's Secrets, except for Helm release records, which are large.
 pub fn list_secrets(target: &Target) -> CommandSpec {
     let without_records = "type!=helm.sh/release.v1";
     call(target, &["get", "secrets", "--field-selector", without_records, "--output", "json"])
 }
 
-/// Reads the nodes that have this value of a label, or of the field `metadata.name`.
+/// Reads the nodes where `key`, either a label or `metadata.name`, has this value.
 pub fn list_nodes(target: &Target, key: &str, value: &str) -> CommandSpec {
     let flag = if key == "metadata.name" { "--field-selector" } else { "--selector" };
     call(target, &["get", "nodes", flag, &format!("{key}={value}"), "--output", "json"])
 }
 
-/// Reads the Lease that the kubelet of this node renews.
+/// Reads the node's heartbeat Lease.
 pub fn get_node_lease(target: &Target, node: &str) -> CommandSpec {
     let args = ["get", "--ignore-not-found", "--output", "json", &format!("lease/{node}")];
     call_with_flags(target, &["--namespace", "kube-node-lease"], &args)
 }
 
-/// Reads the events of all nodes. Kubernetes keeps them in the namespace `default`.
+/// Reads all node events, which Kubernetes stores in the `default` namespace.
 pub fn list_node_events(target: &Target) -> CommandSpec {
     let args =
         ["get", "events", "--field-selector", "involvedObject.kind=Node", "--output", "json"];
     call_with_flags(target, &["--namespace", "default"], &args)
 }
 
-/// Prints the answer of the API server for this path as it is.
+/// Prints the API server's raw response for this path.
 pub fn get_raw(target: &Target, path: &str) -> CommandSpec {
     call(target, &["get", "--raw", path])
 }
 
-/// The objects in the output of kubectl. `get` prints a List, a single object or nothing; `create`
-/// prints one object after the other.
+/// Returns the objects in kubectl's output. `get` prints a List, a single object or nothing, while
+/// `create` prints a stream of objects.
 pub fn items(reply: &CommandOutput) -> Vec<Value> {
     let documents = serde_json::Deserializer::from_str(&reply.stdout).into_iter::<Value>();
     documents.map_while(Result::ok).flat_map(objects_in).collect()
 }
 
-/// The items of a List, or else the object itself.
+/// Returns the items if the document is a List, otherwise the object itself.
 fn objects_in(document: Value) -> Vec<Value> {
     let Value::Object(mut fields) = document else { return Vec::new() };
     match fields.remove("items") {
@@ -157,25 +157,26 @@ fn objects_in(document: Value) -> Vec<Value> {
 }
 
 /// Whether the JSON output is complete. Empty output counts as complete.
-pub fn is_whole(reply: &CommandOutput) -> bool {
+pub fn is_complete(reply: &CommandOutput) -> bool {
     let mut documents = serde_json::Deserializer::from_str(&reply.stdout).into_iter::<Value>();
     documents.all(|document| document.is_ok())
 }
 
 /// Whether the output of [`list`] or [`list_all`] is usable. Both print a List even if it has no
 /// items.
-pub fn is_whole_list(reply: &CommandOutput) -> bool {
-    reply.success() && !reply.stdout.trim().is_empty() && is_whole(reply)
+pub fn is_complete_list(reply: &CommandOutput) -> bool {
+    reply.success() && !reply.stdout.trim().is_empty() && is_complete(reply)
 }
 
 // Creating and applying objects
 
-/// Creates objects one by one and prints those that it created. Existing objects stay unchanged.
+/// Creates objects one by one and prints the ones it created. Existing objects are left unchanged.
 pub fn create(target: &Target, kind: Kind, manifest: Vec<StdinPart>) -> Op {
     Op::on_objects(create_any(target, manifest), &["create"], &[kind])
 }
 
-/// Like [`create`], for objects that no plan lists: the Lease, the journal and access reviews.
+/// Like [`create`], for objects that never appear in a plan: the Lease, the journal and access
+/// reviews.
 pub(crate) fn create_any(target: &Target, manifest: Vec<StdinPart>) -> CommandSpec {
     call(target, &["create", "--validate=false", "--filename", "-", "--output", "json"])
         .with_stdin(manifest)
@@ -189,16 +190,16 @@ pub(crate) fn replace(target: &Target, manifest: &Value) -> CommandSpec {
 }
 
 /// Creates or updates mqctl's own objects with server-side apply. The manifest may contain secrets,
-/// so it is passed on standard input. The command also overwrites fields that `create` or another
-/// program has set, so `objects` must name everything in the manifest.
+/// so it's passed on stdin. This also overwrites fields set by `create` or another program, so
+/// `objects` must list everything in the manifest.
 pub fn apply(target: &Target, objects: &[ObjectName], manifest: Vec<StdinPart>) -> Op {
     let kinds: Vec<Kind> = objects.iter().map(|object| object.kind).collect();
     Op::on_objects(apply_as("mqctl", target, manifest), &["create", "patch"], &kinds)
         .affecting(target, objects)
 }
 
-/// Creates the namespace of the release. That needs a permission in the whole cluster, which mqctl
-/// checks separately.
+/// Creates the release's namespace. This requires a cluster-wide permission, which mqctl checks
+/// separately.
 pub fn create_namespace(target: &Target) -> Op {
     let manifest = vec![StdinPart::Text(namespace(target).to_string())];
     Op::unchecked(apply_as("mqctl", target, manifest))
@@ -209,14 +210,14 @@ pub fn namespace(target: &Target) -> Value {
     json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": target.namespace}})
 }
 
-/// Applies a manifest under the name of this field manager.
+/// Applies a manifest as the given field manager.
 pub(super) fn apply_as(manager: &str, target: &Target, manifest: Vec<StdinPart>) -> CommandSpec {
     let flags = ["--field-manager", manager, "--filename", "-", "--output", "name"];
     call(target, &[&FORCED_APPLY[..], &flags].concat()).with_stdin(manifest)
 }
 
-/// Makes Helm the manager of every field in these objects, so that the next `helm upgrade` meets no
-/// conflict. `manifest` is the JSON of one object or of a List.
+/// Makes Helm the manager of every field in these objects, so that the next `helm upgrade` doesn't
+/// hit a conflict. `manifest` is a single object or a List, as JSON.
 pub fn reclaim_fields(target: &Target, manifest: String) -> Op {
     let objects = objects_in(serde_json::from_str(&manifest).unwrap_or_default());
     let kinds: Vec<Kind> = objects.iter().filter_map(Kind::of).collect();
@@ -226,10 +227,10 @@ pub fn reclaim_fields(target: &Target, manifest: String) -> Op {
     Op::on_objects(apply, &["create", "patch"], &kinds)
 }
 
-/// Checks whether the API server would accept these objects from Helm. It changes nothing.
+/// Checks whether the API server would accept these objects from Helm, without changing anything.
 ///
-/// The API server reports only the first of two problems: fields that other programs manage, unless
-/// `forced` is set, and then invalid fields.
+/// The API server stops at the first kind of problem: field manager conflicts (unless `forced` is
+/// set), then invalid fields.
 pub fn dry_run_apply(target: &Target, objects: Vec<StdinPart>, forced: bool) -> CommandSpec {
     let force = format!("--force-conflicts={forced}");
     let mut args = vec!["apply", "--server-side", "--dry-run=server", &force];
@@ -237,8 +238,8 @@ pub fn dry_run_apply(target: &Target, objects: Vec<StdinPart>, forced: bool) -> 
     call(target, &args).with_stdin(objects)
 }
 
-/// Prints the name of each object that the API server would accept in place of the existing one. It
-/// changes nothing.
+/// Prints the name of each object that the API server would accept as a replacement, without
+/// changing anything.
 pub fn dry_run_replace(target: &Target, objects: &str) -> CommandSpec {
     call(target, &["replace", "--dry-run=server", "--filename", "-", "--output", "name"])
         .with_stdin(vec![StdinPart::Text(objects.to_owned())])
@@ -246,7 +247,7 @@ pub fn dry_run_replace(target: &Target, objects: &str) -> CommandSpec {
 
 // Changing fields
 
-/// Replaces all ports of a Service. Ports that stay keep their node ports.
+/// Replaces a Service's ports. Any that remain keep their node ports.
 pub fn set_ports(target: &Target, service: &str, ports: &Value) -> Op {
     patch_service(target, service, &json!({"spec": {"ports": ports}}))
         .affecting(target, &[Kind::Service.named(service)])
@@ -259,7 +260,8 @@ pub(super) fn patch_service(target: &Target, service: &str, patch: &Value) -> Op
     patching(Kind::Service, call(target, &args))
 }
 
-/// Requests larger volumes. If `dry_run` is set, the API server only checks whether they may grow.
+/// Requests larger volumes. With `dry_run`, the API server only checks whether they can be
+/// expanded.
 pub fn resize_claims(target: &Target, claims: &[&str], size: &str, dry_run: bool) -> Op {
     let patch = json!({"spec": {"resources": {"requests": {"storage": size}}}}).to_string();
     let mut flags = vec!["--patch", &patch];
@@ -274,7 +276,7 @@ pub(super) fn patch_claims(target: &Target, claims: &[&str], flags: &[&str]) -> 
     patching(Kind::PersistentVolumeClaim, call(target, &args))
 }
 
-/// Changes some keys of a Secret. The patch is passed on standard input.
+/// Updates keys in a Secret. The patch is passed on stdin to keep it out of the argument list.
 pub fn patch_secret(target: &Target, secret: &str, patch: StdinPart) -> Op {
     let args = ["patch", "secret", secret, "--type", "merge", "--patch-file", "/dev/stdin"];
     patching_secret(target, secret, call(target, &args).with_stdin(vec![patch]))
@@ -284,14 +286,14 @@ fn patching_secret(target: &Target, secret: &str, command: CommandSpec) -> Op {
     patching(Kind::Secret, command).affecting(target, &[Kind::Secret.named(secret)])
 }
 
-/// The operation of a `kubectl patch`, `annotate` or `label`. All three need the same permission.
+/// Wraps a `kubectl patch`, `annotate` or `label` command. All three require the same permission.
 pub(super) fn patching(kind: Kind, command: CommandSpec) -> Op {
     Op::on_objects(command, &["patch"], &[kind])
 }
 
 // Annotations
 
-/// Tells the preStop hook of every pod that all brokers are being stopped, so that no hook waits
+/// Tells every pod's preStop hook that all brokers are being stopped, so that none of them waits
 /// for a quorum.
 pub fn announce_full_stop(target: &Target) -> Op {
     annotate_pods(target, &["--overwrite", &format!("{STOPPING}=true")])
@@ -309,7 +311,7 @@ pub(super) fn annotate_pods(target: &Target, change: &[&str]) -> Op {
 }
 
 /// Records on mqctl's Secret which image tag has booted on the volumes.
-pub fn note_boot(target: &Target, secret: &str, tag: &str) -> Op {
+pub fn record_boot(target: &Target, secret: &str, tag: &str) -> Op {
     annotate_secret(target, secret, BOOTED_TAG, tag)
 }
 
@@ -332,12 +334,13 @@ pub fn remove_annotation(target: &Target, secret: &str, key: &str) -> Op {
 ///
 /// # Panics
 /// An object is a pod or a StatefulSet. Only the operations may delete those.
-#[expect(clippy::disallowed_methods, reason = "no broker is among the objects")]
+#[expect(clippy::disallowed_methods, reason = "none of these objects runs a broker")]
 pub fn delete(target: &Target, objects: &[ObjectName]) -> Op {
     let runs_brokers = |object: &ObjectName| matches!(object.kind, Kind::Pod | Kind::StatefulSet);
     assert!(!objects.iter().any(runs_brokers), "only an operation may delete brokers");
 
-    // Kubernetes creates the claims of brokers, and only their names tie them to the StatefulSet.
+    // Skip the owner check for broker PVCs. Kubernetes creates them, and only their names tie them
+    // to the StatefulSet.
     let mut with_owner = objects.to_vec();
     with_owner.retain(|object| object.kind != Kind::PersistentVolumeClaim);
     delete_any(target, objects).affecting(target, &with_owner)
@@ -357,13 +360,13 @@ pub(crate) fn delete_any(target: &Target, objects: &[ObjectName]) -> Op {
 
 // Programs and ports in pods
 
-/// Runs a program in a broker's container. `timeout` ends it there, because a CLI that hangs
-/// outlives kubectl, and a few of them have caused brokers to be OOM-killed.
+/// Runs a program in a broker container. It's wrapped in `timeout` because a hung CLI outlives
+/// kubectl, and a few of those have been enough to get brokers OOM-killed.
 pub fn exec(target: &Target, pod: &str, words: &[&str]) -> Op {
     exec_within(target, pod, words, Duration::from_secs(60))
 }
 
-/// Enables a feature flag in the whole cluster, or `all` stable ones. A flag that migrates data can
+/// Enables a feature flag, or `all` stable ones, across the cluster. A flag that migrates data can
 /// take minutes.
 pub fn enable_feature_flag(target: &Target, flag: &str, limit: Duration) -> Op {
     let words = ["rabbitmqctl", "-q", "enable_feature_flag", flag];
@@ -378,12 +381,12 @@ fn exec_within(target: &Target, pod: &str, words: &[&str], limit: Duration) -> O
     Op::in_pod(call(target, &args)).with_timeout(limit + Duration::from_secs(10))
 }
 
-/// Starts a program that does nothing, to see whether the pod's node answers.
+/// Runs `true` to check whether the pod's node responds.
 pub(crate) fn exec_nothing(target: &Target, pod: &str) -> CommandSpec {
     call(target, &["exec", pod, "--container", &target.container, "--", "true"])
 }
 
-/// Runs a shell script in a container. `timeout` ends it there if it hangs, as in [`exec`].
+/// Runs a shell script in a container, wrapped in `timeout` as in [`exec`].
 pub fn exec_script(
     target: &Target,
     pod: &str,
@@ -395,8 +398,8 @@ pub fn exec_script(
     call(target, &args).with_stdin(script).with_timeout(Duration::from_secs(60))
 }
 
-/// Runs a program in a broker's container, and passes it this input. The program must limit its own
-/// time.
+/// Runs a program in a broker container with `input` on stdin. The program must enforce its own
+/// timeout.
 pub(crate) fn exec_with_input(
     target: &Target,
     pod: &str,
@@ -408,7 +411,7 @@ pub(crate) fn exec_with_input(
     call(target, &args).with_stdin(input)
 }
 
-/// Forwards a free port of 127.0.0.1 to a port of the pod.
+/// Forwards a free port on 127.0.0.1 to a port on the pod.
 pub fn port_forward(target: &Target, pod: &str, port: u16) -> CommandSpec {
     let pod = format!("pod/{pod}");
     call(target, &["port-forward", "--address", "127.0.0.1", &pod, &format!(":{port}")])
@@ -421,11 +424,11 @@ pub fn forwarded_port(line: &str) -> Option<u16> {
 
 // Logs
 
-/// Reads the last lines of every broker's log, or all lines if `lines` is `None`. One kubectl
-/// process reads all pods, and each line begins with `[pod/NAME/CONTAINER] `.
+/// Reads the tail of every broker's log, or all of it if `lines` is `None`. One kubectl process
+/// reads all pods, and each line starts with `[pod/NAME/CONTAINER] `.
 ///
-/// The command selects the brokers' pods only. If it also selected a pod without such a container,
-/// for example that of a Job, kubectl would print no line of any pod.
+/// Only broker pods are selected. If the selector matched a pod without this container, such as a
+/// Job's, kubectl would print nothing at all.
 pub fn logs(target: &Target, lines: Option<u32>) -> CommandSpec {
     let tail = lines.map_or(-1, i64::from).to_string();
     let mut args = vec!["logs", "--selector", &target.broker_selector];
@@ -458,14 +461,14 @@ pub fn reader_logs(target: &Target) -> CommandSpec {
     call(target, &["logs", "--selector", &selector, "--prefix", "--ignore-errors", "--tail", "-1"])
 }
 
-/// The lines of one container from the output of [`logs`], without their prefixes.
+/// Extracts one container's lines from the output of [`logs`], without their prefixes.
 pub fn container_lines(logs: &str, pod: &str, container: &str) -> String {
     let prefix = format!("[pod/{pod}/{container}] ");
     let lines: Vec<&str> = logs.lines().filter_map(|line| line.strip_prefix(&prefix)).collect();
     lines.join("\n")
 }
 
-/// The pod whose log is read, and which of its lines.
+/// Which pod's log to read, and how much of it.
 pub struct LogQuery<'a> {
     pub target: &'a Target,
     pub pod: &'a str,
@@ -475,8 +478,8 @@ pub struct LogQuery<'a> {
     pub tail: Option<u32>,
 }
 
-/// Reads the log of one broker with the kubelet's timestamps. After an interruption, it continues
-/// at `resume_at` (RFC 3339) and ignores `since` and `tail`.
+/// Reads one broker's log with kubelet timestamps. After an interruption, it resumes at `resume_at`
+/// (RFC 3339) and ignores `since` and `tail`.
 pub fn log(query: &LogQuery<'_>, resume_at: Option<&str>) -> CommandSpec {
     let target = query.target;
     let mut command =
@@ -530,7 +533,7 @@ pub(crate) mod tests {
         assert_eq!(
             items(&reply(0, "{\"kind\":\"Pod\"}\n{\"kind\":\"Pod\"}\n", "")).len(),
             2,
-            "as `create` prints"
+            "`create` prints a stream of objects"
         );
         assert_eq!(items(&reply(0, "", "")).len(), 0);
     }

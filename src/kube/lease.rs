@@ -1,5 +1,5 @@
-//! Kubectl commands for the Lease of a release. Each command changes the Lease only if it is still
-//! the expected one, and fails otherwise.
+//! The kubectl commands for a release's Lease. Each one fails unless the Lease is still in the
+//! expected state.
 
 use std::fmt;
 use std::time::Duration;
@@ -16,30 +16,30 @@ use crate::system::machine::{self, ProcessIdentity};
 use crate::system::process::{CommandSpec, StdinPart};
 use crate::text::mqctl;
 
-/// The duration of a Lease. If the holder does not renew it for so long, the holder is considered
-/// dead.
+/// A holder that doesn't renew the Lease within this time is considered dead.
 pub const LEASE_DURATION: Duration = Duration::from_secs(45);
 
-/// Anyone in the namespace can write a Lease, and mqctl waits for as long as it lasts.
-const LONGEST_DURATION: Duration = Duration::from_secs(120);
+/// The duration is capped, because anyone in the namespace can write a Lease and mqctl waits for it
+/// to expire.
+const MAX_DURATION: Duration = Duration::from_secs(120);
 
-/// How far the clocks of two computers may differ.
+/// The clock skew to allow between machines.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(75);
 
-/// The time limit of each command. No command waits for anything, and a command that hangs must not
+/// The timeout for each command. None of them has anything to wait for, and a hung command must not
 /// outlast the Lease.
-const LIMIT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 // The annotations that identify the holder's process.
 const MACHINE: &str = "mqctl/machine";
 const PID: &str = "mqctl/pid";
 const STARTED: &str = "mqctl/started";
 
-/// Which process changes a release, and since when.
+/// Which process is changing a release, and since when.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(from = "LeaseObject")]
 pub struct Lease {
-    /// A description for people, such as `ci@runner-1 (pid 77, upgrade)`.
+    /// A human-readable description, such as `ci@runner-1 (pid 77, upgrade)`.
     pub holder: String,
     pub process: ProcessIdentity,
     /// RFC 3339 with microseconds, as the API server prints it.
@@ -49,7 +49,7 @@ pub struct Lease {
     pub uid: String,
     /// Empty if the Lease has not been created yet.
     pub resource_version: String,
-    /// The holder is dead, or has not renewed the Lease for too long.
+    /// Whether the holder died or failed to renew the Lease in time.
     pub is_expired: bool,
 }
 
@@ -79,9 +79,9 @@ impl From<LeaseObject> for Lease {
         };
         Self {
             renewed: spec.renew_time,
-            duration: spec.lease_duration_seconds.map_or(LEASE_DURATION, |seconds| {
-                Duration::from_secs(seconds).min(LONGEST_DURATION)
-            }),
+            duration: spec
+                .lease_duration_seconds
+                .map_or(LEASE_DURATION, |seconds| Duration::from_secs(seconds).min(MAX_DURATION)),
             uid: metadata.uid,
             resource_version: metadata.resource_version,
             ..Self::new(spec.holder_identity, process, spec.acquire_time)
@@ -102,8 +102,9 @@ impl fmt::Display for Lease {
 }
 
 impl Lease {
-    /// Whether the process that acquired the Lease is known to be done with it. This process leaves
-    /// its own Lease behind if it plans again after it has taken over that of a dead one.
+    /// Whether the process that acquired the Lease is known to be done with it. That includes the
+    /// current process, which leaves its own Lease behind when it replans after taking over from a
+    /// dead holder.
     pub(crate) fn has_no_holder(&self) -> bool {
         machine::has_exited(&self.process) || machine::is_current(&self.process)
     }
@@ -113,7 +114,7 @@ impl Lease {
         self.process.pid.is_empty()
     }
 
-    /// Returns a Lease that is to be created now.
+    /// Returns a new Lease, acquired at `now`.
     pub fn new(holder: String, process: ProcessIdentity, now: String) -> Self {
         Self {
             holder,
@@ -127,8 +128,8 @@ impl Lease {
         }
     }
 
-    /// Whether the holder has stopped renewing the Lease. This trusts the
-    /// clock of another computer, so it is for reports only, and never permits a takeover.
+    /// Whether the holder has stopped renewing the Lease. This relies on another machine's clock,
+    /// so it's only for reporting and must never justify a takeover.
     pub(crate) fn is_stale(&self, now: jiff::Timestamp) -> bool {
         let Ok(renewed) = self.renewed.parse::<jiff::Timestamp>() else { return false };
         let age = Duration::try_from(now.duration_since(renewed)).unwrap_or_default();
@@ -160,19 +161,19 @@ impl Lease {
         object
     }
 
-    /// Returns the error for another mqctl process that wants to change the release now.
+    /// Returns the error for trying to change the release while this Lease is held.
     pub fn held_error(&self, release: &str, profile: &str) -> Failure {
         let text = format!("another mqctl process is changing `{release}`: {self}");
         Failure::new(ErrorKind::TimedOut, text)
-            .hint("run the same command again when it has ended")
-            .hint(mqctl!["abandon", profile].comment("if that process has died or must be stopped"))
+            .hint("wait for it to finish, then run the same command again")
+            .hint(mqctl!["abandon", profile].comment("if that process died or needs to be stopped"))
             .code(ErrorCode::Locked)
     }
 }
 
-/// Creates a Namespace, the Lease and a Secret in this order; each of them is optional.
+/// Creates a Namespace, the Lease and a Secret, in that order. Each is optional.
 ///
-/// If one of them exists already, kubectl reports an error but still creates the others.
+/// If one already exists, kubectl reports an error but still creates the others.
 pub fn create_with(
     target: &Target,
     namespace: Option<Value>,
@@ -183,7 +184,7 @@ pub fn create_with(
         [namespace, lease].into_iter().flatten().map(|object| object.to_string()).collect();
     let comma = if objects.is_empty() || secret.is_empty() { "" } else { "," };
 
-    // The List is put together as text, because the Secret consists of placeholders.
+    // Build the List as a string, because the Secret contains placeholders.
     let start =
         format!(r#"{{"apiVersion":"v1","kind":"List","items":[{}{comma}"#, objects.join(","));
     let mut list = vec![StdinPart::Text(start)];
@@ -192,9 +193,9 @@ pub fn create_with(
     create_any(target, list)
 }
 
-/// Replaces the Lease of another process. Fails if that Lease has changed since mqctl read it.
+/// Replaces another process's Lease. Fails if it has changed since mqctl read it.
 pub fn replace(target: &Target, lease: &Value) -> CommandSpec {
-    kubectl::replace(target, lease).with_timeout(LIMIT)
+    kubectl::replace(target, lease).with_timeout(TIMEOUT)
 }
 
 /// Renews the Lease. Fails if another process has acquired it.
@@ -207,7 +208,7 @@ pub fn renew(target: &Target, name: &str, held: &Lease, now: &str) -> CommandSpe
     .to_string();
 
     call(target, &["patch", "lease", name, "--type", "json", "--patch", &patch, "--output", "json"])
-        .with_timeout(LIMIT)
+        .with_timeout(TIMEOUT)
 }
 
 /// Deletes the Lease. Fails if the Lease has changed since mqctl read it, which `kubectl delete
@@ -223,7 +224,7 @@ pub fn remove(target: &Target, name: &str, held: &Lease) -> CommandSpec {
 
     call(target, &["delete", "--raw", &path, "--filename", "-"])
         .with_stdin(vec![StdinPart::Text(options.to_string())])
-        .with_timeout(LIMIT)
+        .with_timeout(TIMEOUT)
 }
 
 #[cfg(test)]
@@ -257,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_the_holder_of_a_lease_of_another_program() {
+    fn reads_the_holder_of_a_foreign_lease() {
         let holder = |spec: Value| Lease::deserialize(&json!({"spec": spec})).unwrap().to_string();
         assert_eq!(holder(json!({"holderIdentity": "controller-7"})), "controller-7");
         assert_eq!(holder(json!({})), "an unknown process");

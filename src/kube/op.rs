@@ -9,9 +9,8 @@ use super::permissions::Permission;
 use super::target::Target;
 use crate::system::process::CommandSpec;
 
-/// A command for a step of a plan. A step takes nothing else, so no command gets into a plan until
-/// its permissions and its effect are stated. The functions that build commands state them: see
-/// [`crate::kube::kubectl`].
+/// A command for a plan step. Steps accept nothing else, so every command in a plan has to declare
+/// its permissions and effect. The command builders do that; see [`crate::kube::kubectl`].
 #[derive(Clone, Debug, PartialEq)]
 pub struct Op {
     command: CommandSpec,
@@ -23,37 +22,39 @@ pub struct Op {
     deleted: Vec<ObjectName>,
 }
 
-/// The pods whose brokers an operation stops, for good or for a restart.
+/// The pods whose brokers an operation stops, either permanently or for a restart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum StoppedPods {
     Named(Vec<String>),
-    /// The pods of a StatefulSet from this ordinal on.
+    /// These pods are replaced one at a time.
+    Rolled(Vec<String>),
+    /// A StatefulSet's pods with this ordinal or higher.
     From {
         stateful_set: String,
         ordinal: u32,
     },
 }
 
-/// The permissions of an operation in the namespace of the release. Reading an object by its name
-/// is not listed, because mqctl has read the objects of the release before it plans.
+/// The permissions that an operation needs in the release's namespace. Getting an object by name
+/// isn't listed, because mqctl has already read the release's objects by the time it plans.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Needs {
     Permissions(Vec<Permission>),
-    /// Helm may create, change or delete any object of the chart.
+    /// Helm may create, change or delete any of the chart's objects.
     AllObjectsOfChart,
 }
 
-/// What an operation does that needs further steps: the operator must not undo it, and Helm runs
-/// hooks around it.
+/// An effect that calls for extra steps, because the operator would undo it or Helm runs hooks
+/// around it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// Neither the operator nor a Helm hook reacts to the operation.
     Isolated,
     ChangesStatefulSet,
     StopsLastBroker,
-    /// Deletes a volume claim that the StatefulSet creates again.
+    /// Deletes a PVC that the StatefulSet then recreates.
     RecreatesClaim,
-    /// Installs or upgrades a Helm release. The standard input of the command contains the values.
+    /// Installs or upgrades a Helm release. The values are on the command's stdin.
     Deploys {
         release: String,
         /// A path or a chart reference.
@@ -82,8 +83,8 @@ impl Op {
         }
     }
 
-    /// An operation that uses each of these verbs on objects of each of these kinds. It changes the
-    /// StatefulSet if that is among the kinds.
+    /// An operation that needs each verb on each kind. It counts as changing the StatefulSet if
+    /// that is one of the kinds.
     pub(crate) fn on_objects(command: CommandSpec, verbs: &[&'static str], kinds: &[Kind]) -> Self {
         let permissions =
             kinds.iter().flat_map(|kind| verbs.iter().map(|verb| kind.permission(verb)));
@@ -102,8 +103,8 @@ impl Op {
         Self::new(command, Needs::Permissions(permissions), Effect::Isolated)
     }
 
-    /// An operation whose permissions are not checked with those of the plan, such as permissions
-    /// in the whole cluster.
+    /// An operation that is exempt from the plan's permission check, such as one that needs
+    /// cluster-wide permissions.
     pub(crate) fn unchecked(command: CommandSpec) -> Self {
         Self::new(command, Needs::Permissions(Vec::new()), Effect::Isolated)
     }
@@ -118,23 +119,30 @@ impl Op {
         Self { effect, ..self }
     }
 
-    /// States that the operation stops the brokers in these pods, so that its plan warns of the
-    /// messages that this can drop.
+    /// Declares that the operation stops the brokers in these pods, so that the plan can warn about
+    /// message loss.
     #[must_use]
     pub(crate) fn stopping(self, pods: &[impl AsRef<str>]) -> Self {
         let names = pods.iter().map(|pod| pod.as_ref().to_owned()).collect();
         Self { stopped: StoppedPods::Named(names), ..self }
     }
 
-    /// Like [`Self::stopping`], for the target's pods from this ordinal on.
+    /// Like [`Self::stopping`], for a rolling restart.
+    #[must_use]
+    pub(crate) fn restarting(self, pods: &[impl AsRef<str>]) -> Self {
+        let names = pods.iter().map(|pod| pod.as_ref().to_owned()).collect();
+        Self { stopped: StoppedPods::Rolled(names), ..self }
+    }
+
+    /// Like [`Self::stopping`], for the target's pods with this ordinal or higher.
     #[must_use]
     pub(crate) fn stopping_from(self, target: &Target, ordinal: u32) -> Self {
         let stateful_set = target.stateful_set.clone();
         Self { stopped: StoppedPods::From { stateful_set, ordinal }, ..self }
     }
 
-    /// States that the operation overwrites, patches or deletes these objects. The engine runs it
-    /// only if each of them is missing, or mqctl has created it for this release.
+    /// Declares that the operation overwrites, patches or deletes these objects. The engine only
+    /// runs it if each one either doesn't exist or was created by mqctl for this release.
     #[must_use]
     pub(crate) fn affecting(self, target: &Target, objects: &[ObjectName]) -> Self {
         let affected = objects.iter().map(|object| Affected {
@@ -145,7 +153,7 @@ impl Op {
         Self { affected: affected.collect(), ..self }
     }
 
-    /// Also accepts objects that Helm or the operator has created for the release.
+    /// Also accepts objects that Helm or the operator created for the release.
     #[must_use]
     pub(crate) fn or_of_chart(mut self) -> Self {
         for affected in &mut self.affected {
@@ -154,7 +162,7 @@ impl Op {
         self
     }
 
-    /// States that the command deletes these objects, and has each as an argument.
+    /// Declares that the command deletes these objects, each passed as its own argument.
     #[must_use]
     pub(crate) fn deleting(self, deleted: Vec<ObjectName>) -> Self {
         Self { deleted, ..self }
@@ -164,8 +172,8 @@ impl Op {
         &self.affected
     }
 
-    /// Takes the matching objects out of a deletion, and returns them. Other operations stay as they
-    /// are.
+    /// Excludes the matching objects from a deletion and returns them. Does nothing for other
+    /// operations.
     pub(crate) fn spare(&mut self, matches: impl Fn(&Affected) -> bool) -> Vec<ObjectName> {
         if self.deleted.is_empty() {
             return Vec::new();
@@ -178,14 +186,20 @@ impl Op {
         spared
     }
 
-    /// Whether a deletion still names an object, such as `pod/prodmq-0`, after [`Self::spare`].
-    pub(crate) fn names_objects(&self) -> bool {
+    /// Whether a deletion still targets an object, such as `pod/prodmq-0`, after [`Self::spare`].
+    pub(crate) fn targets_named_objects(&self) -> bool {
         !self.deleted.is_empty()
+    }
+
+    pub(crate) fn restarts(&self, pod: &str) -> bool {
+        matches!(self.stopped, StoppedPods::Rolled(_)) && self.stops(pod)
     }
 
     pub(crate) fn stops(&self, pod: &str) -> bool {
         match &self.stopped {
-            StoppedPods::Named(names) => names.iter().any(|name| name == pod),
+            StoppedPods::Named(names) | StoppedPods::Rolled(names) => {
+                names.iter().any(|name| name == pod)
+            }
             StoppedPods::From { stateful_set, ordinal } => {
                 let (set, number) = pod.rsplit_once('-').unwrap_or_default();
                 set == stateful_set && number.parse().is_ok_and(|number: u32| number >= *ordinal)
@@ -207,7 +221,7 @@ impl Op {
 }
 
 impl Effect {
-    /// The release that Helm changes. A migration changes another one than that of its plan.
+    /// The release that Helm changes. In a migration, this isn't the plan's own release.
     pub(crate) fn helm_release(&self) -> Option<&str> {
         match self {
             Self::Deploys { release, .. }

@@ -1,4 +1,4 @@
-//! Kubectl commands for the RabbitMQ Cluster Operator and for the RabbitmqCluster of a release.
+//! The kubectl commands for the RabbitMQ Cluster Operator and a release's RabbitmqCluster.
 
 use std::time::Duration;
 
@@ -12,20 +12,20 @@ use super::target::Target;
 use crate::system::digest;
 use crate::system::process::{CommandSpec, StdinPart};
 
-/// The resource, as kubectl takes it.
+/// The resource name to pass to kubectl.
 pub const RESOURCE: &str = "rabbitmqclusters.rabbitmq.com";
 
-/// The manifest that installs the version of the operator that mqctl is tested with.
+/// The install manifest for the operator version that mqctl is tested with.
 pub const MANIFEST: &str =
     "https://github.com/rabbitmq/cluster-operator/releases/download/v2.20.0/cluster-operator.yml";
 
 /// Separates a manifest's path or URL from the expected checksum.
 pub const CHECKSUM_PREFIX: &str = "#sha256=";
 
-/// The label of the operator's Deployment.
+/// Selects the operator's Deployment.
 pub const SELECTOR: &str = "app.kubernetes.io/name=rabbitmq-cluster-operator";
 
-/// The field manager under which the operator writes a RabbitmqCluster back in its own notation.
+/// The field manager that the operator uses when it writes back a normalized RabbitmqCluster.
 pub const FIELD_MANAGER: &str = "manager";
 
 /// Returns the release's RabbitmqCluster as `RESOURCE/NAME`.
@@ -33,13 +33,12 @@ pub fn object(target: &Target) -> String {
     format!("{RESOURCE}/{}", target.release)
 }
 
-/// Returns whether kubectl failed because the cluster lacks the operator's
-/// `CustomResourceDefinition`.
+/// Returns whether kubectl failed because the operator's CRD isn't installed.
 pub fn is_missing(stderr: &str) -> bool {
     stderr.contains("doesn't have a resource type \"rabbitmqclusters")
 }
 
-/// Prints the objects of a manifest from a file or a URL. It changes nothing.
+/// Prints the objects in a manifest file or URL, without changing anything.
 pub fn read_manifest(target: &Target, manifest: &str) -> CommandSpec {
     let mut args = vec!["create", "--dry-run=client", "--validate=false"];
     args.extend(["--filename", manifest, "--output", "json"]);
@@ -51,7 +50,7 @@ pub fn checksum(objects: &[Value]) -> String {
     digest::sha256_prefix([json!(objects).to_string().as_bytes()], 64)
 }
 
-/// Creates these objects, each in its own namespace. That needs permissions in the whole cluster.
+/// Creates these objects, each in its own namespace. Requires cluster-wide permissions.
 pub fn install(target: &Target, objects: &[Value]) -> Op {
     let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
 
@@ -63,7 +62,7 @@ pub fn install(target: &Target, objects: &[Value]) -> Op {
     Op::unchecked(apply)
 }
 
-/// Waits until the operator runs. That needs permissions in the whole cluster.
+/// Waits until the operator is running. Requires cluster-wide permissions.
 pub fn wait_until_available(target: &Target, limit: Duration) -> Op {
     let timeout = format!("--timeout={}s", limit.as_secs());
     let mut args = vec!["wait", "deployment", "--all-namespaces", "--selector", SELECTOR];
@@ -86,8 +85,8 @@ pub fn pause(target: &Target) -> Op {
     patching(Kind::RabbitmqCluster, call(target, &args))
 }
 
-/// Waits up to 10 seconds until the operator has seen [`pause`]. A reconciliation that began
-/// earlier has ended by then.
+/// Waits up to 10 seconds for the operator to notice [`pause`]. By then, any reconciliation that
+/// was in flight has finished.
 pub fn wait_until_paused(target: &Target) -> Op {
     let reason = r#".status.conditions[?(@.type=="NoWarnings")].reason"#;
     let condition = format!("--for=jsonpath={{{reason}}}=reconciliation paused");
@@ -101,8 +100,7 @@ pub fn resume(target: &Target) -> Op {
     patching(Kind::RabbitmqCluster, call(target, &args))
 }
 
-/// Removes all owners from these volume claims, so that Kubernetes deletes them with no other
-/// object.
+/// Removes all owner references from these PVCs, so that Kubernetes never garbage-collects them.
 pub fn disown_claims(target: &Target, claims: &[&str]) -> Op {
     let patch = r#"{"metadata":{"ownerReferences":null}}"#;
     patch_claims(target, claims, &["--type", "merge", "--patch", patch])

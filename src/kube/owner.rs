@@ -1,8 +1,8 @@
-//! Who an object in the cluster belongs to, and which owners an operation accepts.
+//! Who owns an object in the cluster, and which owners an operation accepts.
 //!
-//! mqctl derives the names of its objects from the release name, so a team may already use one of
-//! them. Other names come from annotations that anyone in the namespace can edit. A name alone is
-//! therefore no reason to overwrite or delete an object.
+//! mqctl derives its object names from the release name, so a team may already be using one of
+//! them. Other names come from annotations that anyone in the namespace can edit. A matching name
+//! is therefore never enough to justify overwriting or deleting an object.
 
 use std::collections::BTreeMap;
 
@@ -16,12 +16,12 @@ use crate::system::process::{CommandOutput, CommandSpec};
 
 pub(crate) const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 
-/// Who has created an object, according to its metadata.
+/// Who created an object, according to its metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Owner {
-    /// mqctl, for this release if the object names one.
+    /// mqctl, with the release name if the object records one.
     Mqctl(Option<String>),
-    /// Helm or the operator, for this release.
+    /// Helm or the operator, with the release name.
     Chart(String),
     Other,
 }
@@ -33,24 +33,24 @@ impl Owner {
 
         let mut references = metadata["ownerReferences"].as_array().into_iter().flatten();
         let cluster = references.find(|owner| owner["kind"] == rabbitmq_cluster::KIND);
-        let of_operator = cluster.and_then(|owner| owner["name"].as_str());
-        let of_helm = objects::annotation(object, "meta.helm.sh/release-name");
-        let of_helm_2 = label("heritage").and(label("release"));
-        let of_record = label("name").filter(|_| label("owner") == Some("helm"));
-        let of_chart = of_operator.or(of_helm).or(of_helm_2).or(of_record);
+        let operator_release = cluster.and_then(|owner| owner["name"].as_str());
+        let helm_release = objects::annotation(object, "meta.helm.sh/release-name");
+        let helm_2_release = label("heritage").and(label("release"));
+        let record_release = label("name").filter(|_| label("owner") == Some("helm"));
+        let chart_release = operator_release.or(helm_release).or(helm_2_release).or(record_release);
 
-        // Volume claims must not have the usual labels, and a copy of a Secret may have lost them.
+        // PVCs must not carry the usual labels, and a copied Secret may have lost them.
         let is_by_mqctl = match label(MANAGED_BY) {
             Some(manager) => manager == "mqctl",
-            None if of_chart.is_some() => false,
+            None if chart_release.is_some() => false,
             None => has_mqctl_key(&metadata["labels"]) || has_mqctl_key(&metadata["annotations"]),
         };
-        // The Secret of a binding is the application's, whatever its name is.
+        // A binding's Secret belongs to the application, whatever its name.
         if is_by_mqctl && objects::annotation(object, BINDING_OF).is_none() {
             return Self::Mqctl(label(VOLUME_READER_LABEL).or(label(INSTANCE)).map(str::to_owned));
         }
 
-        of_chart.map_or(Self::Other, |release| Self::Chart(release.to_owned()))
+        chart_release.map_or(Self::Other, |release| Self::Chart(release.to_owned()))
     }
 }
 
@@ -63,21 +63,21 @@ fn has_mqctl_key(map: &Value) -> bool {
 pub(crate) struct Affected {
     pub(crate) target: Target,
     pub(crate) object: ObjectName,
-    /// Whether the object may also belong to the chart of the release, and not only to mqctl.
+    /// Whether it's also acceptable for the release's chart, rather than mqctl, to own the object.
     pub(crate) may_be_of_chart: bool,
 }
 
-/// The owners of the objects that mqctl has asked for, by namespace and by a name such as
+/// The owners of the objects that mqctl looked up, keyed by namespace and a name such as
 /// `secret/prodmq`. `None` means that the object doesn't exist.
 #[derive(Clone, Debug, Default)]
 pub struct Owners(BTreeMap<(String, String), Option<Owner>>);
 
 impl Owners {
-    /// Notes the reply to a call of [`kubectl::get`].
+    /// Records the result of a [`kubectl::get`] call.
     pub(crate) fn note(&mut self, target: &Target, get: &CommandSpec, reply: &CommandOutput) {
         let key = |name: String| (target.namespace.clone(), name);
 
-        // kubectl prints the objects that it may read, and an error for each of the others.
+        // kubectl prints the objects it's allowed to read, and an error for each of the rest.
         for argument in &get.args {
             if let Some((_kind, name)) = argument.split_once('/')
                 && !reply.stderr.contains(&format!("\"{name}\""))

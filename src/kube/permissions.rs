@@ -23,7 +23,7 @@ pub fn access_reviews(target: &Target, permissions: &[Permission]) -> CommandSpe
 fn access_review(target: &Target, (verb, group, resource): &Permission) -> Value {
     let (resource, subresource) = resource.split_once('/').unwrap_or((resource, ""));
 
-    // A role may be limited to the objects of one release, as that of the backup CronJob is.
+    // A role may be limited to one release's objects, as the backup CronJob's is.
     let name = match resource {
         _ if matches!(*verb, "list" | "watch") => String::new(),
         "pods" => target.first_pod(),
@@ -70,8 +70,9 @@ struct ReviewStatus {
     allowed: bool,
 }
 
-/// Returns the permissions that the user lacks, such as `create statefulsets`. A review without a
-/// usable answer denies nothing: the call that lacks the permission then fails with its own error.
+/// Returns the permissions that the user is missing, such as `create statefulsets`. An unreadable
+/// review doesn't count as a denial, since the call itself will fail if the permission really is
+/// missing.
 pub fn denied(reply: &CommandOutput) -> Vec<String> {
     let mut denied = Vec::new();
     for review in reviews(reply) {
@@ -93,7 +94,7 @@ fn reviews(reply: &CommandOutput) -> Vec<AccessReview> {
     items(reply).iter().flat_map(objects::read::<AccessReview>).collect()
 }
 
-/// Returns a permission for people, such as `create pods/exec`.
+/// Formats a permission for display, such as `create pods/exec`.
 pub fn describe((verb, _, resource): &Permission) -> String {
     format!("{verb} {resource}")
 }
@@ -105,7 +106,7 @@ mod tests {
 
     #[test]
     fn names_denied_permissions_with_verb_and_resource() {
-        // `kubectl create --output json` prints one object after the other, not a List.
+        // `kubectl create --output json` prints a stream of objects, not a List.
         let answer = r#"
             {"spec":{"resourceAttributes":{"verb":"create","resource":"statefulsets"}},
              "status":{"allowed":false}}

@@ -1,4 +1,5 @@
-//! Kubectl commands of a recovery. They hold pods back, and let brokers start that wait for others.
+//! The kubectl commands used in a recovery to hold pods back and to unblock brokers that are
+//! waiting for their peers.
 
 use serde_json::{Value, json};
 
@@ -9,7 +10,7 @@ use super::target::{INSTANCE, Target};
 use crate::system::process::StdinPart;
 use crate::text::shell;
 
-/// Returns the ConfigMap that makes the start gate of the built-in chart hold these pods back.
+/// Returns the ConfigMap that tells the built-in chart's start gate to hold these pods back.
 pub fn start_gate_config_map(name: &str, target: &Target, pods: &[String]) -> Value {
     json!({
         "apiVersion": "v1",
@@ -22,14 +23,14 @@ pub fn start_gate_config_map(name: &str, target: &Target, pods: &[String]) -> Va
     })
 }
 
-/// Opens the start gate of one pod, which otherwise notices a change of the ConfigMap only after a
-/// minute.
+/// Opens one pod's start gate directly, because it would take a minute to notice a ConfigMap
+/// change.
 pub fn open_start_gate(target: &Target, pod: &str) -> Op {
     Op::in_pod(call(target, &["exec", pod, "--container", "start-gate", "--", "touch", "/tmp/go"]))
 }
 
-/// Checks that the StatefulSet starts at this ordinal. API servers before Kubernetes 1.27 drop the
-/// field; then the command fails, and no pod may start.
+/// Checks that the StatefulSet starts at this ordinal. Before Kubernetes 1.27, the API server drops
+/// the field, in which case this fails and no pod must be started.
 pub fn require_ordinals(target: &Target, set: &str, start: usize) -> Op {
     let condition = format!("--for=jsonpath={{.spec.ordinals.start}}={start}");
     let args = ["wait", &format!("statefulset/{set}"), &condition, "--timeout", "5s"];
@@ -37,33 +38,33 @@ pub fn require_ordinals(target: &Target, set: &str, start: usize) -> Op {
         .with_effect(Effect::Isolated)
 }
 
-/// Sets the update strategy `OnDelete`. An apply cannot do that while another program owns a field
-/// of `rollingUpdate`.
+/// Sets the update strategy to `OnDelete`. An apply can't do that while another manager owns a
+/// `rollingUpdate` field.
 pub fn update_on_delete(target: &Target, set: &str) -> Op {
     let patch = r#"{"spec":{"updateStrategy":{"type":"OnDelete","rollingUpdate":null}}}"#;
     let args = ["patch", "statefulset", set, "--type", "merge", "--patch", patch];
     patching(Kind::StatefulSet, call(target, &args))
 }
 
-/// Creates the file that makes the broker load its own copy of the metadata at its next start.
-/// Fails if the volume has no data of this broker.
+/// Creates the file that makes the broker load its own copy of the metadata the next time it
+/// starts. Fails if the volume holds no data for this broker.
 pub fn create_force_load_file(target: &Target, pod: &str, base: &str, broker: &str) -> Op {
     run_script(target, pod, force_load_script(base, broker))
 }
 
-/// Removes the file that `create_force_load_file` created, in case no start has used it up.
+/// Removes the file from `create_force_load_file`, in case the broker never consumed it.
 pub fn remove_force_load(target: &Target, pod: &str, base: &str, broker: &str) -> Op {
-    run_script(target, pod, in_data_folder(base, broker, "rm -f \"$dir/force_load\""))
+    run_script(target, pod, in_data_dir(base, broker, "rm -f \"$dir/force_load\""))
 }
 
-/// Makes the headless Service resolve the names of pods that are not ready. Otherwise, brokers that
-/// wait for each other cannot find each other.
+/// Makes the headless Service publish DNS records for unready pods. Without them, brokers that are
+/// waiting for each other can't connect.
 pub fn publish_not_ready_addresses(target: &Target, headless: &str) -> Op {
     kubectl::patch_service(target, headless, &json!({"spec": {"publishNotReadyAddresses": true}}))
 }
 
-/// Sets the first ordinal in a field that mqctl manages. The chart does not set this field, so Helm
-/// would remove it if only Helm managed it.
+/// Sets the start ordinal under mqctl's own field manager. The chart doesn't set this field, so
+/// Helm would remove it if it were the only manager.
 pub fn own_ordinals_field(target: &Target, set: &str, start: usize) -> Op {
     let object = json!({
         "apiVersion": "apps/v1",
@@ -76,8 +77,7 @@ pub fn own_ordinals_field(target: &Target, set: &str, start: usize) -> Op {
     Op::on_objects(apply, &["create", "patch"], &[Kind::StatefulSet])
 }
 
-/// Ends the first process of the container, so that the kubelet restarts the container in the same
-/// pod.
+/// Terminates PID 1, so that the kubelet restarts the container in the same pod.
 pub fn restart_container(target: &Target, pod: &str) -> Op {
     run_script(target, pod, "kill -TERM 1\n".to_owned()).stopping(&[pod])
 }
@@ -86,12 +86,12 @@ fn run_script(target: &Target, pod: &str, script: String) -> Op {
     Op::in_pod(kubectl::exec_script(target, pod, &target.container, vec![StdinPart::Text(script)]))
 }
 
-/// Makes a Khepri broker that waits for a majority continue alone.
+/// Makes a Khepri broker stop waiting for a majority and boot on its own.
 pub fn boot_standalone(target: &Target, pod: &str) -> Op {
     exec(target, pod, &["rabbitmqctl", "force_standalone_khepri_boot"])
 }
 
-/// Makes a broker that has joined again a member of every quorum queue.
+/// Adds a rejoined broker to every quorum queue.
 pub fn grow_queues(target: &Target, pod: &str, broker: &str) -> Op {
     exec(target, pod, &["rabbitmq-queues", "grow", broker, "all"])
 }
@@ -104,8 +104,7 @@ pub fn delete_claim(target: &Target, claim: &str) -> Op {
         .with_effect(Effect::RecreatesClaim)
 }
 
-/// Keeps a `PersistentVolume` when its claim is deleted. That needs a permission in the whole
-/// cluster.
+/// Keeps a `PersistentVolume` when its claim is deleted. Requires a cluster-wide permission.
 pub fn retain_volume(target: &Target, volume: &str) -> Op {
     let patch = r#"{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}"#;
     Op::unchecked(call(target, &["patch", "persistentvolume", volume, "--patch", patch]))
@@ -113,14 +112,14 @@ pub fn retain_volume(target: &Target, volume: &str) -> Op {
 
 // Shell scripts
 
-/// Returns a script that moves the data of a stopped broker to `mqctl-copy-of-POD.N` in `base`.
+/// Returns a script that moves a stopped broker's data to `mqctl-copy-of-POD.N` in `base`.
 pub fn set_data_aside(base: &str, pod: &str) -> String {
     let [base, pod] = [base, pod].map(shell::quote);
     format!("base={base} pod={pod}\n{}", include_str!("set_data_aside.sh"))
 }
 
-/// Returns a script that repairs the damaged files of one `kind` in a broker's folder. The volume
-/// may be the only place where a helper pod can write the program.
+/// Returns a script that repairs one `kind` of damaged file in a broker's data directory. The
+/// escript is written to the volume, which may be the only writable place in a helper pod.
 pub fn repair_file(base: &str, broker: &str, kind: &str) -> String {
     let [base, broker] = [base, broker].map(shell::quote);
     let program = include_str!("repair_file.erl");
@@ -134,17 +133,17 @@ pub fn repair_file(base: &str, broker: &str, kind: &str) -> String {
     )
 }
 
-/// Returns a script that does the same as `rabbitmqctl force_boot` on a stopped broker. It starts
-/// no Erlang VM, which would look for other brokers.
+/// Returns a script that is equivalent to `rabbitmqctl force_boot` on a stopped broker. It avoids
+/// starting an Erlang VM, which would look for other brokers.
 pub fn force_load_script(base: &str, broker: &str) -> String {
-    in_data_folder(base, broker, "[ -e \"$dir/schema.DAT\" ] && touch \"$dir/force_load\"")
+    in_data_dir(base, broker, "[ -e \"$dir/schema.DAT\" ] && touch \"$dir/force_load\"")
 }
 
-/// Returns a script that runs `command` with the broker's data folder in `$dir`. The container's
-/// variables take precedence over `base`, the chart's usual folder, and `broker`, the broker's name
-/// in the evidence. `broker` is needed because some charts do not set the broker's name with a
+/// Returns a script that runs `command` with the broker's data directory in `$dir`. The container's
+/// environment takes precedence over `base` (the chart's usual directory) and `broker` (the name
+/// from the evidence). `broker` is needed because some charts don't set the name through a
 /// variable.
-fn in_data_folder(base: &str, broker: &str, command: &str) -> String {
+fn in_data_dir(base: &str, broker: &str, command: &str) -> String {
     let [base, broker] = [base, broker].map(shell::quote);
     format!(
         "dir=$RABBITMQ_MNESIA_DIR\n\
@@ -154,10 +153,10 @@ fn in_data_folder(base: &str, broker: &str, command: &str) -> String {
     )
 }
 
-/// Returns a script that copies a broker's data folder next to the original. It fails if there is
-/// not enough space. Older copies stay, because they may contain what an earlier force boot
+/// Returns a script that copies a broker's data directory next to the original, or fails if there
+/// isn't enough space. Older copies are kept, because they may hold data that an earlier force boot
 /// deleted.
-pub fn copy_folder(base: &str, broker: &str) -> String {
+pub fn copy_dir(base: &str, broker: &str) -> String {
     let [base, broker] = [base, broker].map(shell::quote);
     format!(
         "set -eu\n\
@@ -168,14 +167,14 @@ pub fn copy_folder(base: &str, broker: &str) -> String {
          set -- $(df -Pk \"$folder\" | tail -n 1)\n\
          has=$4\n\
          if [ \"$needs\" -ge \"$has\" ]; then \
-         echo \"a copy of $folder needs $needs KiB, and $has are free\"; exit 1; fi\n\
+         echo \"a copy of $folder needs $needs KiB, but only $has KiB is free\"; exit 1; fi\n\
          cp -a \"$folder\" \"$copy.new\"\n\
          mv \"$copy.new\" \"$copy.$n\"\n"
     )
 }
 
-/// Returns a script that writes the list of a broker's feature flags, either completely or not at
-/// all. It first keeps a copy of the old file, and fails if there is no old file.
+/// Returns a script that atomically replaces a broker's feature flag list. It backs up the old file
+/// first, and fails if there isn't one.
 pub fn write_feature_flags_script(base: &str, broker: &str, list: &str) -> String {
     let [base, broker] = [base, broker].map(shell::quote);
     format!(
@@ -190,12 +189,15 @@ pub fn write_feature_flags_script(base: &str, broker: &str, list: &str) -> Strin
     )
 }
 
-/// Returns a script that lets a broker of RabbitMQ 3 start again after an interrupted schema
-/// upgrade. At first, it only removes the lock file, so that the upgrade continues or starts again.
-/// If that upgrade fails too, the script restores the copy that RabbitMQ made before the upgrade,
-/// and keeps the failed folder. The file `mqctl-unlocked-NODE` next to the folder records that the
-/// lock file was already removed since the broker last booted. Source: RabbitMQ 3.x,
-/// `rabbit_upgrade.erl`: the copy is complete before the lock file exists.
+/// Returns a script that lets a RabbitMQ 3 broker start again after an interrupted schema upgrade.
+///
+/// The first run only removes the lock file, so that the upgrade resumes or starts over. If that
+/// fails too, the next run restores RabbitMQ's pre-upgrade backup and keeps the failed directory.
+/// The marker `mqctl-unlocked-NODE` next to the data directory records that the lock has already
+/// been removed since the broker last booted.
+///
+/// Source: RabbitMQ 3.x, `rabbit_upgrade.erl`, where the backup is complete before the lock file is
+/// created.
 pub fn remove_upgrade_lock(base: &str, broker: &str) -> String {
     let [base, broker] = [base, broker].map(shell::quote);
     format!(
@@ -207,7 +209,7 @@ pub fn remove_upgrade_lock(base: &str, broker: &str) -> String {
          if ! [ -e \"$tried\" ] || [ \"$folder/rabbit_serial\" -nt \"$tried\" ]; then \
          touch \"$tried\"; rm \"$lock\"; exit 0; fi\n\
          if ! [ -d \"$backup\" ]; then \
-         echo \"the upgrade of $folder failed again, and RabbitMQ made no copy\"; exit 1; fi\n\
+         echo \"the upgrade of $folder failed again, and RabbitMQ left no backup\"; exit 1; fi\n\
          rm -rf \"$copy.new\"\n\
          cp -a \"$backup\" \"$copy.new\"\n\
          rm -f \"$copy.new/schema_upgrade_lock\"\n\

@@ -1,62 +1,64 @@
-%% Repairs one kind of damaged file in the data folder of a broker that cannot start. Runs as an escript in a helper pod.
+%% Repairs one kind of damaged file in the data directory of a broker that can't start. Runs as an
+%% escript in a helper pod.
 %%
-%% It changes only files in which it finds the damage itself, so a repeated call changes nothing. Each original stays in the
-%% folder `mqctl-copy-of-damaged-files` beside the data folder.
+%% It only touches files where it detects the damage itself, so it's safe to run again. The
+%% originals are kept in `mqctl-copy-of-damaged-files`, next to the data directory.
 -module(repair_file).
 
 -export([main/1]).
 
 
 -spec main([string()]) -> ok.
-main([Kind, Folder]) ->
-    filelib:is_dir(Folder) orelse error({no_data_folder, Folder}),
-    repair(Kind, Folder),
+main([Kind, Dir]) ->
+    filelib:is_dir(Dir) orelse error({no_data_dir, Dir}),
+    repair(Kind, Dir),
     ok.
 
 
-repair("queue-log", Folder) ->
-    cut_logs(files("quorum/*/*.wal", Folder), Folder);
-repair("metadata-log", Folder) ->
-    cut_logs(files("coordination/*/*.wal", Folder), Folder);
-repair("segment", Folder) ->
-    [ set_aside(File, Folder) || File <- files("{quorum,coordination}/*/*/*.segment", Folder), first_bytes(File) =/= <<"RASG">> ];
-repair("queue-index", Folder) ->
-    %% The journal of a queue refers to its segments, so all its files go together.
-    Damaged = [ File || File <- files("msg_stores/vhosts/*/queues/*/*.idx", Folder), not is_queue_index(File) ],
-    [ set_aside(Queue, Folder) || Queue <- lists:usort(lists:map(fun filename:dirname/1, Damaged)) ];
-repair("metadata-config", Folder) ->
-    [ write_metadata_config(Names, Folder) || Names <- files("coordination/*/names.dets", Folder) ];
-repair("hints", Folder) ->
-    Tables = files("{quorum,coordination}/*/meta.dets", Folder) ++ files("msg_stores/vhosts/*/recovery.dets", Folder),
-    [ set_aside(File, Folder) || File <- Tables, not is_table(File) ],
-    [ rebuild_names(File, Folder) || File <- files("{quorum,coordination}/*/names.dets", Folder), not is_table(File) ];
-repair("member-list", Folder) ->
-    %% RabbitMQ writes both lists again from Mnesia's schema, but only if both are missing.
-    Lists = files("{cluster_nodes.config,nodes_running_at_shutdown}", Folder),
+repair("queue-log", Dir) ->
+    cut_logs(files("quorum/*/*.wal", Dir), Dir);
+repair("metadata-log", Dir) ->
+    cut_logs(files("coordination/*/*.wal", Dir), Dir);
+repair("segment", Dir) ->
+    [ set_aside(File, Dir) || File <- files("{quorum,coordination}/*/*/*.segment", Dir), first_bytes(File) =/= <<"RASG">> ];
+repair("queue-index", Dir) ->
+    %% A queue's journal refers to its segments, so all of its files have to move together.
+    Damaged = [ File || File <- files("msg_stores/vhosts/*/queues/*/*.idx", Dir), not is_queue_index(File) ],
+    [ set_aside(Queue, Dir) || Queue <- lists:usort(lists:map(fun filename:dirname/1, Damaged)) ];
+repair("metadata-config", Dir) ->
+    [ write_metadata_config(Names, Dir) || Names <- files("coordination/*/names.dets", Dir) ];
+repair("hints", Dir) ->
+    Tables = files("{quorum,coordination}/*/meta.dets", Dir) ++ files("msg_stores/vhosts/*/recovery.dets", Dir),
+    [ set_aside(File, Dir) || File <- Tables, not is_table(File) ],
+    [ rebuild_names(File, Dir) || File <- files("{quorum,coordination}/*/names.dets", Dir), not is_table(File) ];
+repair("member-list", Dir) ->
+    %% RabbitMQ regenerates both lists from the Mnesia schema, but only if both are missing.
+    Lists = files("{cluster_nodes.config,nodes_running_at_shutdown}", Dir),
     IsIntact = length([ File || File <- Lists, has_one_term(File) ]) =:= 2,
-    [ set_aside(File, Folder) || File <- Lists, not IsIntact ];
-repair("feature-flags", Folder) ->
-    File = Folder ++ "-feature_flags",
-    has_one_term(File) orelse replace(File, io_lib:format("~p.~n", [certain_flags(Folder)]), Folder).
+    [ set_aside(File, Dir) || File <- Lists, not IsIntact ];
+repair("feature-flags", Dir) ->
+    File = Dir ++ "-feature_flags",
+    has_one_term(File) orelse replace(File, io_lib:format("~p.~n", [certain_flags(Dir)]), Dir).
 
 
-%% The logs after a damaged one would leave a gap in each queue.
-cut_logs([], _Folder) ->
+%% Any logs after a damaged one are set aside, because replaying them would leave a gap in each
+%% queue.
+cut_logs([], _Dir) ->
     ok;
-cut_logs([File | Later], Folder) ->
+cut_logs([File | Later], Dir) ->
     case intact_bytes(File) of
         all ->
-            cut_logs(Later, Folder);
+            cut_logs(Later, Dir);
         Bytes ->
-            [ set_aside(Next, Folder) || Next <- Later ],
-            cut(File, Bytes, Folder)
+            [ set_aside(Next, Dir) || Next <- Later ],
+            cut(File, Bytes, Dir)
     end.
 
 
-cut(File, 0, Folder) ->
-    set_aside(File, Folder);
-cut(File, Bytes, Folder) ->
-    {ok, _} = file:copy(File, copy_of(File, Folder)),
+cut(File, 0, Dir) ->
+    set_aside(File, Dir);
+cut(File, Bytes, Dir) ->
+    {ok, _} = file:copy(File, copy_of(File, Dir)),
     {ok, Log} = file:open(File, [read, write, raw]),
     {ok, Bytes} = file:position(Log, Bytes),
     ok = file:truncate(Log),
@@ -83,7 +85,7 @@ check_records(Log, Offset, FileBytes) ->
     end.
 
 
-%% The first record of each writer begins with its name, the others with a short reference.
+%% A writer's first record starts with its name, and later ones with a short reference.
 read_record(Log, Offset, FileBytes) ->
     case file:pread(Log, Offset, 5) of
         {ok, <<_:1, 0:1, _:22, NameBytes:16>>} -> read_entry(Log, Offset + 5 + NameBytes, FileBytes);
@@ -121,8 +123,9 @@ has_valid_records(Rest, _StepsLeft) ->
     Rest =:= <<>>.
 
 
-%% The members and all metadata are in the log of the store, and not in this file. Source: rabbitmq/khepri, `khepri_cluster`.
-write_metadata_config(Names, Folder) ->
+%% The members and all metadata live in the store's log, not in this file. Source: rabbitmq/khepri,
+%% `khepri_cluster`.
+write_metadata_config(Names, Dir) ->
     {ok, Table} = dets:open_file(names, [{file, Names}]),
     [{_, Id}] = dets:lookup(Table, rabbitmq_metadata),
     ok = dets:close(Table),
@@ -138,11 +141,12 @@ write_metadata_config(Names, Folder) ->
                machine => {module, khepri_machine, #{store_id => rabbitmq_metadata, member => Member}}
               },
     File = filename:join([filename:dirname(Names), binary_to_list(Id), "config"]),
-    has_one_term(File) orelse replace(File, io_lib:format("~p.~n", [Config]), Folder).
+    has_one_term(File) orelse replace(File, io_lib:format("~p.~n", [Config]), Dir).
 
 
-%% A broker that has run with this image had all flags that it requires. It takes the others from its peers when it starts.
-certain_flags(Folder) ->
+%% A broker that ran this image must have had every flag the image requires. It picks up the rest
+%% from its peers at startup.
+certain_flags(Dir) ->
     Modules = string:lexemes(os:cmd("find / -xdev -name 'rabbit*_ff.beam' 2>/dev/null"), "\n"),
     Modules =/= [] orelse error(no_feature_flags_in_image),
 
@@ -151,12 +155,12 @@ certain_flags(Folder) ->
                     {ok, {_, [{attributes, Attributes}]}} <- [beam_lib:chunks(Module, [attributes])],
                     {rabbit_feature_flag, Flags} <- Attributes,
                     {Name, #{stability := required}} <- Flags ],
-    UsesMnesia = filelib:is_file(filename:join(Folder, "schema.DAT")),
+    UsesMnesia = filelib:is_file(filename:join(Dir, "schema.DAT")),
     lists:usort(Required ++ [ khepri_db || not UsesMnesia ]).
 
 
-files(Pattern, Folder) ->
-    [ filename:join(Folder, File) || File <- filelib:wildcard(Pattern, Folder) ].
+files(Pattern, Dir) ->
+    [ filename:join(Dir, File) || File <- filelib:wildcard(Pattern, Dir) ].
 
 
 first_bytes(File) ->
@@ -169,18 +173,18 @@ first_bytes(File) ->
     end.
 
 
-%% The table has the folder of each Raft member, and each folder has the name of its member. If two have the same name, the
-%% newer one counts. Source: rabbitmq/ra, `ra_directory`.
-rebuild_names(File, Folder) ->
+%% The table maps each Raft member to its directory, and each directory's config records the
+%% member's name. If two share a name, the newer one wins. Source: rabbitmq/ra, `ra_directory`.
+rebuild_names(File, Dir) ->
     Configs = lists:sort([ {filelib:last_modified(Config), Config} || Config <- files("*/config", filename:dirname(File)) ]),
-    New = filename:join(filename:dirname(Folder), "mqctl-repaired-names"),
+    New = filename:join(filename:dirname(Dir), "mqctl-repaired-names"),
     file:delete(New),
 
     {ok, Table} = dets:open_file(names, [{file, New}]),
     [ ok = dets:insert(Table, {Name, Id}) || {_, Config} <- Configs, {ok, [#{id := {Name, _}, uid := Id}]} <- [file:consult(Config)] ],
     ok = dets:close(Table),
 
-    {ok, _} = file:copy(File, copy_of(File, Folder)),
+    {ok, _} = file:copy(File, copy_of(File, Dir)),
     ok = file:rename(New, File).
 
 
@@ -188,7 +192,7 @@ is_table(File) ->
     dets:is_dets_file(File) =:= true andalso can_open(File).
 
 
-%% RabbitMQ itself repairs a table that was only not closed.
+%% RabbitMQ can repair a table on its own if it just wasn't closed cleanly.
 can_open(File) ->
     case dets:open_file(File, [{access, read}]) of
         {ok, Table} -> dets:close(Table) =:= ok;
@@ -204,20 +208,20 @@ has_one_term(File) ->
     end.
 
 
-set_aside(File, Folder) ->
-    ok = file:rename(File, copy_of(File, Folder)).
+set_aside(File, Dir) ->
+    ok = file:rename(File, copy_of(File, Dir)).
 
 
-%% The file has its old or its new content at every moment.
-replace(File, Content, Folder) ->
-    {ok, _} = file:copy(File, copy_of(File, Folder)),
-    New = filename:join(filename:dirname(Folder), "mqctl-repaired-file"),
+%% Replaces the file atomically.
+replace(File, Content, Dir) ->
+    {ok, _} = file:copy(File, copy_of(File, Dir)),
+    New = filename:join(filename:dirname(Dir), "mqctl-repaired-file"),
     ok = file:write_file(New, Content, [sync]),
     ok = file:rename(New, File).
 
 
-copy_of(File, Folder) ->
-    Base = filename:dirname(Folder),
+copy_of(File, Dir) ->
+    Base = filename:dirname(Dir),
     Time = integer_to_list(erlang:system_time(second)),
     Copy = filename:join([Base, "mqctl-copy-of-damaged-files", Time, string:prefix(File, Base ++ "/")]),
     ok = filelib:ensure_dir(Copy),

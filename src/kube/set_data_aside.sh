@@ -1,10 +1,10 @@
 # shellcheck shell=sh disable=SC2154
-# Moves all files of one broker into a new folder on the same volume, so that it starts without data.
-# mqctl defines `base`, the folder of the brokers' folders, and `pod` before this script.
+# Moves all of a broker's files into a new directory on the same volume, so that it starts empty. mqctl prepends `base` (the parent of the
+# data directories) and `pod` to this script.
 set -eu
 
-# No broker has ever started on a blank volume, so the folder is missing and there is nothing to move.
-# But if the broker's files are somewhere else, `base` is wrong, and `cd` must fail.
+# On a blank volume, the directory doesn't exist yet and there is nothing to move. But if the broker's files are somewhere else, `base` is
+# wrong and `cd` must fail.
 if [ ! -d "$base" ]; then
   elsewhere=$(find "$(dirname "$base")" -name lost+found -prune -o -name "*@$pod*" -print)
   [ -n "$elsewhere" ] || exit 0

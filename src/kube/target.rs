@@ -8,11 +8,11 @@ use serde_json::{Value, json};
 
 use crate::text::Command;
 
-/// The label of the objects that mqctl creates itself. Its value is the release name.
+/// The label on objects that mqctl creates itself. Its value is the release name.
 pub const INSTANCE: &str = "app.kubernetes.io/instance";
 
-/// The cluster, the namespace and the release that a run works on. They are determined at the start
-/// and passed to every child process.
+/// The cluster, namespace and release that a run operates on. They're resolved at startup and
+/// passed to every child process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Target {
@@ -22,36 +22,35 @@ pub struct Target {
     pub context: Option<String>,
     pub namespace: String,
     pub release: String,
-    /// The name of the StatefulSet. It depends on the chart.
+    /// The StatefulSet name, which depends on the chart.
     #[serde(skip)]
     pub stateful_set: String,
-    /// The key of the label that the chart gives all its objects. The value of the label is the
-    /// release name.
+    /// The label key that the chart puts on all its objects, with the release name as the value.
     #[serde(skip)]
     pub label: String,
-    /// The label selector for the broker pods. It may select other pods of the release if the pod
-    /// labels of the chart are unknown.
+    /// The label selector for the broker pods. It may match other pods in the release if the
+    /// chart's pod labels are unknown.
     #[serde(skip)]
     pub broker_selector: String,
-    /// The name of the broker container. It depends on the chart.
+    /// The broker container name, which depends on the chart.
     #[serde(skip)]
     pub container: String,
-    /// Whether the RabbitMQ Cluster Operator creates the StatefulSet, from a RabbitmqCluster with
-    /// the release's name.
+    /// Whether the RabbitMQ Cluster Operator creates the StatefulSet from a RabbitmqCluster named
+    /// after the release.
     #[serde(skip)]
     pub has_operator: bool,
     #[serde(skip)]
     pub origin: Origin,
 }
 
-/// From where mqctl knows a release.
+/// How mqctl learned about a release.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Origin {
     #[default]
     Profile,
-    /// From objects in the cluster that Helm has installed.
+    /// From objects that Helm installed in the cluster.
     HelmRelease,
-    /// From other objects in the cluster. mqctl never starts Helm for them.
+    /// From other objects in the cluster. mqctl never runs Helm for these.
     Objects,
 }
 
@@ -60,9 +59,9 @@ impl Target {
         self.context.as_deref().unwrap_or("in-cluster")
     }
 
-    /// A kubectl command for the user to paste. The command names the cluster and the
-    /// namespace of this run, so that it works even if the current context changes. kubectl ignores
-    /// the namespace for cluster-wide objects.
+    /// A kubectl command for the user to paste. It specifies this run's cluster and namespace, so
+    /// it still works if the current context changes. kubectl ignores the namespace for
+    /// cluster-wide objects.
     ///
     /// Each argument is one word, and is quoted if necessary.
     pub fn kubectl(&self, arguments: &[&str]) -> Command {
@@ -108,13 +107,13 @@ impl Target {
         format!("{}-0", self.stateful_set)
     }
 
-    /// Returns the label selector for all objects of the chart.
+    /// Returns the label selector for all of the chart's objects.
     pub fn selector(&self) -> String {
         format!("{}={}", self.label, self.release)
     }
 
-    /// Returns whether the broker pods have the release label. The pods of an external chart may
-    /// have other labels, and in a release without a profile other programs may have this one.
+    /// Returns whether the broker pods carry the release label. An external chart may label its
+    /// pods differently, and in a release without a profile, other workloads may share the label.
     pub(crate) fn labels_pods(&self) -> bool {
         self.origin == Origin::Profile
             && self.broker_selector.split(',').any(|label| label == self.selector())
@@ -126,7 +125,7 @@ impl Target {
     }
 
     /// Returns the labels for objects that mqctl creates itself. They include the release label, so
-    /// that `selector` finds these objects together with those of the chart.
+    /// that `selector` matches these objects along with the chart's.
     pub fn own_labels(&self) -> Value {
         let mut labels = json!({INSTANCE: self.release, "app.kubernetes.io/managed-by": "mqctl"});
         labels[&self.label] = self.release.as_str().into();

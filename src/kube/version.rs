@@ -1,4 +1,4 @@
-//! Reads the versions of kubectl and of the cluster.
+//! Reads the kubectl and cluster versions.
 
 use serde::Deserialize;
 
@@ -10,7 +10,7 @@ pub fn version() -> CommandSpec {
     CommandSpec::new(Program::Kubectl, ["version", "--client", "--output", "json"])
 }
 
-/// Reads the versions of kubectl and, if the API server answers, of the cluster.
+/// Reads the kubectl version, and the cluster version if the API server responds.
 pub fn versions(target: &Target) -> CommandSpec {
     call(target, &["version", "--output", "json"])
 }

@@ -1,4 +1,4 @@
-//! Reads that gave no usable answer. What could not be read is unknown, and never absent.
+//! Reads that failed. Anything that couldn't be read is treated as unknown, never as absent.
 
 use schemars::JsonSchema;
 use serde::{Serialize, Serializer};
@@ -10,14 +10,14 @@ use crate::system::process::CommandOutput;
 use crate::text::{Style, Text, text};
 use crate::ui::page::Page;
 
-/// What mqctl has tried to read. `Display` prints the command.
+/// What mqctl tried to read. `Display` prints the command.
 #[derive(Clone, Debug, PartialEq, Eq, Display)]
 pub enum Read {
     #[strum(to_string = "helm list")]
     HelmList,
     #[strum(to_string = "kubectl get secrets")]
     HelmRecords,
-    /// The objects of the release.
+    /// The release's objects.
     #[strum(to_string = "kubectl get")]
     Objects,
     /// Only the ConfigMaps among those objects.
@@ -30,7 +30,7 @@ pub enum Read {
     /// The broker in this pod.
     #[strum(to_string = "kubectl exec {0}")]
     Broker(String),
-    /// Something that no rule depends on, in words.
+    /// A free-form description of a read that no rule depends on.
     #[strum(to_string = "{0}")]
     Other(String),
 }
@@ -41,16 +41,14 @@ impl Serialize for Read {
     }
 }
 
-/// A read that gave no usable answer: it was refused, timed out, or returned an empty, incomplete
-/// or invalid answer.
+/// A read that was denied, timed out, or returned an empty, incomplete or invalid response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct FailedRead {
     /// The command that failed, such as `kubectl exec prodmq-0`.
     #[schemars(with = "String")]
     pub read: Read,
     pub reason: String,
-    /// Suggestions that may let the next read succeed.
-    #[serde(rename = "cures")]
+    /// Suggestions for fixing the failure.
     pub hints: Vec<Text>,
 }
 
@@ -65,21 +63,21 @@ impl FailedRead {
         self
     }
 
-    /// Explains why the output of a command could not be used. If the exit code is 0, the output is
-    /// empty or damaged.
+    /// Explains why a command's output was unusable. If the command succeeded, its output must have
+    /// been empty or malformed.
     pub fn from_reply(read: Read, reply: &CommandOutput) -> Self {
         if !reply.success() {
             let failure = kubectl::from_output(&read.to_string(), reply);
             Self::from_failure(read, failure)
         } else if reply.stdout.trim().is_empty() {
-            Self::new(read, "the answer is empty")
+            Self::new(read, "the response was empty")
         } else {
-            Self::new(read, "the answer is incomplete or damaged")
+            Self::new(read, "the response was incomplete or malformed")
         }
     }
 
-    /// Takes the reason and the suggestions from an error. The name of the read is removed from the
-    /// beginning of its message.
+    /// Takes the reason and hints from an error, stripping the command name from the start of its
+    /// message.
     pub fn from_failure(read: Read, failure: Failure) -> Self {
         let reason = match failure.message.strip_prefix(&format!("`{read}`")) {
             Some(rest) => rest.trim_start_matches([':', ' ']),
@@ -88,7 +86,7 @@ impl FailedRead {
         Self { read, reason: reason.to_owned(), hints: failure.hints }
     }
 
-    /// Takes the reason from any error, and also the suggestions if the error is a [`Failure`].
+    /// Takes the reason from any error, and the hints too if it's a [`Failure`].
     pub fn from_error(read: Read, error: anyhow::Error) -> Self {
         match error.downcast::<Failure>() {
             Ok(failure) => Self::from_failure(read, failure),
@@ -97,8 +95,8 @@ impl FailedRead {
     }
 }
 
-/// One line for each reason, with all reads that failed for this reason, and then the
-/// suggestions. One cause often makes several reads fail.
+/// Lists failed reads and their hints. They're grouped by reason, since one cause often breaks
+/// several reads.
 pub fn page(failed: &[FailedRead]) -> Page {
     let mut groups: Vec<(&FailedRead, Vec<String>)> = Vec::new();
     for read in failed {
@@ -112,7 +110,7 @@ pub fn page(failed: &[FailedRead]) -> Page {
     for (first, reads) in groups {
         page.labeled(
             Style::Warning,
-            "not read:",
+            "read failed:",
             format!("{}: {}", reads.join(", "), first.reason),
         );
         for hint in &first.hints {

@@ -1,5 +1,4 @@
-//! Fetches what a new profile can choose from, and checks the versions of Kubernetes, kubectl and
-//! Helm.
+//! Fetches the choices for a new profile, and checks the Kubernetes, kubectl and Helm versions.
 
 use std::fmt;
 
@@ -12,28 +11,27 @@ use crate::kube::objects;
 use crate::kube::target::Target;
 use crate::system::process::{CommandOutput, CommandRunner};
 
-/// The first version in which `apply --server-side` is not a beta feature.
+/// The version in which `apply --server-side` left beta.
 const OLDEST_KUBECTL: MinorVersion = MinorVersion(1, 22);
-/// The version in `kubeVersion` of the built-in chart.
+/// Matches `kubeVersion` in the built-in chart.
 const OLDEST_KUBERNETES: MinorVersion = MinorVersion(1, 25);
 const OLDEST_HELM: MinorVersion = MinorVersion(3, 8);
 
-/// The namespaces and StorageClasses of the cluster, and what prevents an installation.
+/// The cluster's namespaces and StorageClasses, and anything that would block an install.
 #[derive(Debug, Default)]
 pub struct InstallOptions {
     pub namespaces: Vec<String>,
-    /// `None` if the user may not list them, or the cluster did not answer.
+    /// `None` if the user isn't allowed to list them or the cluster didn't respond.
     pub classes: Option<Vec<StorageClass>>,
-    /// What prevents an installation, as text for messages.
+    /// One message per unmet prerequisite.
     pub missing: Vec<String>,
-    /// Whether Helm and the cluster both answered, so that mqctl can look for an existing release.
+    /// Whether both Helm and the cluster responded, so mqctl can look for an existing release.
     pub complete: bool,
     pub is_reachable: bool,
-    /// The versions of Helm, kubectl and Kubernetes for messages. `None` if one of them is unknown.
+    /// The Helm, kubectl and Kubernetes versions, for display. `None` if any is unknown.
     pub versions: Option<String>,
 }
 
-/// A StorageClass of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StorageClass {
     pub name: String,
@@ -41,8 +39,7 @@ pub struct StorageClass {
 }
 
 impl InstallOptions {
-    /// A message if the cluster lacks the desired StorageClass, or a default one if none is
-    /// desired.
+    /// Returns a message if the desired StorageClass (or the default, for `None`) doesn't exist.
     pub fn missing_class(&self, desired: Option<&str>) -> Option<String> {
         let classes = self.classes.as_ref()?;
         let names: Vec<&str> = classes.iter().map(|class| class.name.as_str()).collect();
@@ -61,8 +58,7 @@ impl InstallOptions {
     }
 }
 
-/// Fetches the options. If the cluster or a program does not answer, `missing` says so, and the
-/// function does not fail.
+/// Never fails. Problems with the cluster or a tool are reported in `missing`.
 pub(crate) fn fetch(tools: &CommandRunner, target: &Target) -> InstallOptions {
     let calls = [
         kubectl::list_all(target, "namespaces,storageclasses,persistentvolumes"),
@@ -94,7 +90,11 @@ fn parse(
         let client = versions.client_version.as_ref();
         let server = versions.server_version.as_ref();
         options.missing.extend(too_old("`kubectl`", client, OLDEST_KUBECTL));
-        options.missing.extend(too_old("the cluster's Kubernetes", server, OLDEST_KUBERNETES));
+        options.missing.extend(too_old(
+            "the cluster's Kubernetes version",
+            server,
+            OLDEST_KUBERNETES,
+        ));
         if let Ok(helm) = helm {
             options.versions = describe_versions(&versions, helm);
         }
@@ -107,8 +107,8 @@ fn parse(
     options
 }
 
-/// Returns the reply if the cluster answered. A refusal to list some kinds of objects counts as an
-/// answer, a refused login does not.
+/// Returns the reply if the cluster responded. Being forbidden to list some kinds counts as a
+/// response, but failing to authenticate doesn't.
 fn require_answer(reply: &Result<CommandOutput>) -> Result<&CommandOutput, String> {
     match reply {
         Ok(reply) if reply.success() || reply.stderr.contains("is forbidden") => Ok(reply),
@@ -133,8 +133,8 @@ fn read_objects(reply: &CommandOutput, options: &mut InstallOptions) {
         }
     }
 
-    // The class of a volume that was created by hand needs no StorageClass.
-    for name in items.iter().filter_map(objects::class_of_available_volume) {
+    // A statically provisioned volume can use a class name that has no StorageClass.
+    for name in items.iter().filter_map(objects::available_volume_class) {
         if classes.iter().all(|class| class.name != name) {
             classes.push(StorageClass { name: name.to_owned(), default: false });
         }
@@ -171,15 +171,15 @@ fn describe_versions(versions: &Versions, helm: &CommandOutput) -> Option<String
     Some(format!("helm {helm}, kubectl {client}, Kubernetes {server}"))
 }
 
-/// The first two numbers of a version, such as 3.19.
+/// A major and minor version, such as 3.19.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct MinorVersion(u64, u64);
 
 impl MinorVersion {
-    /// Parses `v3.19.0+g3d8990f`, and also the output of Helm 2: `Client: v2.17.0+ga690bad`.
+    /// Parses `v3.19.0+g3d8990f` as well as Helm 2's `Client: v2.17.0+ga690bad`.
     fn parse(text: &str) -> Option<Self> {
         let (_, numbers) = text.split_once('v')?;
-        // The Helm of conda-forge prints two `+`, which is no semantic version.
+        // conda-forge's Helm prints two `+` signs, which isn't valid semver.
         let version = Version::parse(numbers.split('+').next()?).ok()?;
         Some(Self(version.major, version.minor))
     }
@@ -209,7 +209,7 @@ mod tests {
         assert_eq!(problems("v1.30.5-gke.1014001", "v4.1.0"), [""; 0]);
         assert_eq!(
             problems("v1.24.9", "v3.8.0"),
-            ["the cluster's Kubernetes is v1.24.9; mqctl needs 1.25 or later"]
+            ["the cluster's Kubernetes version is v1.24.9; mqctl needs 1.25 or later"]
         );
         assert_eq!(
             problems("v1.34.4", "Client: v2.17.0+ga690bad"),

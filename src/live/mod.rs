@@ -1,5 +1,5 @@
-//! A release as it is in the cluster: how mqctl finds it, what it reads, and what a change would do
-//! to it. Nothing here changes the cluster.
+//! Finds a release in the cluster, reads its live state, and previews changes to it. Nothing here
+//! modifies the cluster.
 
 pub use observed::Live;
 pub(crate) use observed::MAX_BROKERS;

@@ -1,4 +1,4 @@
-//! The Kubernetes nodes of the brokers, and what holds up their drain.
+//! The nodes that the brokers run on, and what blocks draining them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,8 @@ use crate::kube::target::Target;
 use crate::kube::{kubectl, objects};
 use crate::system::process::CommandRunner;
 
-/// Returns the nodes of these pods by name. Nodes are cluster-wide, so many users get none.
+/// Returns these pods' nodes, keyed by name. Nodes are cluster-scoped, so many users can't read
+/// them and get an empty map.
 pub(crate) fn fetch(
     tools: &CommandRunner,
     target: &Target,
@@ -38,7 +39,8 @@ pub struct Eviction {
     pub budgets: Vec<DisruptionBudget>,
 }
 
-/// Returns the pods that a drain has yet to evict, as far as the user may read nodes and budgets.
+/// Returns the pods that a drain has yet to evict. Best effort, since the user might not be allowed
+/// to read nodes and budgets.
 pub(crate) fn fetch_evictions(
     tools: &CommandRunner,
     target: &Target,

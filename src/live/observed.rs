@@ -12,12 +12,12 @@ use crate::kube::target::Target;
 use crate::profile::{Profile, Release, record};
 use crate::system::yaml;
 
-/// The size comes from objects that anyone in the namespace can edit, and decides how many names
-/// mqctl asks for and how many processes it starts.
+/// The size needs a cap because it comes from objects that anyone in the namespace can edit, and it
+/// determines how many objects mqctl requests and how many processes it starts.
 pub(crate) const MAX_BROKERS: u32 = 64;
 
 /// # Errors
-/// The StatefulSet of the target has more replicas than mqctl can work with.
+/// The StatefulSet has more replicas than mqctl supports.
 pub(super) fn require_plausible_size(target: &Target, replicas: u32) -> Result<(), Failure> {
     if replicas <= MAX_BROKERS {
         return Ok(());
@@ -31,10 +31,10 @@ pub(super) fn require_plausible_size(target: &Target, replicas: u32) -> Result<(
     Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(show))
 }
 
-/// The complete state of a release, with the number of brokers that it really has.
+/// A release's full state, with its actual broker count.
 ///
-/// A profile may be out of date, or already describe the next change. So only a deploy may take
-/// the size from a profile's [`Release`], and all operations on brokers require this type instead.
+/// A profile may be out of date or already describe the next change, so only a deploy may take the
+/// size from a profile's [`Release`]. All operations on brokers require this type instead.
 /// `Live::observe` reads it from the cluster.
 #[derive(Debug)]
 pub struct Live {
@@ -43,19 +43,19 @@ pub struct Live {
 }
 
 impl Live {
-    /// `desired` only says where the release is, and how large if the cluster has no trace of it.
+    /// `desired` only locates the release. Its size is used only if the cluster has no trace of it.
     pub fn new(desired: &Release, state: ClusterState) -> Self {
         let size = state.size(&desired.profile);
         Self { sized: state.adapt(desired).with_size(size), state }
     }
 
-    /// Like `new`, but also counts the members that someone has scaled away by hand.
+    /// Like `new`, but also counts members that were scaled down by hand.
     pub(super) fn with_all_members(desired: &Release, state: ClusterState) -> Self {
         let size = state.member_count(&desired.profile);
         Self { sized: state.adapt(desired).with_size(size), state }
     }
 
-    /// The release with its real number of brokers, and their names.
+    /// The release with its actual broker count and names.
     pub fn release(&self) -> &Release {
         &self.sized
     }
@@ -68,7 +68,7 @@ impl Live {
         &self.sized.names
     }
 
-    /// The number of brokers, including those that are stopped at the moment.
+    /// The number of brokers, including stopped ones.
     pub(crate) fn size(&self) -> u32 {
         self.sized.profile.replicas
     }
@@ -77,8 +77,8 @@ impl Live {
         self.state
     }
 
-    /// Splits off the objects that a rebuild deletes. What remains is the state that its
-    /// installation will find.
+    /// Splits off the objects that a rebuild deletes, leaving the state that the reinstall will
+    /// see.
     pub(crate) fn take_release(&mut self, rebuild: &Rebuild, tag: &str) -> Self {
         Self { sized: self.sized.clone(), state: self.state.take_objects(rebuild, tag) }
     }
@@ -109,8 +109,8 @@ impl Release {
 }
 
 impl ClusterState {
-    /// The manifest of the StatefulSet, or the copy that an unfinished operation has saved before
-    /// it deleted the StatefulSet.
+    /// The StatefulSet's manifest, or the copy that an unfinished operation saved before deleting
+    /// it.
     pub(crate) fn manifest(&self) -> Option<Value> {
         if let Some(set) = &self.stateful_set {
             return Some(set.manifest.clone());
@@ -119,8 +119,8 @@ impl ClusterState {
         Some(self.journal.stateful_set()?.manifest().clone())
     }
 
-    /// Returns the release as mqctl treats it in this namespace: a rehearsal ignores the settings
-    /// that would reach production, whichever profile the user has.
+    /// Adapts the release to this namespace. A rehearsal ignores settings that would reach
+    /// production, regardless of the user's profile.
     pub(crate) fn adapt(&self, release: &Release) -> Release {
         match &self.secret_annotations.rehearsal_of {
             Some(origin) => release.as_rehearsal_of(origin),
@@ -128,9 +128,10 @@ impl ClusterState {
         }
     }
 
-    /// For `status` and `doctor`, which ask the brokers while they read the objects: the release
-    /// with the names of the brokers that it really has, if `asked` has others. Its profile stays as
-    /// it is, so that the difference shows as drift, unless the release turns out to be a rehearsal.
+    /// Returns the release with its actual broker names, if they differ from `asked`. `status` and
+    /// `doctor` need this because they query the brokers while still reading the objects. The
+    /// profile is left as is so that the difference shows up as drift, unless the release turns out
+    /// to be a rehearsal.
     pub(crate) fn with_real_names(&self, asked: &Release) -> Option<Release> {
         if self.secret_annotations.rehearsal_of.is_some() && asked.profile.rehearsal_of.is_none() {
             return Some(self.adapt(asked));
@@ -143,7 +144,7 @@ impl ClusterState {
         (is_first_answer && names != asked.names).then(|| Release { names, ..asked.clone() })
     }
 
-    /// The number of brokers that the release has while it runs.
+    /// The number of brokers the release has when it's running.
     fn size(&self, profile: &Profile) -> u32 {
         // A recovery changes `replicas` to hold brokers back.
         let recovery = self.journal.recovery.as_ref();
@@ -175,9 +176,9 @@ impl ClusterState {
         replicas
     }
 
-    /// The size, plus the brokers that `kubectl scale` has removed although they still belong to
-    /// the cluster. Runbooks for outages often do that. The profile alone is no evidence of such a
-    /// broker: mqctl must have deployed it, or its volume must exist.
+    /// The size, plus any brokers that `kubectl scale` removed but that are still cluster members.
+    /// Outage runbooks often do that. The profile alone isn't evidence of such a broker: mqctl must
+    /// have deployed it, or its volume must exist.
     pub(super) fn member_count(&self, profile: &Profile) -> u32 {
         let with_volumes = || {
             let claims = profile.names().claims;
@@ -189,7 +190,7 @@ impl ClusterState {
         self.size(profile).max(known.min(profile.replicas))
     }
 
-    /// The `replicas` of the profile that mqctl has deployed last.
+    /// The `replicas` in the last deployed profile.
     fn deployed_size(&self) -> Option<u32> {
         let text = record::decode(self.secret_annotations.profile.as_ref()?)?;
         plausible(yaml::parse_lenient(&text).ok()?["replicas"].as_u64()?)

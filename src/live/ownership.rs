@@ -1,6 +1,5 @@
-//! Finds objects that the chart would create, but that already exist and do not belong to this Helm
-//! release. Helm refuses to adopt them, names only one at a time, and does so only during the
-//! installation.
+//! Finds objects that the chart would create, but that already exist and don't belong to this Helm
+//! release. Helm refuses to adopt them, but only reports them during the install, one at a time.
 //!
 //! Source: helm, pkg/action/validate.go (`checkOwnership`).
 
@@ -16,7 +15,7 @@ use crate::kube::owner::MANAGED_BY;
 use crate::kube::target::Target;
 use crate::system::process::{CommandRunner, StdinPart};
 
-/// The annotations by which Helm recognizes the objects of a release.
+/// The annotations that Helm uses to track ownership.
 const RELEASE: &str = "meta.helm.sh/release-name";
 const NAMESPACE: &str = "meta.helm.sh/release-namespace";
 
@@ -25,11 +24,9 @@ const NAMESPACE: &str = "meta.helm.sh/release-namespace";
 pub(crate) enum Owner {
     /// Created manually or by another program.
     Unmanaged,
-    /// Left over from a deleted release, whose chart keeps the object. Contains the name of that
-    /// release.
+    /// Left over from the named release, which was deleted but whose chart keeps the object.
     DeletedRelease(String),
-    /// Belongs to another release that exists, or to a release in another namespace. Contains its
-    /// name.
+    /// Belongs to the named release, which still exists or is in another namespace.
     OtherRelease(String),
 }
 
@@ -45,21 +42,21 @@ pub(crate) struct ConflictingObject {
 #[derive(Debug, Default)]
 pub(crate) struct Conflicts {
     pub(crate) all: Vec<ConflictingObject>,
-    /// The same objects as the chart defines them, with Helm's ownership metadata for this release;
-    /// a JSON List.
+    /// A JSON List of the same objects as the chart defines them, with Helm's ownership metadata
+    /// for this release.
     pub(crate) desired: String,
-    /// Why the API server refuses to replace the existing objects with those of the chart.
+    /// Why the API server won't replace the existing objects with the chart's.
     pub(crate) rejection: Option<String>,
 }
 
-/// Whether Helm accepts this object as one of the release.
+/// Whether Helm considers this object part of the release.
 pub(crate) fn belongs_to_release(object: &Value, target: &Target) -> bool {
     release_of(object) == Some(&target.release)
         && annotation(object, NAMESPACE) == Some(&target.namespace)
         && object["metadata"]["labels"][MANAGED_BY] == "Helm"
 }
 
-/// The release that Helm's annotation on an object names.
+/// The release name in an object's Helm annotation.
 pub(crate) fn release_of(object: &Value) -> Option<&str> {
     annotation(object, RELEASE)
 }
@@ -71,7 +68,7 @@ pub(crate) fn add_helm_metadata(object: &mut Value, target: &Target) {
     object["metadata"]["annotations"][NAMESPACE] = json!(target.namespace);
 }
 
-/// Looks for existing objects that would conflict with those of the chart.
+/// Finds existing objects that would conflict with the chart's.
 ///
 /// # Errors
 /// Helm or kubectl cannot be started.
@@ -86,7 +83,7 @@ pub(crate) fn fetch_conflicts(
         return Ok(Conflicts::default());
     }
 
-    // Helm itself reports objects that the user may not read or whose kind does not exist.
+    // Leave it to Helm to report forbidden objects and unknown kinds.
     let reply = tools.run(&kubectl::get(target, &names))?;
     let live: Vec<Value> = kubectl::items(&reply)
         .into_iter()
@@ -112,8 +109,8 @@ pub(crate) fn fetch_conflicts(
     Ok(Conflicts { all, desired, rejection })
 }
 
-/// The name for `kubectl get`, or `None` if the object cannot conflict. Helm recreates the objects
-/// of hooks each time, regardless of their owner.
+/// The name for `kubectl get`, or `None` if the object can't conflict. Helm recreates hook objects
+/// every time, whoever owns them.
 fn name_to_check(object: &Value, target: &Target) -> Option<String> {
     let namespace = object["metadata"]["namespace"].as_str();
     let is_elsewhere = namespace.is_some_and(|namespace| namespace != target.namespace);
@@ -127,8 +124,8 @@ fn name_to_check(object: &Value, target: &Target) -> Option<String> {
     Some(format!("{}/{name}", kind.to_lowercase()))
 }
 
-/// An object that remains after its release was deleted still has
-/// the release's name, so mqctl asks Helm whether that release exists.
+/// An object that outlives its release keeps the annotation, so ask Helm whether that release still
+/// exists.
 fn owner(tools: &CommandRunner, target: &Target, object: &Value) -> Result<Owner> {
     let Some(release) = release_of(object).filter(|name| *name != target.release) else {
         return Ok(Owner::Unmanaged);

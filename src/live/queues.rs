@@ -6,7 +6,7 @@ use crate::context::Context;
 use crate::profile::Release;
 use crate::rabbitmq::queues::{self, ClusterQueues};
 
-/// Asks the broker in this pod for all queues. The inner error is the reason why they are unknown.
+/// Lists all queues through the broker in this pod. The inner error says why they couldn't be read.
 pub(crate) fn fetch_queues(
     context: &Context,
     release: &Release,
@@ -17,7 +17,7 @@ pub(crate) fn fetch_queues(
     context.stop_if_interrupted()?;
 
     Ok(queues::read(&reply).and_then(|cluster| match cluster.silent.first() {
-        Some(broker) => Err(format!("`{broker}` did not answer")),
+        Some(broker) => Err(format!("`{broker}` did not respond")),
         None => Ok(cluster),
     }))
 }

@@ -1,4 +1,4 @@
-//! Refusals that commands and operations share, for a release that is not in the state they need.
+//! Shared errors for a release that isn't in the state a command needs.
 
 use super::state::{BrokerPod, BrokerSet, ClusterState, PodState};
 use crate::error::code::ErrorCode;
@@ -11,22 +11,22 @@ pub(crate) fn refusal(code: ErrorCode, message: &str) -> Failure {
     Failure::before_changes(ErrorKind::Mismatch, message).code(code)
 }
 
-/// Refuses to start brokers that a user has stopped by `mqctl stop`: only `mqctl start` does.
+/// Brokers stopped with `mqctl stop` may only be started by `mqctl start`.
 ///
 /// # Errors
-/// The user who stopped them, and when: exit 78, nothing changed.
+/// The release is stopped (exit code 78). The message says by whom and when.
 pub(crate) fn require_started(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
     let Some(stopped) = &state.journal.stop else {
         return Ok(());
     };
-    Err(scaled_to_zero(profile, state, &format!("`{}` is {stopped}", profile.release)))
+    Err(scaled_to_zero(profile, state, &format!("`{}` was {stopped}", profile.release)))
 }
 
-/// Refuses a command that needs a running broker if the StatefulSet has zero replicas, no matter
-/// which program scaled it.
+/// Rejects a command that needs a running broker if the StatefulSet is scaled to zero, no matter
+/// who scaled it.
 ///
 /// # Errors
-/// The user who stopped the brokers, or the command to run first: exit 78, nothing changed.
+/// The release is stopped or scaled to zero (exit code 78). The hint says what to run first.
 pub(crate) fn require_brokers(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
     require_started(profile, state)?;
     if state.stateful_set.as_ref().is_none_or(|set| set.replicas > 0) {
@@ -36,19 +36,19 @@ pub(crate) fn require_brokers(profile: &Profile, state: &ClusterState) -> Result
     if let Some(unfinished) = state.unfinished(profile) {
         return Err(unfinished.refusal());
     }
-    let message = format!("`{}` has zero replicas, so no broker runs", profile.release);
+    let message = format!("`{}` is scaled to zero, so no brokers are running", profile.release);
     Err(scaled_to_zero(profile, state, &message))
 }
 
 fn scaled_to_zero(profile: &Profile, state: &ClusterState, message: &str) -> Failure {
     refusal(ErrorCode::ScaledToZero, message)
-        .hint(state.start_command(profile).comment("then the same command again"))
+        .hint(state.start_command(profile).comment("then try again"))
 }
 
-/// Returns the StatefulSet of a release that is installed and not stopped.
+/// Returns the release's StatefulSet.
 ///
 /// # Errors
-/// The command to run first: exit 78, nothing changed.
+/// The release is stopped or not installed (exit code 78). The hint says what to run first.
 pub(crate) fn require_running_set<'a>(
     release: &Release,
     state: &'a ClusterState,
@@ -76,7 +76,7 @@ pub(crate) fn require_installed<'a>(
     })
 }
 
-/// Returns the first pod that serves clients.
+/// Returns the first ready pod.
 ///
 /// # Errors
 /// The release is stopped or not installed, or no broker is ready.
@@ -95,12 +95,12 @@ pub(crate) fn require_ready_pod<'a>(
         return Err(refusal(ErrorCode::NotInstalled, &message).hint(mqctl!["install", name]));
     }
 
-    let message = format!("no broker of `{release}` is ready");
+    let message = format!("no broker in `{release}` is ready");
     Err(Failure::before_changes(ErrorKind::Unreachable, message).hint(mqctl!["doctor", name]))
 }
 
 /// Refuses to stop a broker because the queues are unknown.
-pub(crate) fn unread_queues(profile: &Profile, reason: &str) -> Failure {
-    let message = format!("cannot read which queues need which broker: {reason}");
+pub(crate) fn unreadable_queues(profile: &Profile, reason: &str) -> Failure {
+    let message = format!("cannot determine which queues depend on which broker: {reason}");
     Failure::before_changes(ErrorKind::Unreachable, message).hint(mqctl!["doctor", profile.name])
 }

@@ -1,10 +1,10 @@
-//! What commands do. An operation turns the live release and the user's wish into a plan, or into
-//! steps of one. Each module imports only from those that follow it in this list, and a test checks
-//! that.
+//! The logic behind the commands. An operation turns the live release and the user's request into a
+//! plan, or part of one. A module may only import from the ones listed after it, which is enforced
+//! by a test.
 //!
 //! - `migration`: moves messages to a second release
 //! - `restore`: replaces a release with a backup
-//! - `reinstall`: what a restore and a rebuild share, and the rebuild
+//! - `reinstall`: rebuilds a release, and holds the code shared with `restore`
 //! - `recovery`: brings brokers and queues back after an outage
 //! - `deploy`: installs and upgrades
 //! - `lifecycle`: stops, starts, restarts and deletes
@@ -14,7 +14,7 @@
 //! - `definitions`: saves, imports and prunes definitions
 //! - `expose`: manages the Service for external clients
 //! - `pending_release`: clears interrupted Helm operations
-//! - `brokers`: the only way to stop, start or replace a broker, with the guards inside
+//! - `brokers`: the only way to stop, start or replace a broker, with safety checks built in
 
 pub mod backup;
 pub mod brokers;

@@ -1,11 +1,12 @@
-//! A release whose last Helm operation never ended: Helm was killed, or still runs.
+//! Handles a release whose last Helm operation never finished, because Helm was killed or is still
+//! running.
 
 use std::time::Duration;
 
 use anyhow::Result;
 use jiff::Timestamp;
 
-use crate::engine::Step;
+use crate::engine::{Step, Verb};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::helm::{self, HelmRelease};
@@ -16,15 +17,15 @@ use crate::operations::brokers::removal;
 use crate::profile::{Profile, Release};
 use crate::text::mqctl;
 
-/// After this time Helm is considered dead, unless the profile gives an installation more time.
-const LONGEST_OPERATION: Duration = Duration::from_secs(600);
+/// Helm is presumed dead after this long, unless the profile's install timeout is longer.
+const MAX_OPERATION: Duration = Duration::from_secs(600);
 
-/// Cleans up after a killed Helm. It leaves the status `pending-…`, and every later Helm command
-/// refuses to change such a release. `removes_brokers` says that the plan scales the StatefulSet
-/// down before this step.
+/// Cleans up after a killed Helm process, which leaves the release in a `pending-…` status that
+/// blocks later Helm commands. Set `removes_brokers` if the plan scales the StatefulSet down before
+/// this step.
 ///
 /// # Errors
-/// The release has to be uninstalled, and Kubernetes would delete its volumes.
+/// Fails if the release has to be uninstalled and Kubernetes would delete its volumes.
 pub(crate) fn clear(state: &Live, removes_brokers: bool) -> Result<Option<Step>, Failure> {
     let target = state.target();
     let Some(release) = state.release.get().filter(|release| release.pending()) else {
@@ -33,43 +34,42 @@ pub(crate) fn clear(state: &Live, removes_brokers: bool) -> Result<Option<Step>,
     let HelmRelease { revision, status, .. } = release;
     let cause = format!("Helm was interrupted at revision {revision} (`{status}`)");
 
-    // A rollback to the old StatefulSet would change the same immutable fields for which it is
-    // being recreated. During a version step, it would start the old version on volumes that the
-    // new one has written. With another number of brokers, it would cut off members, or start
-    // brokers that the cluster has forgotten.
+    // Rolling back isn't always safe. If the StatefulSet is being recreated, it would hit the same
+    // immutable fields. During a version upgrade, it would start the old version on data written by
+    // the new one. If the replica count differs, it would cut off members or start brokers that the
+    // cluster has forgotten.
     let is_rollback_harmful = was_recreating(state)
         || state.image_tag().is_some_and(|tag| state.is_other_series(tag))
         || removes_brokers
         || state.rollback_may_scale;
 
     let step = if release.needs_uninstall() {
-        let detail = format!("{cause}; deletes pods and Services, keeps volumes");
-        removal::uninstall(state, Step::changes("uninstall the release", detail))?
+        let detail = format!("{cause}; deletes pods and Services but keeps the volumes");
+        removal::uninstall(state, Step::changes(Verb::UNINSTALL, "the release", detail))?
     } else if is_rollback_harmful {
         let detail = format!("{cause}; keeps all other objects");
-        Step::changes("delete the Helm release record", detail)
+        Step::changes(Verb::DELETE, "the Helm release record", detail)
             .run(kubectl::delete(target, &[helm::record_name(target, revision)]).or_of_chart())
-            .done("Helm release record deleted")
     } else {
         let detail = format!(
-            "{cause}; to the previous revision; restarts pods that differ from it, keeps volumes"
+            "{cause}; restarts pods that differ from the previous revision, and keeps the volumes"
         );
-        removal::roll_back(state, Step::changes("roll back the release", detail))
-            .done("release rolled back")
+        removal::roll_back(state, Step::changes(Verb::ROLL_BACK, "the release", detail))
     };
     Ok(Some(step))
 }
 
-/// Whether an upgrade was interrupted while it recreated the StatefulSet.
+/// Whether an upgrade was interrupted while recreating the StatefulSet.
 pub(crate) fn was_recreating(state: &ClusterState) -> bool {
     state.journal.saved_stateful_set.is_some()
 }
 
-/// Refuses to continue if a Helm process may still run. It cannot if the mqctl process that has
-/// started it has ended, or if the operation began too long ago.
+/// Refuses to continue if Helm may still be running. That's ruled out if the mqctl process that
+/// started it has exited, or if the operation began too long ago.
 ///
 /// # Errors
-/// Another mqctl process holds the Lease, or Helm may run on its own: exit 75, nothing changed.
+/// Fails with exit code 75, before changing anything, if another mqctl process holds the Lease or
+/// Helm may be running outside mqctl.
 pub(crate) fn require_no_running_helm(
     release: &Release,
     state: &ClusterState,
@@ -88,12 +88,12 @@ pub(crate) fn require_no_running_helm(
     }
 }
 
-/// Whether the operation began too long ago to still run.
+/// Whether the operation began too long ago to still be running.
 fn is_old(release: &HelmRelease, profile: &Profile, now: Timestamp) -> bool {
-    // Without a start time, the release would otherwise stay locked forever.
+    // Treat a missing start time as old, or the release would stay locked forever.
     let Some(begun) = release.started_at() else { return true };
 
-    let longest = LONGEST_OPERATION.max(profile.timeouts.install);
+    let longest = MAX_OPERATION.max(profile.timeouts.install);
     now.as_second() - begun.as_second() > i64::try_from(longest.as_secs()).unwrap_or(i64::MAX)
 }
 
@@ -101,13 +101,13 @@ fn may_still_run(pending: &HelmRelease, release: &Release) -> Failure {
     let HelmRelease { status, revision, updated, .. } = pending;
     let minute = updated.get(..16).unwrap_or(updated);
     let message = format!(
-        "`{}` is {status} since {minute} (revision {revision}): \
-         another Helm process may still be running",
+        "`{}` has been {status} since {minute} (revision {revision}); another Helm process \
+         may still be running",
         release.name()
     );
 
     Failure::before_changes(ErrorKind::TimedOut, message)
-        .hint("run the same command again when Helm has finished")
+        .hint("run the same command again once Helm finishes")
         .hint(mqctl!["abandon", release.profile.name].comment("if Helm is no longer running"))
         .code(ErrorCode::HelmPending)
 }
@@ -137,9 +137,9 @@ mod tests {
 
         let updated = "2026-11-22 12:03:00.157753461 +0100 CET";
         assert!(!old("2026-11-22T11:04:00Z", updated), "a minute");
-        assert!(!old("2026-11-22T11:22:59Z", updated), "the profile lets Helm work for 20 minutes");
+        assert!(!old("2026-11-22T11:22:59Z", updated), "the profile gives Helm 20 minutes");
         assert!(old("2026-11-22T11:23:01Z", updated));
-        assert!(!old("2026-11-22T11:02:00Z", updated), "the clock of Helm's computer is ahead");
+        assert!(!old("2026-11-22T11:02:00Z", updated), "the clock on Helm's machine is ahead");
         assert!(old("2026-11-22T11:04:00Z", "long ago"));
     }
 }

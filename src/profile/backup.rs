@@ -1,4 +1,4 @@
-//! The section `backup`.
+//! The `backup` section.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -16,17 +16,17 @@ const RESTIC_BACKENDS: [&str; 9] =
     ["azure", "b2", "gs", "local", "rclone", "rest", "s3", "sftp", "swift"];
 pub(super) const SCHEDULE: &str = r"^[0-9*/,-]+( [0-9A-Za-z*?/,-]+){4}$";
 
-// The JSON Schema shows the comments of the fields to users.
+// The field comments are user-facing: they end up in the JSON Schema.
 #[derive(Clone, Debug, Default, PartialEq, Eq, JsonSchema)]
 #[schemars(inline, rename_all = "camelCase", deny_unknown_fields)]
 pub struct BackupSettings {
-    /// A folder, relative to the profile, or a restic repository such as `s3:HOST/BUCKET` or
+    /// A directory relative to the profile, or a restic repository such as `s3:HOST/BUCKET` or
     /// `local:PATH`.
     #[schemars(with = "Option<String>", pattern(NOT_BLANK))]
     #[schemars(extend("examples" = ["s3:s3.example.com/backups"]))]
     pub repository: Option<Location>,
 
-    /// Number of backups to keep. Each new backup deletes the older ones beyond it. Default: all.
+    /// Number of backups to keep. Older ones are deleted after each new backup. Default: all.
     #[schemars(range(min = 1, max = 10_000), extend("examples" = [14]))]
     pub keep: Option<u32>,
 
@@ -34,22 +34,22 @@ pub struct BackupSettings {
     #[schemars(with = "Option<bool>", extend("default" = false, "examples" = [true]))]
     pub cold: bool,
 
-    /// When a job in the cluster makes a backup: five fields of cron, in UTC. Needs a restic
-    /// repository on a server, `secret` and `image`.
+    /// When to run the in-cluster backup job, as a five-field cron expression in UTC. Requires a
+    /// remote restic repository, `secret` and `image`.
     #[schemars(pattern(SCHEDULE), extend("examples" = ["0 2 * * *"]))]
     pub schedule: Option<String>,
 
-    /// Secret with the environment variables of that job, such as `RESTIC_PASSWORD`.
+    /// Secret holding the backup job's environment variables, such as `RESTIC_PASSWORD`.
     #[schemars(pattern(DNS_NAME), extend("examples" = ["restic"]))]
     pub secret: Option<String>,
 
-    /// mqctl's container image in your registry, for that job.
+    /// The mqctl container image that the backup job runs, from your own registry.
     #[schemars(pattern(NOT_BLANK), extend("examples" = ["registry.example.com/mqctl:1"]))]
     pub image: Option<String>,
 }
 
 impl BackupSettings {
-    /// The seconds after which the last backup counts as old.
+    /// The age, in seconds, at which the latest backup is considered stale.
     pub(crate) fn longest_gap(&self) -> i64 {
         let fields: Vec<&str> = self.schedule.iter().flat_map(|cron| cron.split(' ')).collect();
         let days = match fields.as_slice() {
@@ -66,25 +66,25 @@ impl BackupSettings {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(try_from = "String", into = "String")]
 pub enum Location {
-    Folder(PathBuf),
+    Directory(PathBuf),
     Restic(String),
 }
 
 impl Location {
-    /// restic starts rclone or ssh for these, with arguments from the repository. Both can be made
-    /// to run any command.
+    /// For these backends, restic runs rclone or ssh with arguments taken from the repository
+    /// string. Both can be made to run arbitrary commands.
     pub(crate) fn can_run_commands(&self) -> bool {
         matches!(self.backend(), Some("rclone" | "sftp"))
     }
 
-    /// Otherwise restic connects to it, with the credentials in its environment.
-    pub(crate) fn is_on_this_computer(&self) -> bool {
+    /// If not, restic connects to it using the credentials in its environment.
+    pub(crate) fn is_on_this_machine(&self) -> bool {
         matches!(self.backend(), None | Some("local"))
     }
 
     fn backend(&self) -> Option<&str> {
         match self {
-            Self::Folder(_) => None,
+            Self::Directory(_) => None,
             Self::Restic(repository) => repository.split(':').next(),
         }
     }
@@ -116,17 +116,19 @@ impl FromStr for Location {
         let Some((backend, rest)) = text.split_once(':').filter(|(head, _)| !head.contains('/'))
         else {
             if text.trim().is_empty() {
-                return expected("a folder, or a restic repository");
+                return expected("a directory or a restic repository");
             }
-            return Ok(Self::Folder(text.into()));
+            return Ok(Self::Directory(text.into()));
         };
 
         if !RESTIC_BACKENDS.contains(&backend) {
-            return expected("a folder, or a restic repository such as s3:HOST/BUCKET");
+            return expected("a directory, or a restic repository such as s3:HOST/BUCKET");
         }
         let address = rest.split_once("//").map_or(rest, |(_, address)| address);
         if address.split_once('@').is_some_and(|(login, _)| login.contains(':')) {
-            return expected("a repository without a password, which restic takes from a variable");
+            return expected(
+                "a repository without a password (restic reads it from the environment)",
+            );
         }
         Ok(Self::Restic(text.to_owned()))
     }
@@ -135,7 +137,7 @@ impl FromStr for Location {
 impl fmt::Display for Location {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Folder(path) => path.display().fmt(formatter),
+            Self::Directory(path) => path.display().fmt(formatter),
             Self::Restic(repository) => repository.fmt(formatter),
         }
     }

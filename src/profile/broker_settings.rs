@@ -1,4 +1,4 @@
-//! Finds the settings and plugins of the brokers in the values of a profile, for each chart family.
+//! Extracts broker settings and plugins from a profile's values, for any chart family.
 
 use std::slice;
 use std::sync::LazyLock;
@@ -15,12 +15,12 @@ use crate::system::secret::detector::contains_secret;
 use crate::system::secret::references;
 use crate::system::yaml::walk;
 
-/// Matches a Helm action after which the following lines may not be rendered.
+/// Matches a Helm action that makes the lines after it conditional.
 static CONDITION: LazyLock<Regex> = LazyLock::new(|| pattern(r"\{\{-?\s*(if|range|with)\b"));
 
 impl Profile {
-    /// What the brokers must run with. Secrets are left out, and so is what only Helm or the
-    /// container's environment can resolve.
+    /// The settings the brokers should be running with. Omits secrets and anything that only Helm
+    /// or the container's environment can resolve.
     pub(crate) fn broker_settings(&self) -> BrokerSettings {
         let mut settings =
             BrokerSettings { plugins: self.requested_plugins(), ..BrokerSettings::default() };
@@ -47,8 +47,8 @@ impl Profile {
         settings
     }
 
-    /// The texts whose key contains `conf`, with that key in lower case. The value for additional
-    /// lines is last, because it overrides the others in every chart.
+    /// The strings whose key contains `conf`, paired with the lowercased key. The extra
+    /// configuration comes last because it overrides the others in every chart.
     fn configuration_texts(&self) -> Vec<(String, &str)> {
         let additional = self.chart.shortcuts().map_or(&[][..], |table| table.configuration);
         let mut values = walk(&self.values);
@@ -56,15 +56,14 @@ impl Profile {
 
         let mut texts = Vec::new();
         for (path, value) in values {
-            // Lists contain sidecars and additional objects, which have configurations of their
-            // own.
+            // Lists hold sidecars and extra objects, which have their own configuration.
             let is_in_list = path.iter().any(|step| step.parse::<usize>().is_ok());
             let key = path.last().map(|key| key.to_lowercase()).unwrap_or_default();
             if is_in_list || !key.contains("conf") {
                 continue;
             }
 
-            // Any other text is the name of an object or a file.
+            // Any other string is an object name or a file name.
             if let Some(text) = value.as_str().filter(|text| text.contains(['=', '{'])) {
                 texts.push((key, text));
             }
@@ -72,7 +71,7 @@ impl Profile {
         texts
     }
 
-    /// The plugins in the chart's value for additional plugins, and in the lists beside it.
+    /// The plugins listed in the chart's extra-plugins value and its sibling lists.
     fn requested_plugins(&self) -> Vec<String> {
         if self.chart == ChartRef::Builtin {
             return self.builtin_plugins().into_iter().map(str::to_owned).collect();
@@ -92,8 +91,7 @@ impl Profile {
     }
 }
 
-/// Reads a text or a list of texts. Other words than names are addresses to download plugins from,
-/// or parts of a template.
+/// Accepts a string or a list of strings, skipping download URLs and template fragments.
 fn plugin_names(value: &Value) -> impl Iterator<Item = &str> {
     let items = value.as_array().map_or(slice::from_ref(value), Vec::as_slice);
     items

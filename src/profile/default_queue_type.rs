@@ -1,4 +1,4 @@
-//! The type of durable queues that clients declare without one.
+//! The queue type used when a client declares a durable queue without specifying one.
 
 use std::str::FromStr;
 
@@ -7,15 +7,14 @@ use crate::chart::ChartRef;
 use crate::system::conf;
 use crate::system::units::ParseError;
 
-/// The field of the profile, and the value of the built-in chart that it stands for.
+/// Both the profile field and the built-in chart value it maps to.
 pub(crate) const KEY: &str = "defaultQueueType";
 
 pub(super) const EXPECTED: &str = "`classic` or `quorum`";
 
-/// What clients notice if their queues become quorum queues.
-pub(crate) const QUORUM_EFFECTS: &str = "quorum queues refuse `x-max-priority` and a global \
-    prefetch; on RabbitMQ 4 they drop a message after 20 redeliveries, unless it has a dead-letter \
-    exchange";
+/// What clients will notice when their queues become quorum queues.
+pub(crate) const QUORUM_EFFECTS: &str = "quorum queues reject `x-max-priority` and global prefetch; on RabbitMQ 4, they drop a \
+     message after 20 redeliveries unless a dead-letter exchange is set";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DefaultQueueType {
@@ -45,15 +44,15 @@ impl FromStr for DefaultQueueType {
     }
 }
 
-/// The type that these lines of rabbitmq.conf set.
+/// The queue type set by these rabbitmq.conf lines.
 pub(crate) fn in_configuration(lines: &str) -> Option<&str> {
     let last = conf::settings(lines).filter(|it| it.key == "default_queue_type").last()?;
     last.value.split_whitespace().next()
 }
 
 impl Profile {
-    /// The type that the profile chooses for the built-in chart. Without one, a release keeps its
-    /// type.
+    /// The queue type the profile selects for the built-in chart. If there is none, the release
+    /// keeps its current type.
     pub(crate) fn default_queue_type(&self) -> Option<DefaultQueueType> {
         if self.chart != ChartRef::Builtin {
             return None;
@@ -62,7 +61,7 @@ impl Profile {
     }
 }
 
-/// Warns about quorum together with MQTT. Seen on 4.0.5 and 4.3.6.
+/// Warns about combining quorum queues with MQTT. Seen on 4.0.5 and 4.3.6.
 pub(super) fn mqtt_warning(profile: &Profile) -> Option<Warning> {
     let is_quorum = profile.default_queue_type() == Some(DefaultQueueType::Quorum);
     let has_mqtt = profile.builtin_plugins().iter().any(|plugin| plugin.contains("mqtt"));
@@ -70,6 +69,7 @@ pub(super) fn mqtt_warning(profile: &Profile) -> Option<Warning> {
         return None;
     }
 
-    let text = "with quorum, the brokers refuse MQTT subscriptions with QoS 1 and a clean session";
+    let text =
+        "with `quorum`, the brokers reject MQTT subscriptions that use QoS 1 and a clean session";
     Some(Warning { path: KEY.to_owned(), text: text.to_owned() })
 }

@@ -1,4 +1,4 @@
-//! A release that mqctl has found in the cluster. Its live objects take the place of a profile.
+//! A release discovered in the cluster, whose live objects stand in for a profile.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -16,65 +16,64 @@ use crate::system::conf;
 use crate::system::units::{ReleaseName, is_dns_name, is_label_key, is_label_value};
 use crate::text::{Command, printable};
 
-/// What the live objects say about a release. A bundle contains it.
+/// What the live objects reveal about a release. Included in bundles.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[expect(clippy::struct_excessive_bools, reason = "each is an independent observation")]
 pub struct Discovered {
-    /// The name of the Helm release, or else of the RabbitmqCluster or the workload.
+    /// The Helm release name, falling back to the RabbitmqCluster or workload name.
     pub release: String,
     pub namespace: String,
-    /// `NAME-VERSION`, if a label of the workload has it.
+    /// `NAME-VERSION`, if the workload is labeled with it.
     pub chart: Option<String>,
     pub has_helm_release: bool,
     pub has_operator: bool,
-    /// Whether mqctl keeps the credentials, so that some computer has a profile.
+    /// Whether mqctl manages the credentials, which implies that a profile exists somewhere.
     pub is_managed: bool,
     pub repository: String,
     pub tag: String,
-    /// The number of brokers while the release is neither stopped nor in a recovery.
+    /// The broker count when the release isn't stopped or being recovered.
     pub replicas: u32,
     pub username: String,
     pub names: RenderedNames,
     /// The newest pod of a Deployment. `None` for a StatefulSet.
     pub pod_of_deployment: Option<String>,
-    /// An older pod of the Deployment that keeps running, with the data, until the newest is ready.
+    /// An older Deployment pod that holds the data and keeps running until the newest is ready.
     #[serde(default)]
     pub outgoing_pod: Option<String>,
-    /// The workload requests no pod.
     #[serde(default)]
     pub is_scaled_to_zero: bool,
-    /// The volume claim of the only broker, if no template creates it.
+    /// A lone broker's volume claim, if it doesn't come from a claim template.
     pub single_claim: Option<String>,
     #[serde(default)]
     pub node_name: NodeName,
-    /// The files with settings that the broker gets from ConfigMaps and Secrets.
+    /// The configuration files mounted from ConfigMaps and Secrets.
     #[serde(default)]
     pub configuration: Vec<ConfText>,
-    /// The pod template, which leads to the credentials and may contain them.
+    /// The pod template, which references the credentials and may contain them inline.
     #[serde(skip)]
     pub pod: PodSpec,
 }
 
-/// What the node name of a broker in a Deployment depends on. RabbitMQ finds its data by that name.
+/// Where a broker in a Deployment gets its node name. RabbitMQ locates its data by that name.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum NodeName {
     /// Every pod gives the broker the same name.
     #[default]
     Fixed,
-    /// The pod's hostname, which is its own name.
+    /// The pod's hostname, which is the pod name.
     Hostname,
     /// A variable that contains the pod's name or address.
     Variable,
 }
 
-/// Some settings for rabbitmq.conf. Their values aren't kept, because they may be secret.
+/// A rabbitmq.conf fragment. Only the keys are kept, because the values may be secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfText {
-    /// The object that contains it, as kubectl takes it. Empty for a value of a chart.
+    /// The containing object, in kubectl's `KIND/NAME` form. Empty for a chart value.
     pub(crate) object: String,
-    /// The keys that lead to the text.
+    /// The key path to the fragment.
     pub(crate) path: Vec<String>,
     pub(crate) keys: BTreeSet<String>,
 }
@@ -98,16 +97,16 @@ impl ConfText {
 
 impl fmt::Display for ConfText {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "`{}` of {}", self.path.last().map_or("", String::as_str), self.object)
+        write!(f, "`{}` in {}", self.path.last().map_or("", String::as_str), self.object)
     }
 }
 
 impl Discovered {
-    /// Returns a profile that asks for nothing but what runs. It has no file, and no chart that
-    /// Helm could render.
+    /// Returns a profile that describes exactly what is running. It has no file and no chart for
+    /// Helm to render.
     ///
     /// # Errors
-    /// A name is none that mqctl could give to its own objects.
+    /// Fails if the release name or namespace isn't valid for mqctl's own objects.
     pub(crate) fn into_profile(self) -> Result<Profile> {
         let invalid = |expected| anyhow!("`{}`: {expected}", self.release.escape_debug());
         let has_own_chart =
@@ -131,7 +130,7 @@ impl Discovered {
         Ok(profile)
     }
 
-    /// Anyone in the namespace can choose these, and they end up in commands and scripts.
+    /// Anyone with access to the namespace can set these, and they end up in commands and scripts.
     pub(crate) fn invalid_field(&self) -> Option<&'static str> {
         let names = &self.names;
         let services = [&names.client_service, &names.headless_service];
@@ -163,7 +162,7 @@ impl Discovered {
         self.pod_of_deployment.is_some()
     }
 
-    /// Recognizes a chart without its Helm record, as under Argo CD. Only Bitnami's paths are
+    /// Recognizes a chart that has no Helm record, as with Argo CD. Only Bitnami's paths are
     /// distinctive enough for that.
     pub(crate) fn family(&self) -> Option<ChartFamily> {
         let version = Version::parse(split_title(self.chart.as_deref()?)?.1)?;
@@ -173,7 +172,7 @@ impl Discovered {
         })
     }
 
-    /// The object that a user changes, as kubectl takes it, such as `statefulset/rabbitmq`.
+    /// The object a user would edit, in kubectl's form, such as `statefulset/rabbitmq`.
     pub(crate) fn object(&self) -> String {
         if self.has_operator {
             format!("rabbitmqcluster/{}", self.release)
@@ -188,12 +187,12 @@ impl Discovered {
         target.kubectl(&["scale", &self.object(), &format!("--replicas={replicas}")])
     }
 
-    /// Where a change must be repeated so that it lasts.
+    /// Where a change also has to be made for it to stick.
     pub(crate) fn source(&self) -> &'static str {
         if self.is_managed {
             "its profile"
         } else if self.chart.is_some() || self.has_helm_release {
-            "the values of its chart"
+            "its chart values"
         } else {
             "its manifests"
         }
@@ -201,7 +200,7 @@ impl Discovered {
 }
 
 impl Profile {
-    /// The live facts of a release that mqctl has neither installed nor taken over.
+    /// The discovered release, unless mqctl installed it or took it over.
     pub(crate) fn unmanaged(&self) -> Option<&Discovered> {
         self.discovered.as_deref().filter(|discovered| !discovered.is_managed)
     }

@@ -1,4 +1,4 @@
-//! Collects and displays all mistakes of a profile.
+//! Collects and displays all the errors in a profile.
 
 use std::collections::HashSet;
 use std::fmt;
@@ -10,46 +10,46 @@ use crate::system::yaml::{self, Diagnostic, Document, dotted};
 use crate::text::printable::one_line;
 use crate::text::{Text, mqctl};
 
-/// More mistakes than this are counted, not listed.
-const LISTED: usize = 40;
+/// Errors beyond this limit are counted but not listed.
+const MAX_LISTED: usize = 40;
 
-/// The maximum width of the column of paths, in characters.
-const WIDEST: usize = 28;
+/// The maximum width of the path column, in characters.
+const MAX_PATH_WIDTH: usize = 28;
 
-/// The keys below `credentials` that [`redact_path`] accepts.
-const CREDENTIAL_WORDS: [&str; 9] =
+/// The keys under `credentials` that [`redact_path`] keeps.
+const CREDENTIAL_KEYS: [&str; 9] =
     ["username", "password", "erlangCookie", "env", "file", "command", "secret", "name", "key"];
 
-/// The error for a profile that cannot be used. It contains all mistakes of the profile.
+/// An unusable profile, with every error found in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InvalidProfile {
     pub path: PathBuf,
     /// Sorted by position; never empty.
-    pub mistakes: Vec<Diagnostic>,
-    /// The warnings that the profile would cause without its mistakes.
+    pub errors: Vec<Diagnostic>,
+    /// The warnings that would remain once the errors are fixed.
     pub warnings: Vec<Warning>,
 }
 
 impl InvalidProfile {
-    pub(super) fn new(path: &Path, mut mistakes: Vec<Diagnostic>) -> Self {
-        for mistake in &mut mistakes {
-            redact_path(&mut mistake.path);
+    pub(super) fn new(path: &Path, mut errors: Vec<Diagnostic>) -> Self {
+        for diagnostic in &mut errors {
+            redact_path(&mut diagnostic.path);
         }
-        Self { path: path.to_owned(), mistakes: yaml::sorted(mistakes), warnings: Vec::new() }
+        Self { path: path.to_owned(), errors: yaml::sorted(errors), warnings: Vec::new() }
     }
 
-    /// Returns an example of a complete profile if the file lacks a required field. Otherwise,
-    /// returns the command that prints the JSON Schema, with which an editor marks mistakes.
+    /// Suggests a minimal profile if a required field is missing. Otherwise points to the JSON
+    /// Schema, which lets an editor highlight errors.
     pub fn hint(&self) -> Text {
-        let lacks_required_field = self.mistakes.iter().any(|mistake| {
-            matches!(mistake.path.as_str(), "" | "format" | "namespace")
-                && (mistake.message.starts_with("missing") || mistake.message == yaml::EMPTY)
+        let is_incomplete = self.errors.iter().any(|diagnostic| {
+            matches!(diagnostic.path.as_str(), "" | "format" | "namespace")
+                && (diagnostic.message.starts_with("missing") || diagnostic.message == yaml::EMPTY)
         });
 
-        if lacks_required_field {
+        if is_incomplete {
             "a complete profile needs only two lines: `format: 1` and `namespace: rabbitmq`".into()
         } else {
-            mqctl!["profile", "schema"].offline().comment("a JSON Schema, for your editor")
+            mqctl!["profile", "schema"].offline().comment("a JSON Schema for your editor")
         }
     }
 }
@@ -58,13 +58,13 @@ impl std::error::Error for InvalidProfile {}
 
 impl fmt::Display for InvalidProfile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} has {}", self.path.display(), count(self.mistakes.len(), "mistake"))?;
+        write!(f, "{} has {}", self.path.display(), count(self.errors.len(), "error"))?;
 
-        let (listed, others) = self.mistakes.split_at(self.mistakes.len().min(LISTED));
+        let (listed, others) = self.errors.split_at(self.errors.len().min(MAX_LISTED));
         let width = listed
             .iter()
-            .map(|mistake| mistake.path.chars().count() + "``".len())
-            .filter(|width| *width <= WIDEST)
+            .map(|diagnostic| diagnostic.path.chars().count() + "``".len())
+            .filter(|width| *width <= MAX_PATH_WIDTH)
             .max()
             .unwrap_or(0);
 
@@ -86,12 +86,12 @@ impl fmt::Display for InvalidProfile {
     }
 }
 
-/// The mistakes of one document, collected while mqctl reads it.
+/// The errors collected while reading a document.
 pub(super) struct Diagnostics<'a> {
     document: &'a Document,
     text: &'a str,
     list: Vec<Diagnostic>,
-    /// The error of the chart lookup, if it failed.
+    /// Set if the chart lookup failed.
     pub(super) chart_error: Option<anyhow::Error>,
 }
 
@@ -100,13 +100,12 @@ impl<'a> Diagnostics<'a> {
         Self { document, text, list, chart_error: None }
     }
 
-    /// Adds a mistake at a value. For a missing value, the position is that of the section that
-    /// should contain it.
+    /// Reports an error at a value or, if the value is missing, at the section it belongs in.
     pub(super) fn at_value(&mut self, path: &[&str], text: impl Into<String>) {
         self.list.push(Diagnostic::at(self.document.nearest_place(path), path, text));
     }
 
-    /// Adds a mistake at one line of a text with several lines.
+    /// Reports an error at one line of a multiline string.
     pub(super) fn at_line(&mut self, path: &[&str], line: &str, text: impl Into<String>) {
         let (first_line, column) = self.document.nearest_place(path);
 
@@ -118,21 +117,20 @@ impl<'a> Diagnostics<'a> {
         self.list.push(Diagnostic::at(place.unwrap_or((first_line, column)), path, text));
     }
 
-    /// Adds a mistake at a key that is not allowed.
+    /// Reports an error at a key that isn't allowed.
     pub(super) fn at_key(&mut self, path: &[&str], text: impl Into<String>) {
         let place = self.document.key_place(path);
         self.list.push(Diagnostic { position: place, path: dotted(path), message: text.into() });
     }
 
-    /// Adds a mistake at a value, and removes all other mistakes at this value, which have the same
-    /// cause.
+    /// Reports an error at a value, replacing earlier errors there, which have the same cause.
     pub(super) fn replace(&mut self, path: &[&str], text: impl Into<String>) {
         let replaced = dotted(path);
-        self.list.retain(|mistake| mistake.path != replaced);
+        self.list.retain(|diagnostic| diagnostic.path != replaced);
         self.at_value(path, text);
     }
 
-    /// Parses the text of a value, or adds a mistake that says what was expected.
+    /// Parses a string value, or reports what was expected instead.
     pub(super) fn parsed<T>(
         &mut self,
         path: &[&str],
@@ -148,27 +146,26 @@ impl<'a> Diagnostics<'a> {
         }
     }
 
-    /// The number of the line with this key.
     pub(super) fn line_of(&self, path: &[&str]) -> usize {
         self.document.key_place(path).map_or(1, |(line, _)| line)
     }
 
     pub(super) fn has(&self, path: &[&str]) -> bool {
         let path = dotted(path);
-        self.list.iter().any(|mistake| mistake.path == path)
+        self.list.iter().any(|diagnostic| diagnostic.path == path)
     }
 
-    /// Adds the words that YAML readers interpret differently. Skips a word if it or a section that
-    /// contains it already has a mistake.
+    /// Reports scalars that YAML parsers disagree on, unless the scalar or an enclosing section
+    /// already has an error.
     pub(super) fn add_ambiguous(&mut self) {
         let reported: HashSet<String> =
-            self.list.iter().map(|mistake| mistake.path.clone()).collect();
+            self.list.iter().map(|diagnostic| diagnostic.path.clone()).collect();
 
-        for mistake in self.document.ambiguous() {
-            let is_reported = reported.contains(&mistake.path)
-                || parent_paths(&mistake.path).any(|path| reported.contains(path));
+        for diagnostic in self.document.ambiguous() {
+            let is_reported = reported.contains(&diagnostic.path)
+                || parent_paths(&diagnostic.path).any(|path| reported.contains(path));
             if !is_reported {
-                self.list.push(mistake);
+                self.list.push(diagnostic);
             }
         }
     }
@@ -187,9 +184,9 @@ fn parent_paths(path: &str) -> impl Iterator<Item = &str> {
     path.match_indices('.').map(|(end, _)| &path[..end])
 }
 
-/// Shortens a path below `credentials` or a user's password: removes the first step that does not
-/// resemble a known key, and all steps after it. In `password: {hunter2}`, the password is a key,
-/// and the full path would print it.
+/// Truncates a path under `credentials` or a user's password at the first segment that doesn't
+/// resemble a known key. In `password: {hunter2}` the password is a key, so the full path would
+/// leak it.
 fn redact_path(path: &mut String) {
     let section = match path.split_once(".password.") {
         Some((user, _)) if user.starts_with("users.") => format!("{user}.password"),
@@ -200,13 +197,13 @@ fn redact_path(path: &mut String) {
     let mut kept = vec![section.as_str()];
     kept.extend(rest.split('.').take_while(|step| {
         let is_index = step.parse::<u8>().is_ok_and(|index| index < 10);
-        is_index || nearest(step, &CREDENTIAL_WORDS).is_some()
+        is_index || nearest(step, &CREDENTIAL_KEYS).is_some()
     }));
     *path = kept.join(".");
 }
 
-/// Returns the known word that the user probably meant. At most one letter, or one letter in three,
-/// may differ.
+/// Returns the known word the user probably meant. Allows one edit per three letters, and always at
+/// least one.
 pub(crate) fn nearest<'w>(word: &str, words: &[&'w str]) -> Option<&'w str> {
     let lower = word.to_lowercase();
     let (distance, known) = words

@@ -1,21 +1,21 @@
-//! The section `doctor`: queues and exchanges whose state is intended.
+//! The `doctor` section: queues and exchanges that are exempt from warnings.
 
 use schemars::JsonSchema;
 use wildmatch::WildMatch;
 
 use crate::rabbitmq::queues::QueueName;
 
-// The JSON Schema shows the comments of the fields to users.
+// The field comments are user-facing: they end up in the JSON Schema.
 #[derive(Clone, Debug, Default, PartialEq, Eq, JsonSchema)]
 #[schemars(inline, rename_all = "camelCase", deny_unknown_fields)]
 pub struct Exemptions {
-    /// Queues that get no warning about their messages or consumers, as NAME or VHOST/NAME. `*`
-    /// stands for any text.
+    /// Queues to exempt from warnings about messages or consumers, as NAME or VHOST/NAME. `*` is a
+    /// wildcard.
     #[schemars(with = "Option<Vec<String>>", extend("examples" = [["archive", "retry.*"]]))]
     pub ignore_queues: Vec<String>,
 
-    /// Exchanges that may drop unroutable messages, in the same form. The default exchange is
-    /// `amq.default`.
+    /// Exchanges that are allowed to drop unroutable messages, as NAME or VHOST/NAME. `*` is a
+    /// wildcard. Use `amq.default` for the default exchange.
     #[schemars(with = "Option<Vec<String>>", extend("examples" = [["events"]]))]
     pub ignore_exchanges: Vec<String>,
 }

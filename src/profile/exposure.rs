@@ -1,5 +1,5 @@
-//! The Service for clients outside the cluster, as a profile requests it: its type, its ports, and
-//! the networks that may connect.
+//! The Service that a profile requests for clients outside the cluster: its type, ports and allowed
+//! networks.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,12 +15,11 @@ const IP_PATTERN: &str = concat!(
     "|[0-9a-fA-F.]*:[0-9a-fA-F:.]*)$",
 );
 
-/// The type of the Service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ServiceType {
-    /// The cluster's load balancer gives the Service an address of its own.
+    /// The cluster's load balancer assigns the Service its own address.
     LoadBalancer,
-    /// Every node of the cluster opens a port for the Service.
+    /// Every node opens a port for the Service.
     NodePort,
 }
 
@@ -44,8 +43,8 @@ impl FromStr for ServiceType {
     }
 }
 
-/// A port of the broker for clients. The ports between brokers (epmd, distribution) are missing on
-/// purpose: anyone who reaches them and has the Erlang cookie controls the cluster.
+/// A client-facing broker port. The inter-broker ports (epmd, distribution) are deliberately left
+/// out: anyone who can reach them and has the Erlang cookie controls the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExposedPort {
     name: &'static str,
@@ -58,8 +57,8 @@ impl ExposedPort {
     pub const AMQPS: Self = Self { name: "amqps", number: 5671, scheme: "amqps" };
     pub const MANAGEMENT: Self = Self { name: "management", number: 15672, scheme: "http" };
 
-    /// The numbers are the defaults of RabbitMQ. The names are those in the Services of the
-    /// RabbitMQ Cluster Operator.
+    /// The numbers are RabbitMQ's defaults. The names match the RabbitMQ Cluster Operator's
+    /// Services.
     pub const ALL: [Self; 15] = [
         Self::AMQP,
         Self::AMQPS,
@@ -94,8 +93,8 @@ impl ExposedPort {
         (self.scheme.ends_with('s') && self.scheme != "ws") || self.scheme.ends_with("+tls")
     }
 
-    /// Returns the connection string without the password. The URL of a web page has no user name
-    /// either, because the page asks for it.
+    /// Returns the connection string without the password. HTTP URLs omit the username too, because
+    /// the page prompts for it.
     pub fn url(self, user: &str, address: &str, port: u16) -> String {
         let scheme = self.scheme;
         let user = if scheme.starts_with("http") { String::new() } else { format!("{user}@") };
@@ -103,7 +102,7 @@ impl ExposedPort {
     }
 }
 
-/// Returns address and port, such as `10.0.0.1:5672` or `[fd00::1]:5672`.
+/// Joins an address and a port, as in `10.0.0.1:5672` or `[fd00::1]:5672`.
 pub fn host_port(address: &str, port: u16) -> String {
     if address.contains(':') { format!("[{address}]:{port}") } else { format!("{address}:{port}") }
 }
@@ -126,7 +125,7 @@ impl FromStr for SourceRange {
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
         if !is_network(text) {
-            let expected = "a network such as 192.168.0.0/16; write a single address with /32";
+            let expected = "a network such as 192.168.0.0/16 (use /32 for a single address)";
             return Err(ParseError(expected.to_owned()));
         }
         Ok(Self(text.to_owned()))
@@ -149,34 +148,35 @@ impl fmt::Display for SourceRange {
     }
 }
 
-/// Parses an address for a load balancer.
+/// Parses a load balancer address.
 ///
 /// # Errors
-/// The text is not an IP address. The error says what was expected.
+/// Fails if `text` isn't an IP address.
 pub fn ip(text: &str) -> Result<IpAddr, ParseError> {
     text.parse().map_err(|_| ParseError("an IP address such as 192.168.1.39".to_owned()))
 }
 
-/// Checks the key of an annotation: a name of at most 63 characters, after an optional DNS name and
-/// a slash.
+/// Validates an annotation key: an optional DNS prefix and slash, then a name of up to 63
+/// characters.
 ///
 /// # Errors
-/// The key is not valid, or belongs to mqctl. The error says what was expected.
+/// Fails if the key is invalid or reserved for mqctl.
 pub fn annotation_key(key: &str) -> Result<(), ParseError> {
     if key.starts_with("mqctl/") {
-        return Err(ParseError("a key that does not belong to mqctl".to_owned()));
+        return Err(ParseError("a key without the reserved prefix `mqctl/`".to_owned()));
     }
     if !units::is_label_key(key) {
-        return Err(ParseError("an annotation's key such as metallb.io/address-pool".to_owned()));
+        return Err(ParseError("an annotation key such as metallb.io/address-pool".to_owned()));
     }
     Ok(())
 }
 
-/// The section `expose`. The JSON Schema shows the comments of its fields to users.
+/// The `expose` section. The field comments are user-facing: they end up in the JSON Schema.
 #[derive(Clone, Debug, PartialEq, Eq, JsonSchema)]
 #[schemars(inline, rename_all = "camelCase", deny_unknown_fields)]
 pub struct Exposure {
-    /// LoadBalancer: the load balancer assigns an address. NodePort: every node opens a port.
+    /// Service type. LoadBalancer gets an address from the load balancer, and NodePort opens a port
+    /// on every node.
     #[schemars(rename = "type", with = "Option<String>")]
     #[schemars(extend("enum" = ServiceType::ALL.map(ServiceType::name)))]
     #[schemars(extend("default" = "LoadBalancer", "examples" = ["NodePort"]))]
@@ -198,7 +198,7 @@ pub struct Exposure {
     #[schemars(extend("examples" = [["192.168.0.0/16"]]))]
     pub source_ranges: Vec<SourceRange>,
 
-    /// Annotations of the Service, for the load balancer of the cluster.
+    /// Service annotations, for configuring the cluster's load balancer.
     #[schemars(with = "Option<BTreeMap<String, String>>")]
     #[schemars(extend("propertyNames" = {
         "pattern": "^([a-z0-9.-]+/)?[A-Za-z0-9][A-Za-z0-9._-]*$",
@@ -221,12 +221,12 @@ impl Default for Exposure {
 }
 
 impl Exposure {
-    /// Returns the default for brokers without plain listeners.
+    /// Returns the default for TLS-only brokers.
     pub(crate) fn with_tls() -> Self {
         Self { ports: vec![ExposedPort::AMQPS], ..Self::default() }
     }
 
-    /// Returns why a port leads nowhere with `tls.plainListeners: false`.
+    /// Explains why an exposed port won't work with `tls.plainListeners: false`.
     pub(crate) fn plain_port_problem(&self) -> Option<String> {
         let plain =
             self.ports.iter().find(|port| !port.is_encrypted() && port.name != "prometheus")?;
@@ -234,12 +234,12 @@ impl Exposure {
             .into_iter()
             .find(|port| port.is_encrypted() && port.name.starts_with(plain.name))?;
         Some(format!(
-            "`tls.plainListeners` is false: use the port `{}` instead of `{}`",
+            "`tls.plainListeners` is false; use the port `{}` instead of `{}`",
             encrypted.name, plain.name
         ))
     }
 
-    /// Returns a field that only a load balancer supports, if the Service has another type.
+    /// Returns a field that is set even though it requires a load balancer and there is none.
     pub fn load_balancer_only_field(&self) -> Option<&'static str> {
         match self.kind {
             ServiceType::LoadBalancer => None,
@@ -248,12 +248,11 @@ impl Exposure {
         }
     }
 
-    /// Returns warnings about settings that are allowed, but may be a risk. Each has the name of
-    /// its field.
+    /// Returns warnings about valid but risky settings, each with its field name.
     pub fn warnings(&self) -> Vec<(&'static str, String)> {
         let mut warnings = Vec::new();
         if self.kind == ServiceType::LoadBalancer && self.source_ranges.is_empty() {
-            let text = "missing, so everyone who reaches the load balancer can try to log in";
+            let text = "not set, so anyone who can reach the load balancer can try to log in";
             warnings.push(("sourceRanges", text.to_owned()));
         }
 
@@ -261,7 +260,7 @@ impl Exposure {
             self.ports.iter().filter(|port| !port.is_encrypted()).map(|port| port.name()).collect();
         if !plain.is_empty() {
             let ports = plain.join(" and ");
-            let text = format!("passwords and messages are sent unencrypted through {ports}");
+            let text = format!("passwords and messages are sent unencrypted over {ports}");
             warnings.push(("ports", text));
         }
         warnings
@@ -318,7 +317,7 @@ mod tests {
                     .count(),
                 1
             );
-            assert!(port.name().len() <= 15, "a Service's port has no longer name");
+            assert!(port.name().len() <= 15, "port names are limited to 15 characters");
         }
         assert!("dist".parse::<ExposedPort>().is_err() && "epmd".parse::<ExposedPort>().is_err());
     }

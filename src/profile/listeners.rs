@@ -1,5 +1,4 @@
-//! The ports on which the brokers listen because of the profile's settings, and whether clients can
-//! reach them.
+//! The ports that a profile makes the brokers listen on, and whether clients can reach them.
 
 use std::sync::LazyLock;
 
@@ -26,14 +25,14 @@ static SETTING: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 
-/// The usual values for the Service's port for AMQP.
+/// Where charts usually set the Service's AMQP port.
 const SERVICE_PORT: [&[&str]; 2] = [&["service", "ports", "amqp"], &["service", "port"]];
 
-/// Ports that the Services of all known charts have: epmd, AMQP, distribution, management,
+/// Ports that every known chart's Services expose: epmd, AMQP, distribution, management and
 /// Prometheus.
 const SERVED: [u16; 5] = [4369, 5672, 25672, 15672, 15692];
 
-/// A port that a line of rabbitmq.conf opens.
+/// A port opened by a rabbitmq.conf setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Listener {
     /// The setting in rabbitmq.conf, such as `web_mqtt.ssl.port`.
@@ -49,16 +48,16 @@ impl Listener {
     }
 }
 
-/// The settings of listeners in the profile's values.
+/// The listener settings in a profile's values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Listeners {
     opened: Vec<Listener>,
     /// Whether the values contain `listeners.tcp = none` or `tls.plainListeners: false`.
     plain_is_off: bool,
-    /// Whether a value of the chart itself turns TLS on. The chart then sets up the certificate and
-    /// the port of its Service.
+    /// Whether TLS is enabled through one of the chart's own values, in which case the chart sets
+    /// up the certificate and the Service port.
     by_chart: bool,
-    /// The port of the Service for AMQP without TLS, if the profile sets it.
+    /// The Service's plaintext AMQP port, if the profile sets it.
     service_port: Option<u16>,
 }
 
@@ -99,8 +98,7 @@ impl Listeners {
         }
     }
 
-    /// The port for AMQP that clients use. It is the TLS port only if the port without TLS is
-    /// closed.
+    /// The AMQP port for clients. This is the TLS port only if the plaintext port is closed.
     pub(crate) fn amqp(&self) -> (ExposedPort, u16) {
         match self.amqps() {
             Some(port) if self.plain_is_off => (ExposedPort::AMQPS, port),
@@ -127,13 +125,13 @@ impl Listeners {
     }
 }
 
-/// Every text in the values, at any depth.
+/// Every string in the values, at any depth.
 fn texts(values: &Map<String, Value>) -> impl Iterator<Item = &str> {
     walk(values).into_iter().filter_map(|(_, value)| value.as_str())
 }
 
-/// Warnings about listeners that no Service exposes or that lack a certificate. If AMQP without TLS
-/// is off, also returns warnings about what does not work then.
+/// Warns about listeners with no Service port or no certificate, and about what breaks when
+/// plaintext AMQP is disabled.
 pub(crate) fn warnings(profile: &Profile) -> Vec<Warning> {
     let listeners = Listeners::from_profile(profile);
 
@@ -156,7 +154,7 @@ fn missing_service_port(
         || (listeners.by_chart && *port == ExposedPort::AMQPS.number())
         || is_added_by_builtin(profile, listener)
         || has_number(&profile.values, *port);
-    // A refused setting has its own message.
+    // A rejected setting is reported separately.
     let is_refused = texts(&profile.values).flat_map(ports::closed).any(|closed| {
         closed.setting == *setting && closed.refusal(&profile.chart, &profile.values).is_some()
     });
@@ -165,7 +163,7 @@ fn missing_service_port(
     }
 
     let fix = extra_port_fix(&profile.chart, listener);
-    let text = format!("`{setting}` opens port {port}, but no Service has this port; {fix}");
+    let text = format!("`{setting}` opens port {port}, but no Service exposes it; {fix}");
     Some(about_configuration(profile, text))
 }
 
@@ -176,15 +174,15 @@ fn missing_certificate(profile: &Profile, listeners: &Listeners) -> Option<Warni
     }
 
     let why = if profile.chart == ChartRef::Builtin {
-        "the brokers do not start without it; set `tls: {secret: NAME}`"
+        "set `tls: {secret: NAME}`, or the brokers won't start"
     } else {
-        "turn on TLS with the chart's own values, or mount the Secret with the certificate"
+        "enable TLS in the chart's values, or mount the certificate's Secret"
     };
-    Some(about_configuration(profile, format!("`{}` needs a certificate: {why}", listener.setting)))
+    Some(about_configuration(profile, format!("`{}` needs a certificate; {why}", listener.setting)))
 }
 
 fn needs_plain_amqp(profile: &Profile, listeners: &Listeners) -> Vec<Warning> {
-    const IS_OFF: &str = "AMQP without TLS is off (`listeners.tcp = none`)";
+    const IS_OFF: &str = "plaintext AMQP is disabled (`listeners.tcp = none`)";
     let exposure = profile.expose.as_ref();
 
     let mut warnings = Vec::new();
@@ -194,18 +192,21 @@ fn needs_plain_amqp(profile: &Profile, listeners: &Listeners) -> Vec<Warning> {
         }
     } else if listeners.amqp().0 == ExposedPort::AMQPS {
         if exposure.is_some_and(|exposure| exposure.ports.contains(&ExposedPort::AMQP)) {
-            let text = format!("{IS_OFF}: use `amqps` instead of `amqp`");
+            let text = format!("{IS_OFF}; use `amqps` instead of `amqp`");
             warnings.push(Warning { path: "expose.ports".to_owned(), text });
         }
         if profile.chart != ChartRef::Builtin {
-            let text = format!("{IS_OFF}: `{}` cannot move messages from here", mqctl!["migrate"]);
+            let text = format!(
+                "{IS_OFF}, so `{}` cannot move messages out of this release",
+                mqctl!["migrate"]
+            );
             warnings.push(about_configuration(profile, text));
         }
     }
     warnings
 }
 
-/// A warning at the field that contains the lines of rabbitmq.conf.
+/// A warning on whichever field holds the rabbitmq.conf lines.
 fn about_configuration(profile: &Profile, text: String) -> Warning {
     let field = if profile.has_shortcut("configuration") { "configuration" } else { "values" };
     Warning { path: field.to_owned(), text }
@@ -225,27 +226,26 @@ fn is_added_by_builtin(profile: &Profile, listener: &Listener) -> bool {
         && (!listener.tls || profile.tls_secret().is_some())
 }
 
-/// Whether the values contain this port, as a number or as a text. Charts use both forms.
+/// Whether the values contain this port as a number or a string. Charts use both.
 pub(super) fn has_number(values: &Map<String, Value>, port: u16) -> bool {
     let text = port.to_string();
     walk(values).iter().any(|(_, value)| **value == port || **value == text)
 }
 
-/// Whether the profile mounts volumes in addition to those of the chart. They may contain a
-/// certificate.
+/// Whether the profile mounts extra volumes, which may contain a certificate.
 fn mounts_files(values: &Map<String, Value>) -> bool {
     walk(values).iter().any(|(path, _)| {
-        // The mounts of a sidecar are in a list.
+        // Mounts inside a list belong to a sidecar.
         let is_in_list = path.iter().any(|step| step.parse::<usize>().is_ok());
         let key = path.last().map_or_else(String::new, |key| key.to_lowercase());
         !is_in_list && (key.ends_with("volumemounts") || key == "extrasecrets")
     })
 }
 
-/// Says how to add the listener's port to the chart's Service.
+/// Explains how to add the listener's port to the chart's Service.
 fn extra_port_fix(chart: &ChartRef, listener: &Listener) -> String {
     if !chart.hints().is_some_and(|hints| hints.has_extra_ports) {
-        return "add it to the chart's Service with a value of the chart, or create a Service for it"
+        return "add it to the Service in the chart's values, or create a separate Service"
             .to_owned();
     }
 
@@ -253,7 +253,7 @@ fn extra_port_fix(chart: &ChartRef, listener: &Listener) -> String {
     if listener.tls {
         name.push_str("-tls");
     }
-    // Kubernetes limits the name of a port to 15 characters.
+    // Kubernetes limits port names to 15 characters.
     let name = name.get(..15).unwrap_or(&name).trim_end_matches('-');
 
     let port = listener.port;
@@ -263,5 +263,5 @@ fn extra_port_fix(chart: &ChartRef, listener: &Listener) -> String {
             format!("{{name: {name}, port: {port}, targetPort: {port}}}")
         }
     };
-    format!("values: {{service: {{extraPorts: [{entry}]}}}}")
+    format!("set values: {{service: {{extraPorts: [{entry}]}}}}")
 }

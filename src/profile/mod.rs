@@ -1,8 +1,8 @@
-//! Profiles: a profile is a file `NAME.yaml` that describes the desired cluster.
+//! A profile is a `NAME.yaml` file that describes the desired cluster.
 //!
-//! mqctl reads the file into a `RawProfile`, which defines the fields and their JSON Schema, and
-//! checks it to get a [`Profile`]. It reports all mistakes of a file at once. A profile never
-//! contains a secret, only the source of a secret.
+//! The file is read into a `RawProfile`, which defines the fields and their JSON Schema, and then
+//! validated to produce a [`Profile`]. All errors in a file are reported together. A profile never
+//! contains secrets, only their sources.
 
 pub use crate::system::yaml::{Diagnostic, Position};
 pub use errors::InvalidProfile;
@@ -11,8 +11,10 @@ pub(crate) use file::load::read_document;
 pub use file::load::{LoadError, decode, load, load_with};
 pub use file::record::ProfileText;
 pub(crate) use file::relative_path::{name_of, relative_to_profile};
-pub(crate) use file::search::nearest_folder;
-pub use file::search::{Namesake, ProfileEntry, ProfileNotFound, SearchPath, find, list, namesake};
+pub(crate) use file::search::nearest_dir;
+pub use file::search::{
+    NameClash, ProfileEntry, ProfileNotFound, SearchPath, find, list, name_clash,
+};
 pub use file::unnamed::OmittedName;
 pub(crate) use file::unnamed::only_profile;
 pub use file::{draft, existing};

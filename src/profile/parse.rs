@@ -1,4 +1,4 @@
-//! Parses the text of a profile, and finds all of its mistakes at once.
+//! Parses a profile and collects all of its errors in one pass.
 
 use std::path::Path;
 
@@ -11,46 +11,45 @@ use crate::chart::{ChartRequest, LookupError};
 use crate::rabbitmq::users::ApplicationUser;
 use crate::system::yaml;
 
-/// Parses and checks the text of a profile. `path` gives the profile its name, and relative paths
-/// in the text start at its folder. This function does not look at the chart, so it refuses a
-/// profile that does not say enough about its chart.
+/// Parses and validates a profile. `path` determines its name and the base for relative paths. The
+/// chart isn't inspected, so the profile alone must be enough to identify it.
 ///
 /// # Errors
-/// The text has mistakes. The error lists all of them.
+/// Fails with a list of all errors in the profile.
 pub fn read(text: &str, path: &Path) -> Result<Profile, InvalidProfile> {
     let no_lookup = |request: &ChartRequest| {
         request
             .inferred
             .clone()
-            .ok_or_else(|| LookupError::InvalidReference("not looked at".to_owned()))
+            .ok_or_else(|| LookupError::InvalidReference("not inspected".to_owned()))
     };
     read_with(text, path, &no_lookup).map_err(|error| error.into_invalid(path))
 }
 
-/// Parses and checks the text of a profile. `lookup` identifies its chart.
+/// Parses and validates a profile, using `lookup` to identify its chart.
 ///
 /// # Errors
-/// The text has mistakes, or `lookup` failed.
+/// Fails if the profile is invalid or `lookup` fails.
 pub fn read_with(text: &str, path: &Path, lookup: ChartLookupFn<'_>) -> Result<Profile, LoadError> {
-    let (document, yaml_mistakes) = yaml::parse_with_diagnostics(text);
+    let (document, yaml_errors) = yaml::parse_with_diagnostics(text);
     let Some(document) = document else {
-        return Err(InvalidProfile::new(path, yaml_mistakes).into());
+        return Err(InvalidProfile::new(path, yaml_errors).into());
     };
 
     if document.value.get(EXTENDS).is_some() {
-        if !yaml_mistakes.is_empty() {
-            return Err(InvalidProfile::new(path, yaml_mistakes).into());
+        if !yaml_errors.is_empty() {
+            return Err(InvalidProfile::new(path, yaml_errors).into());
         }
         return read_merged(&Layers::read(path, document)?, path, lookup);
     }
 
-    let mut errors = Diagnostics::new(&document, text, yaml_mistakes);
+    let mut errors = Diagnostics::new(&document, text, yaml_errors);
     let file = RawProfile::read(&document, path, &mut errors);
     let profile = validate::check(&file, path, lookup, &mut errors);
     placeholders::refuse(&document, &mut errors);
     errors.add_ambiguous();
 
-    // A failed lookup is reported only if the profile itself has no mistake.
+    // Report a failed lookup only if the profile is otherwise valid.
     match (profile, errors.chart_error.take()) {
         (Some(profile), None) if errors.is_empty() => {
             Ok(Profile { text: ProfileText(text.to_owned()), ..profile })
@@ -63,7 +62,7 @@ pub fn read_with(text: &str, path: &Path, lookup: ChartLookupFn<'_>) -> Result<P
     }
 }
 
-/// The text of the profile is the merged one, so that its record in the cluster needs no base.
+/// The profile keeps the merged text, so that the copy recorded in the cluster is self-contained.
 fn read_merged(
     layers: &Layers,
     path: &Path,
@@ -76,13 +75,13 @@ fn read_merged(
 
     let mut profile = read_with(&yaml::block(&layers.merged(), 0), path, lookup);
     if let Err(LoadError::Invalid(error)) = &mut profile {
-        layers.relocate(&mut error.mistakes);
+        layers.relocate(&mut error.errors);
     }
     profile
 }
 
-/// Reads only the `users` of a profile that mqctl has applied. It needs neither the chart nor the
-/// files that the profile names.
+/// Reads just the `users` from a previously applied profile, without needing the chart or any files
+/// it references.
 pub(crate) fn read_users(text: &str) -> Vec<ApplicationUser> {
     let Ok(document) = yaml::read(text) else { return Vec::new() };
     validate::read_users(&document, &mut Diagnostics::new(&document, text, Vec::new()))

@@ -1,4 +1,4 @@
-//! Finds settings that close the ports to which Services, probes and mqctl connect.
+//! Finds settings that close ports used by Services, probes or mqctl.
 
 use std::sync::LazyLock;
 
@@ -17,8 +17,8 @@ const MANAGEMENT: u16 = 15672;
 const PROMETHEUS: u16 = 15692;
 const DISTRIBUTION: u16 = 25672;
 
-const NEEDS_AMQP: &str = "the chart's Services and mqctl use port 5672; delete this";
-const NEEDS_MANAGEMENT: &str = "the chart's Services use port 15672; delete this";
+const NEEDS_AMQP: &str = "the chart's Services and mqctl use port 5672; remove this setting";
+const NEEDS_MANAGEMENT: &str = "the chart's Services use port 15672; remove this setting";
 
 /// Matches terms such as `{rabbit, [{tcp_listeners, [5673]}]}`, and arguments such as
 /// `-rabbitmq_management tcp_config [{port, 15673}]`.
@@ -35,21 +35,21 @@ static TERM: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 
-/// A setting that closes a port, or opens another one instead.
+/// A setting that closes a port or moves its listener to another one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PortSetting {
-    /// The index of the line in the text, from 0.
+    /// The 0-based line index.
     pub(crate) line: usize,
     pub(crate) setting: String,
     value: String,
     port: u16,
 }
 
-/// The settings of rabbitmq.conf, and the Erlang terms and arguments, that close a port.
+/// The rabbitmq.conf settings, Erlang terms and VM arguments that close a port.
 pub(crate) fn closed(text: &str) -> Vec<PortSetting> {
     let mut settings = in_configuration(text);
 
-    // `listeners.tcp = none` turns the other listeners for AMQP off too.
+    // `listeners.tcp = none` also disables the other plaintext AMQP listeners.
     if settings.iter().any(PortSetting::is_off) {
         settings.retain(|entry| entry.port != AMQP || entry.is_off());
     }
@@ -70,14 +70,14 @@ fn in_configuration(text: &str) -> Vec<PortSetting> {
         let value = value.split('#').next().unwrap_or_default().trim().to_owned();
         let Some(port) = replaced_port(&setting) else { continue };
 
-        // If a setting occurs more than once, its last line counts.
+        // If a setting is repeated, the last one wins.
         settings.retain(|earlier| earlier.setting != setting);
         settings.push(PortSetting { line, setting, value, port });
     }
     settings
 }
 
-/// The default port that a setting of rabbitmq.conf replaces.
+/// The default port that a rabbitmq.conf setting replaces.
 fn replaced_port(setting: &str) -> Option<u16> {
     match setting {
         "management.tcp.port" | "management.listener.port" => Some(MANAGEMENT),
@@ -116,7 +116,7 @@ fn in_terms(text: &str) -> impl Iterator<Item = PortSetting> {
     })
 }
 
-/// Why the brokers of this chart must not have this value in an environment variable.
+/// Why this environment variable can't have this value with this chart.
 pub(crate) fn closed_by_variable(
     name: &str,
     value: &str,
@@ -147,8 +147,8 @@ impl PortSetting {
         numbers.filter_map(|number| number.parse().ok()).filter(|number| *number >= 1024)
     }
 
-    /// Whether other pods can reach the port. A template or a variable counts as open, because it
-    /// may contain the port.
+    /// Whether other pods can reach the port. A template or variable is assumed to be open, since
+    /// it may expand to the port.
     fn is_open(&self) -> bool {
         let address = self.value.trim_start_matches(['[', '{', '"']);
         let is_local =
@@ -157,8 +157,8 @@ impl PortSetting {
         is_unknown || (!is_local && self.numbers().any(|number| number == self.port))
     }
 
-    /// Why a release of this chart needs the port, or `None` if the setting is allowed. The values
-    /// may direct the chart's Services to another port.
+    /// Why this chart needs the port, or `None` if the setting is allowed. The values may point the
+    /// chart's Services at a different port.
     pub(crate) fn refusal(
         &self,
         chart: &ChartRef,
@@ -174,13 +174,15 @@ impl PortSetting {
     fn builtin_refusal(&self) -> Option<&'static str> {
         match self.port {
             AMQP if self.is_off() => Some(
-                "the chart's Services and readiness probe use port 5672; \
-                 write `plainListeners: false` under `tls` instead",
+                "the chart's Services and readiness probe use port 5672; set \
+                 `plainListeners: false` under `tls` instead",
             ),
             AMQP => Some(NEEDS_AMQP),
             MANAGEMENT => Some(NEEDS_MANAGEMENT),
-            PROMETHEUS => Some("the chart's Services use port 15692; delete this"),
-            DISTRIBUTION => Some("the chart's preStop hook waits for port 25672; delete this"),
+            PROMETHEUS => Some("the chart's Services use port 15692; remove this setting"),
+            DISTRIBUTION => {
+                Some("the chart's preStop hook waits for port 25672; remove this setting")
+            }
             _ => None,
         }
     }
@@ -198,15 +200,15 @@ impl PortSetting {
             AMQP if self.is_off() => {
                 let has_tls = Listeners::from_values(values).amqp().0 == ExposedPort::AMQPS;
                 (!has_tls).then_some(
-                    "this closes the only port for AMQP; \
-                     turn on TLS in the chart's values, or delete this",
+                    "this closes the only AMQP port; enable TLS in the chart's values, or \
+                     remove this setting",
                 )
             }
             _ if self.numbers().any(|number| has_number(values, number)) => None,
             AMQP if adds_listener && family.sets_default_listener => None,
             AMQP if family.hints.amqp_service_port.contains(chart.parsed_version()) => Some(
-                "the chart's Services lead to port 5672 of the brokers; \
-                 delete this, and set the port for clients by `values.service.ports.amqp`",
+                "the chart's Services target port 5672 on the brokers; set the client port \
+                 with `values.service.ports.amqp` instead",
             ),
             AMQP => Some(NEEDS_AMQP),
             MANAGEMENT => Some(NEEDS_MANAGEMENT),

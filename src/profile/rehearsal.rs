@@ -1,5 +1,5 @@
-//! A rehearsal is a release that was restored from a backup of another namespace. It has the
-//! profile of production, so mqctl ignores every setting that reaches outside the namespace.
+//! A rehearsal is a release restored from another namespace's backup. It uses the production
+//! profile, so mqctl ignores every setting that reaches outside the namespace.
 
 use serde_json::{Map, Value};
 
@@ -7,11 +7,12 @@ use super::Release;
 use crate::chart::ChartRef;
 use crate::text::Text;
 
-/// The plugins that take messages from other clusters, and the prefixes of their management plugins.
+/// Plugins that pull messages from other clusters. As prefixes, these also match their management
+/// plugins.
 const LINK_PLUGINS: [&str; 2] = ["rabbitmq_shovel", "rabbitmq_federation"];
 
-// Charts name their values after the fields of Kubernetes, so these suffixes of lowercase keys work
-// for any chart. A restore checks the rendered objects for whatever they miss.
+// Charts name their values after Kubernetes fields, so these lowercase key suffixes work for any
+// chart. A restore checks the rendered objects for anything they miss.
 const ADDRESS_KEYS: [&str; 10] = [
     "externalips",
     "externaltrafficpolicy",
@@ -28,12 +29,12 @@ const ROUTE_KEYS: [&str; 3] = ["gateway", "ingress", "route"];
 
 impl Release {
     /// Returns the release without its bindings, external addresses, backup schedule and links.
-    /// `origin` is the namespace of production.
+    /// `origin` is the production namespace.
     pub(crate) fn as_rehearsal_of(&self, origin: &str) -> Self {
         let mut profile = self.profile.clone();
         profile.rehearsal_of = Some(origin.to_owned());
 
-        // A generated certificate must not be valid for the Service of production.
+        // A generated certificate must not be valid for the production Service.
         if let Ok(namespace) = self.target.namespace.parse() {
             profile.namespace = namespace;
         }
@@ -44,30 +45,33 @@ impl Release {
         profile.backup.schedule = None;
         profile.expose = None;
 
-        // The brokers would send stream clients to the advertised hosts, which lead to production.
+        // The brokers would redirect stream clients to the advertised hosts, which point to
+        // production.
         if profile.chart == ChartRef::Builtin {
             profile.values.remove("stream");
         }
         remove_addresses(&mut profile.values);
 
-        // RabbitMQ refuses to import a link without its plugin. The volumes have the definitions.
-        if LINK_PLUGINS.iter().any(|plugin| self.names_plugin(plugin)) {
+        // RabbitMQ won't import a link without its plugin. The volumes already hold the
+        // definitions.
+        if LINK_PLUGINS.iter().any(|plugin| self.mentions_plugin(plugin)) {
             remove_link_plugins(&mut profile.values);
             profile.definitions = None;
         }
         Self::new(profile, self.target.clone())
     }
 
-    /// Whether the values of the chart mention this plugin.
-    pub(crate) fn names_plugin(&self, plugin: &str) -> bool {
+    /// Whether the chart values mention this plugin.
+    pub(crate) fn mentions_plugin(&self, plugin: &str) -> bool {
         self.profile.values.values().any(|value| value.to_string().contains(plugin))
     }
 
     pub(crate) fn rehearsal_warning(&self) -> Option<Text> {
         let origin = self.profile.rehearsal_of.as_ref()?;
         let warning = format!(
-            "this is a rehearsal of the release in `{origin}`, so the copy gets no binding Secrets, \
-             external addresses or backup schedule, and starts no shovel or federation links"
+            "this is a rehearsal of the release in `{origin}`, so the copy gets no binding \
+             Secrets, external addresses or backup schedule, and won't start shovels or \
+             federation links"
         );
         Some(warning.into())
     }

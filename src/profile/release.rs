@@ -9,8 +9,8 @@ use crate::chart::ResourceNames;
 use crate::kube::target::{Origin, Target};
 use crate::system::units::DnsLabel;
 
-/// A release as its profile describes it, with its place in a cluster and the names of its objects.
-/// It may not be installed yet.
+/// A release as described by its profile, along with its location and object names. It may not be
+/// installed yet.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Release {
     pub profile: Profile,
@@ -33,15 +33,14 @@ impl Release {
         Self { names: profile.names(), profile, target }
     }
 
-    /// Returns the name of the Helm release, which may differ from the name of the profile.
+    /// Returns the Helm release name, which may differ from the profile name.
     pub fn name(&self) -> &str {
         &self.target.release
     }
 }
 
 impl Profile {
-    /// Returns the target of this profile in a cluster. Without a namespace, it has that of the
-    /// profile.
+    /// Returns this profile's target in a cluster. `namespace` defaults to the profile's.
     pub(crate) fn target(
         &self,
         kubeconfig: Option<PathBuf>,

@@ -1,6 +1,6 @@
 //! The objects that a restore creates before it installs a profile.
 //!
-//! The installation is planned before any of them exists, so its checks take them for present.
+//! The install is planned before any of them exist, so its checks treat them as present.
 
 use std::fmt;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ impl RestoredObjects {
         &self.0
     }
 
-    /// Finds an object by its name for kubectl, such as `secret/ldap`.
+    /// Looks up an object by its kubectl-style name, such as `secret/ldap`.
     pub(crate) fn get(&self, name: &str) -> Option<&Value> {
         let (kind, name) = name.split_once('/')?;
         self.0

@@ -1,6 +1,6 @@
-//! The JSON Schema of a profile, for editors. It is generated from the types that the file is read
-//! into, beginning with `RawProfile`: their doc comments are its descriptions, and their `schemars`
-//! attributes are its limits, defaults and examples. This module adds the rules between fields.
+//! The profile's JSON Schema, for editors. It's generated from `RawProfile` and its nested types:
+//! doc comments become descriptions, and `schemars` attributes supply limits, defaults and
+//! examples. This module adds the cross-field rules.
 
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::validate::raw::RawProfile;
 use crate::chart::{self, ChartFamily, ChartRef};
 
-// Patterns that several fields use.
+// Patterns shared by several fields.
 pub(super) const DNS_NAME: &str =
     r"^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$";
 pub(super) const DNS_LABEL: &str = "^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$";
@@ -30,8 +30,8 @@ pub(super) fn remote_chart() -> String {
 const EXACT_VERSION: &str =
     r"^v?(0|[1-9]\d*)(\.(0|[1-9]\d*)){2}(-[0-9A-Za-z.-]+)?(\+[0-9A-Za-z.-]+)?$";
 
-/// The JSON Schema, draft 2020-12. It cannot express the limits of sizes and times, and does not
-/// refuse words that YAML readers interpret differently.
+/// The JSON Schema, draft 2020-12. It can't express limits on sizes and durations, or reject
+/// scalars that YAML parsers disagree on.
 pub fn schema() -> Value {
     let settings = SchemaSettings::draft2020_12().with_transform(RecursiveTransform(tidy));
     let mut schema = settings.into_generator().into_root_schema_for::<RawProfile>().to_value();
@@ -41,23 +41,22 @@ pub fn schema() -> Value {
     add_rules(&mut schema["properties"]["tls"], tls_rules());
     add_rules(&mut schema["properties"]["expose"], expose_rules());
 
-    // The base may have the required fields.
+    // The required fields may come from the base.
     let required = schema.as_object_mut().and_then(|keywords| keywords.remove("required"));
     schema["anyOf"] = json!([{"required": required}, {"required": ["extends"]}]);
     schema
 }
 
-/// The keys of the mapping that `T` stands for, in the order of its fields. Messages list them in
-/// this order.
+/// The keys of `T` in declaration order, which is how messages list them.
 pub(super) fn keys_of<T: JsonSchema>() -> Vec<String> {
-    // `properties` is sorted by name, but `required` is not. A schema for writing requires every
-    // field, also an `Option`.
+    // `properties` is sorted by name, but `required` isn't, and a serialization schema requires
+    // every field, even an `Option`.
     let generator = SchemaSettings::draft2020_12().for_serialize().into_generator();
     let mut schema = generator.into_root_schema_for::<T>();
     serde_json::from_value(schema.remove("required").unwrap_or_default()).unwrap_or_default()
 }
 
-/// Removes from one part of the schema what only the Rust source has caused.
+/// Strips Rust-specific artifacts from a subschema.
 fn tidy(schema: &mut Schema) {
     // Such as `int64`.
     schema.remove("format");
@@ -66,9 +65,9 @@ fn tidy(schema: &mut Schema) {
         *description = description.replace('\n', " ");
     }
 
-    // An `Option` means that the key may be missing, not that its value may be `null`. Only
-    // mappings and lists of them may be, because YAML reads them so if all their lines are
-    // commented out.
+    // An `Option` means the key can be omitted, not that it can be `null`. Mappings and lists of
+    // mappings are the exception, because they parse as `null` when all their lines are commented
+    // out.
     let has_mappings = schema.pointer("/items/type").is_some_and(|kind| kind == "object");
     if let Some(Value::Array(types)) = schema.get("type").cloned()
         && let [kind, null] = types.as_slice()
@@ -86,8 +85,8 @@ fn add_rules(schema: &mut Value, rules: Value) {
     }
 }
 
-/// `version` excludes `image.tag`. An external chart needs an image, and mqctl's own charts refuse
-/// the values that mqctl sets.
+/// `version` and `image.tag` are mutually exclusive, an external chart requires an image, and
+/// mqctl's own charts reject the values that mqctl sets.
 fn profile_rules() -> Value {
     let external_chart = json!({
         "type": "object",
@@ -98,8 +97,8 @@ fn profile_rules() -> Value {
         "required": ["image"],
         "properties": {"image": {"type": "object", "required": ["repository", "tag"]}},
     });
-    let with_folder = json!({
-        "$comment": "A folder may contain an exported chart, which needs no image.",
+    let with_dir = json!({
+        "$comment": "A directory may contain an exported chart, which doesn't need an image.",
         "properties": {"chart": {"properties": {
             "ref": {"pattern": LOCAL_CHART, "not": {"pattern": "gz$"}},
             "dialect": false,
@@ -115,7 +114,7 @@ fn profile_rules() -> Value {
     json!({
         "dependentSchemas": {"version": {"properties": {"image": {"properties": {"tag": false}}}}},
         "if": {"required": ["chart"], "properties": {"chart": external_chart}},
-        "then": {"anyOf": [with_image, {"required": ["version"]}, with_folder]},
+        "then": {"anyOf": [with_image, {"required": ["version"]}, with_dir]},
         "else": {"properties": {
             "chart": {"properties": {"dialect": false}},
             "values": without_own_values,
@@ -147,7 +146,7 @@ fn tls_rules() -> Value {
     })
 }
 
-/// Only a load balancer has an address of its own and filters clients.
+/// Only a load balancer has its own address and can filter clients.
 fn expose_rules() -> Value {
     json!({
         "if": has_value("type", "NodePort"),

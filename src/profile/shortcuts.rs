@@ -1,5 +1,5 @@
-//! Shortcuts: the fields `resources`, `plugins`, `configuration`, `defaultQueueType` and `tls`,
-//! each of which stands for a value of the chart.
+//! The shortcut fields `resources`, `plugins`, `configuration`, `defaultQueueType` and `tls`, each
+//! of which maps to a chart value.
 
 use serde_json::Value;
 
@@ -18,8 +18,7 @@ pub struct Shortcut {
     pub(crate) value: Path,
 }
 
-/// Returns the path in the profile that sets this value of the chart: a shortcut, or a key under
-/// `values:`.
+/// Returns the profile path that sets this chart value: either a shortcut or a key under `values:`.
 pub(crate) fn path_in_profile<'a>(shortcuts: &[Shortcut], value: &'a [String]) -> Vec<&'a str> {
     let value: Vec<&str> = value.iter().map(String::as_str).collect();
     match shortcuts.iter().find(|shortcut| value.starts_with(shortcut.value)) {
@@ -28,7 +27,7 @@ pub(crate) fn path_in_profile<'a>(shortcuts: &[Shortcut], value: &'a [String]) -
     }
 }
 
-/// Whether `version` accepts this text: three numbers of up to three digits.
+/// Whether this is a valid `version`: three numbers of up to three digits each.
 pub(super) fn is_version(text: &str) -> bool {
     let parts: Vec<&str> = text.split('.').collect();
     parts.len() == 3
@@ -38,13 +37,13 @@ pub(super) fn is_version(text: &str) -> bool {
 }
 
 impl Profile {
-    /// Returns whether the profile has this shortcut, such as `configuration`.
+    /// Whether the profile uses this shortcut, such as `configuration`.
     pub(crate) fn has_shortcut(&self, key: &str) -> bool {
         self.shortcuts.iter().any(|shortcut| shortcut.field[0] == key)
     }
 
-    /// Returns the line that sets this image tag. A profile with `version` must not have
-    /// `image.tag` too.
+    /// Returns the profile line that sets this image tag. A profile can't have both `version` and
+    /// `image.tag`.
     pub(crate) fn line_for_tag(&self, tag: &str) -> String {
         if !self.has_version {
             return format!("image: {{tag: {tag}}}");
@@ -55,7 +54,7 @@ impl Profile {
         }
     }
 
-    /// Moves a line for `values.resources` to the top level, if the profile has `resources` there.
+    /// Moves a `values.resources` line to the top level if the profile sets `resources` there.
     pub(crate) fn adapt_line<'a>(&self, line: &'a str) -> &'a str {
         match line.strip_prefix("values: {").and_then(|rest| rest.strip_suffix('}')) {
             Some(inner) if inner.starts_with("resources:") && self.has_shortcut("resources") => {
@@ -80,7 +79,7 @@ impl Profile {
         plugins
     }
 
-    /// A list of plugins in the values, or in the defaults of an exported chart.
+    /// A plugin list from the values, falling back to an exported chart's defaults.
     fn plugins_at(&self, key: &str) -> Option<Vec<&str>> {
         let list =
             self.values.get(key).or_else(|| self.exported.as_ref()?.contents.defaults.get(key))?;
@@ -88,7 +87,7 @@ impl Profile {
     }
 }
 
-/// Warns if `values.plugins` turns off default plugins of the built-in chart.
+/// Warns if `values.plugins` disables any of the built-in chart's default plugins.
 pub(super) fn dropped_plugins(profile: &Profile) -> Option<Warning> {
     if profile.chart != ChartRef::Builtin || !profile.values.contains_key("plugins") {
         return None;
@@ -102,8 +101,8 @@ pub(super) fn dropped_plugins(profile: &Profile) -> Option<Warning> {
     }
 
     let text = format!(
-        "this list replaces the default plugins and lacks {}; `plugins` at the top level adds to \
-         the defaults",
+        "this list replaces the default plugins and omits {}; use the top-level `plugins` to \
+         add to the defaults",
         dropped.join(" and ")
     );
     Some(Warning::new("values.plugins", text))

@@ -1,4 +1,4 @@
-//! A profile after all of its fields were checked.
+//! The types that make up a validated profile.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -18,12 +18,12 @@ use crate::chart::{ChartRef, EmbeddedChart, ExportedChart};
 use crate::rabbitmq::users::ApplicationUser;
 use crate::system::units::{DnsLabel, Quantity, ReleaseName, format_duration};
 
-/// The version of the file format that this program reads: `format: 1`.
+/// The supported file format version: `format: 1`.
 pub const FORMAT: i64 = 1;
 
 const DURATION_PATTERN: &str = "^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$";
 
-/// A checked profile.
+/// A validated profile.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Profile {
     /// The file name without its extension. Commands take it as NAME.
@@ -33,16 +33,16 @@ pub struct Profile {
     /// Default: `name`.
     pub release: ReleaseName,
     pub namespace: DnsLabel,
-    /// The only kube context in which mqctl uses this profile. `None` allows any context.
+    /// The only kube context this profile can be used with. `None` allows any.
     pub context: Option<String>,
-    /// Whether the user must type the name of the release at a terminal before mqctl deletes data.
-    /// `--confirm` does not replace this. Default: no.
+    /// Whether the user must type the release name in a terminal before mqctl deletes data.
+    /// `--confirm` doesn't bypass this. Default: false.
     pub protected: bool,
     pub chart: ChartRef,
-    /// Which of mqctl's own charts `ChartRef::Builtin` stands for.
+    /// Which of mqctl's own charts `ChartRef::Builtin` refers to.
     pub embedded: EmbeddedChart,
-    /// The copy of the built-in chart that `chart.ref` names. Helm gets it instead of the embedded
-    /// files.
+    /// The copy of the built-in chart that `chart.ref` points to. Helm uses it instead of the
+    /// embedded files.
     pub exported: Option<ExportedChart>,
     pub image: Image,
     /// Whether the image tag comes from `version`.
@@ -52,25 +52,22 @@ pub struct Profile {
     pub storage: Storage,
     pub credentials: Credentials,
     pub certificate: CertificateOptions,
-    /// The users of applications. Default: none.
     pub users: Vec<ApplicationUser>,
     /// The Service for clients outside the cluster. Default: none.
     pub expose: Option<Exposure>,
-    /// The definitions file that mqctl imports after the first installation. Its path is joined to
-    /// the profile's folder. Default: none.
+    /// The definitions file to import, resolved against the profile's directory. Default: none.
     pub definitions: Option<PathBuf>,
-    /// The content of `values:`, and the values that the shortcuts stand for.
+    /// The contents of `values:`, plus the expanded shortcuts.
     pub values: Map<String, Value>,
     pub shortcuts: Vec<Shortcut>,
     pub timeouts: Timeouts,
     pub doctor: Exemptions,
     pub backup: BackupSettings,
-    /// Warnings about settings that are allowed, but may have unwanted effects.
     pub warnings: Vec<Warning>,
-    /// Set if the profile has no file, and describes what mqctl has found in the cluster.
+    /// Set if the profile was derived from the cluster instead of read from a file.
     pub discovered: Option<Box<Discovered>>,
-    /// The namespace of production, if the release is a rehearsal. The settings that would reach
-    /// production have been removed then.
+    /// For a rehearsal, the production namespace. Settings that would affect production have been
+    /// removed.
     pub rehearsal_of: Option<String>,
     /// Empty, except during a restore.
     pub restored: RestoredObjects,
@@ -91,7 +88,7 @@ impl Image {
     pub const TAG: &str = "4.3.6-management";
 }
 
-/// The volume of each broker.
+/// Each broker's volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Storage {
     /// The StorageClass. `None` for the cluster's default class.
@@ -104,8 +101,8 @@ impl Storage {
     pub const SIZE: &str = "8Gi";
 }
 
-/// The broker's first user, and the sources of its password and of the Erlang cookie. Without a
-/// source, mqctl takes them from the profile's secrets file or from the cluster.
+/// The initial administrator, and the sources of its password and the Erlang cookie. A secret with
+/// no source comes from the profile's secrets file or the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Credentials {
     /// Default: [`Credentials::USERNAME`].
@@ -121,13 +118,13 @@ impl Credentials {
 /// The source of a secret, never the secret itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SecretSource {
-    /// A variable of mqctl's environment.
+    /// An environment variable.
     Env(String),
-    /// A file. A relative path is already joined to the profile's folder.
+    /// A file, already resolved against the profile's directory.
     File(PathBuf),
     /// A program and its arguments; the secret is its output.
     Command(Vec<String>),
-    /// One key of a Secret in the profile's namespace.
+    /// A key in a Secret in the profile's namespace.
     Secret { name: String, key: String },
 }
 
@@ -144,30 +141,29 @@ impl fmt::Display for SecretSource {
     }
 }
 
-/// The section `timeouts`. The JSON Schema shows the comments of its fields to users.
+/// The `timeouts` section. The field comments are user-facing: they end up in the JSON Schema.
 #[derive(Clone, Debug, PartialEq, Eq, JsonSchema)]
 #[schemars(inline, deny_unknown_fields)]
 pub struct Timeouts {
-    /// Limit for Helm.
+    /// How long to wait for Helm.
     #[schemars(with = "Option<String>", pattern(DURATION_PATTERN), length(min = 2))]
     #[schemars(extend("default" = format_duration(Timeouts::DEFAULT), "examples" = ["15m"]))]
     pub install: Duration,
 
-    /// Limit until the started brokers form one cluster, and until a broker stops.
+    /// How long to wait for the brokers to start and form a cluster, or for a broker to stop.
     #[schemars(with = "Option<String>", pattern(DURATION_PATTERN), length(min = 2))]
     #[schemars(extend("default" = format_duration(Timeouts::DEFAULT), "examples" = ["15m"]))]
     pub boot: Duration,
 }
 
 impl Timeouts {
-    /// Ten minutes.
     pub const DEFAULT: Duration = Duration::from_secs(600);
 }
 
-/// A warning about a setting that is allowed, but may not be intended.
+/// A warning about a setting that is valid but may be unintended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Warning {
-    /// The path of the field, such as `replicas`.
+    /// The field path, such as `replicas`.
     pub path: String,
     pub text: String,
 }
@@ -179,7 +175,7 @@ impl Warning {
 }
 
 impl Profile {
-    /// Whether the profile leaves a secret to the secrets file. If not, mqctl writes none to a file.
+    /// Whether any credential is left to the secrets file. If not, mqctl writes no secrets to disk.
     pub(crate) fn has_secrets_file(&self) -> bool {
         self.credentials.password.is_none() || self.credentials.erlang_cookie.is_none()
     }

@@ -1,4 +1,4 @@
-//! What a profile says about TLS with the built-in chart.
+//! A profile's TLS settings for the built-in chart.
 
 use std::path::PathBuf;
 
@@ -8,7 +8,7 @@ use super::Profile;
 use crate::chart::{self, ChartRef};
 use crate::system::secrets_file;
 
-/// The keys of `tls` that are not values of the chart.
+/// The `tls` keys that aren't chart values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CertificateOptions {
     pub(crate) is_generated: bool,
@@ -16,7 +16,7 @@ pub struct CertificateOptions {
     pub(crate) names: Vec<String>,
 }
 
-/// Returns the name of the Secret with the certificate that mqctl generates.
+/// Returns the name of the Secret holding the generated certificate.
 pub(crate) fn generated_secret(release: &str) -> String {
     format!("{release}-mqctl-tls")
 }
@@ -29,17 +29,17 @@ impl Profile {
         chart::find_in(&self.values, path)
     }
 
-    /// Returns the Secret with the brokers' certificate, if the built-in chart serves TLS.
+    /// Returns the Secret holding the brokers' certificate, if the built-in chart serves TLS.
     pub(crate) fn tls_secret(&self) -> Option<&str> {
         self.builtin_value(&["tls", "existingSecret"])?.as_str().filter(|name| !name.is_empty())
     }
 
-    /// Returns the Secret with the generated certificate authority. No pod mounts it.
+    /// Returns the Secret holding the generated certificate authority. No pod mounts it.
     pub(crate) fn authority_secret(&self) -> String {
         format!("{}-mqctl-ca", self.release)
     }
 
-    /// Returns the path of the local copy of that Secret.
+    /// Returns the path to the local copy of the certificate authority.
     pub(crate) fn authority_file(&self) -> PathBuf {
         secrets_file::secrets_file_path(&self.path, &format!("{}.ca", self.name))
     }
@@ -52,7 +52,7 @@ impl Profile {
         self.builtin_value(&["tls", "plainListeners"]) == Some(&Value::Bool(false))
     }
 
-    /// Returns the name of the built-in chart's Service that mqctl prints for clients.
+    /// Returns the hostname of the built-in chart's Service, as printed for clients.
     pub(crate) fn service_host(&self) -> String {
         format!("{}.{}.svc", self.release, self.namespace)
     }
@@ -61,7 +61,7 @@ impl Profile {
         self.builtin_value(&["clusterDomain"]).and_then(Value::as_str).unwrap_or("cluster.local")
     }
 
-    /// Returns the names in a generated certificate. Stream clients connect to single pods, and
+    /// Returns the names in a generated certificate. Stream clients connect to individual pods, and
     /// `mqctl connect` uses `localhost`.
     pub(crate) fn generated_names(&self) -> Vec<String> {
         let Self { release, namespace, .. } = self;

@@ -16,8 +16,8 @@ pub fn parse(term: &str) -> Option<(String, String)> {
     Some((groups["resource"].to_owned(), pod_of(&groups["broker"])))
 }
 
-/// Describes an alarm such as `{{resource_limit,memory,'rabbit@q-1'},[]}` for people. Other alarms
-/// are returned unchanged.
+/// Turns an alarm such as `{{resource_limit,memory,'rabbit@q-1'},[]}` into readable text. Other
+/// kinds of alarms are returned unchanged.
 pub fn describe(term: &str) -> String {
     match parse(term) {
         Some((resource, pod)) => format!("{resource} alarm on {pod}: publishers are blocked"),

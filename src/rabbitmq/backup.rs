@@ -1,4 +1,4 @@
-//! The calls with which a backup or a restore stops, starts and describes brokers.
+//! The calls that backup and restore use to stop, start and inspect brokers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,12 +16,12 @@ pub(crate) fn describe_data() -> Call<BrokerCopy> {
     Function::DescribeData.without_input()
 }
 
-/// Writes an ID to the data folder, so that later backups notice if the data was lost.
+/// Writes an ID to the data directory, so that later backups notice if the data was lost.
 pub(crate) fn write_data_id(id: &str) -> Call {
     Function::WriteDataId.with(json!({"id": id}))
 }
 
-/// Disconnects the clients of a broker, and keeps them out until [`start_broker`].
+/// Disconnects a broker's clients and keeps them out until [`start_broker`].
 pub(crate) fn disconnect_clients() -> Call {
     Function::DisconnectClients.without_input()
 }
@@ -31,7 +31,7 @@ pub(crate) fn stop_broker() -> Call {
     Function::StopBroker.without_input().within(STORE_LIMIT)
 }
 
-/// Starts RabbitMQ unless it's running, and lets clients in. Waits this long for the boot.
+/// Starts RabbitMQ if needed and lets clients back in. Waits up to `wait` for it to boot.
 pub(crate) fn start_broker(wait: Duration) -> Call {
     Function::StartBroker.with(json!({"seconds": wait.as_secs()}))
 }
@@ -41,7 +41,7 @@ pub(crate) fn await_leaders(size: usize) -> Call {
     Function::AwaitLeaders.with(json!({"size": size}))
 }
 
-/// Stops the sources of dead letters before their targets, and holds the virtual hosts back at the
+/// Stops dead-letter sources before their targets, and keeps the virtual hosts from starting on the
 /// next boot.
 pub(crate) fn hold_vhosts(order: &StartOrder<'_>) -> Call {
     Function::HoldVhosts.with(json!(order)).within(STORE_LIMIT)
@@ -56,7 +56,7 @@ pub(crate) fn release_vhosts(order: &StartOrder<'_>) -> Call {
 #[derive(Default, Serialize)]
 pub(crate) struct StartOrder<'a> {
     pub(crate) vhosts: Vec<HeldVhost<'a>>,
-    /// All brokers of the cluster.
+    /// All brokers in the cluster.
     pub(crate) brokers: Vec<&'a str>,
 }
 
@@ -66,7 +66,7 @@ pub(crate) struct HeldVhost<'a> {
     pub(crate) stages: Vec<StartStage<'a>>,
 }
 
-/// What starts at the same time.
+/// Queues that start at the same time.
 #[derive(Serialize)]
 pub(crate) struct StartStage<'a> {
     /// Quorum queues.
@@ -75,7 +75,7 @@ pub(crate) struct StartStage<'a> {
     pub(crate) brokers: Vec<&'a str>,
 }
 
-/// A broker's description of its data, which the backup completes when it copies that data.
+/// A broker's description of its data. The backup fills in the rest when it copies that data.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct BrokerCopy {
@@ -83,23 +83,27 @@ pub(crate) struct BrokerCopy {
     pub(crate) node: String,
     pub(crate) version: String,
     pub(crate) khepri: bool,
-    pub(crate) folder: String,
+    // The aliases keep backups from earlier builds restorable.
+    #[serde(alias = "folder")]
+    pub(crate) dir: String,
     pub(crate) flags_file: String,
-    /// Data outside `folder`, which mqctl cannot copy.
+    /// Data outside `dir`, which mqctl cannot copy.
     #[serde(skip_serializing)]
-    pub(crate) other_folders: Vec<String>,
-    /// With fewer free bytes, the broker raises an alarm.
+    pub(crate) other_dirs: Vec<String>,
+    /// The broker raises an alarm when free space drops below this many bytes.
     #[serde(skip_serializing)]
     pub(crate) disk_limit: u64,
     pub(crate) links: Vec<Link>,
-    /// The folder of each virtual host that may be held back while the broker boots.
-    pub(crate) vhost_folders: BTreeMap<String, String>,
-    /// Of the files, and after the copy of the archive.
+    /// The directory of each virtual host that may be held back while the broker boots.
+    #[serde(alias = "vhostFolders")]
+    pub(crate) vhost_dirs: BTreeMap<String, String>,
+    /// The size of the files at first, and the size of the archive once they've been copied.
     pub(crate) bytes: u64,
     pub(crate) sha256: String,
     /// The members of quorum queues that were deleted before the last copy. If such a queue was
     /// declared again, its old members would outvote the new ones.
-    pub(crate) stale_folders: Vec<String>,
+    #[serde(alias = "staleFolders")]
+    pub(crate) stale_dirs: Vec<String>,
 }
 
 /// A shovel or a federation upstream.

@@ -1,9 +1,9 @@
-//! The one way to ask a broker or to change it: a call of a function in `erlang/`, with JSON in and
-//! out.
+//! All broker queries and changes go through here. Each one calls a function in `erlang/`, with
+//! JSON in and out.
 //!
-//! mqctl sends the source of the modules with each call, and the broker interprets it. So the same
-//! text runs on every version of Erlang, and nothing stays in the broker. `call.sh` is the part
-//! that runs in the container, and `mqctl_limits.erl` bounds the memory and the time of every call.
+//! mqctl sends the module source with every call, and the broker interprets it. That way the same
+//! code runs on every Erlang version and leaves nothing behind in the broker. `call.sh` is the part
+//! that runs in the container, and `mqctl_limits.erl` caps each call's memory and run time.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -36,7 +36,7 @@ const UNREACHABLE: i32 = 69;
 const FUNCTION_FAILED: i32 = 70;
 const TIMED_OUT: i32 = 124;
 
-/// A function that mqctl calls in a broker. The Erlang module describes its input and its result.
+/// A function that mqctl calls in a broker. Its Erlang module documents the input and result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, IntoStaticStr)]
 pub enum Function {
     #[strum(serialize = "mqctl_status:read")]
@@ -139,8 +139,8 @@ pub enum Function {
 
     #[strum(serialize = "mqctl_cluster:evidence")]
     ReadEvidence,
-    #[strum(serialize = "mqctl_cluster:await_dispensable")]
-    AwaitDispensable,
+    #[strum(serialize = "mqctl_cluster:await_safe_to_stop")]
+    AwaitSafeToStop,
     #[strum(serialize = "mqctl_cluster:force_load")]
     ForceLoad,
     #[strum(serialize = "mqctl_cluster:shrink_quorum_queues")]
@@ -182,7 +182,7 @@ impl Function {
             | Self::ReadContents
             | Self::SampleActivity
             | Self::ReadEvidence
-            | Self::AwaitDispensable
+            | Self::AwaitSafeToStop
             | Self::RequireForgotten => true,
 
             Self::CloseConnections
@@ -234,13 +234,13 @@ impl Function {
         self.with(json!({}))
     }
 
-    /// For the tests of the Erlang modules, which also send input that mqctl never would.
+    /// For testing the Erlang modules, including with input that mqctl would never send.
     pub fn with_test_input(self, input: Value) -> Call<Value> {
         self.with(input)
     }
 }
 
-/// What a broker answered, or one line that says why it didn't.
+/// A broker's response, or a one-line reason why there is none.
 pub type Answer<T> = Result<T, String>;
 
 /// A function with its input. `T` is its result; the default is for calls that only succeed or fail.
@@ -248,14 +248,14 @@ pub type Answer<T> = Result<T, String>;
 pub struct Call<T = IgnoredAny> {
     function: Function,
     input: Value,
-    /// Fields of the input that are read only when the command starts.
+    /// Input fields that aren't read until the command starts.
     hidden: Vec<(&'static str, StdinPart)>,
     limit: Duration,
     result: PhantomData<fn() -> T>,
 }
 
 impl<T: DeserializeOwned> Call<T> {
-    /// Runs the call in one pod, for a caller that handles a missing answer itself.
+    /// Runs the call in one pod, and leaves it to the caller to handle a missing response.
     ///
     /// # Errors
     /// kubectl can't be started, or the user interrupted mqctl.
@@ -270,7 +270,8 @@ impl<T: DeserializeOwned> Call<T> {
         Ok(read(&reply))
     }
 
-    /// Like [`Self::ask`], but in several pods at once. Returns each pod with its answer, in order.
+    /// Like [`Self::ask`], but in several pods in parallel. Returns each pod with its response, in
+    /// order.
     pub(crate) fn ask_each(
         &self,
         tools: &CommandRunner,
@@ -306,22 +307,22 @@ impl<T: DeserializeOwned> Call<T> {
     }
 
     /// Parses the output of [`Self::on`], for a caller that runs the command itself.
-    #[expect(clippy::unused_self, reason = "the call determines the type of the result")]
+    #[expect(clippy::unused_self, reason = "the call determines the result type")]
     pub(crate) fn read(&self, reply: &CommandOutput) -> Answer<T> {
         read(reply)
     }
 }
 
 impl<T> Call<T> {
-    /// Adds a field that no plan and no trace shows, such as a password. `json` must yield a JSON
-    /// value.
+    /// Adds a field that never appears in plans or traces, such as a password. `json` must yield a
+    /// JSON value.
     #[must_use]
     pub(super) fn hiding(mut self, field: &'static str, json: StdinPart) -> Self {
         self.hidden.push((field, json));
         self
     }
 
-    /// After this time mqctl stops waiting. A read then ends, and a change stops at its next safe
+    /// Sets how long mqctl waits. After that, a read is killed, and a change stops at its next safe
     /// point.
     #[must_use]
     pub fn within(mut self, limit: Duration) -> Self {
@@ -331,7 +332,8 @@ impl<T> Call<T> {
 
     /// The command fails if the function does.
     pub fn on(&self, target: &Target, pod: &str) -> CommandSpec {
-        // The script ignores its argument, which tells the reader of a plan what the command does.
+        // The script ignores its argument. It's only there so that plans show what the command
+        // does.
         let shell = ["sh", "-s", self.function.name()];
         let stdin = script(self.shell_line(pod));
 
@@ -340,7 +342,7 @@ impl<T> Call<T> {
             .with_timeout(self.limit + Duration::from_secs(15))
     }
 
-    /// The call as an operation for a step of a plan.
+    /// Wraps the call as an operation for a plan step.
     pub fn op(&self, target: &Target, pod: &str) -> Op {
         Op::in_pod(self.on(target, pod))
     }
@@ -381,7 +383,7 @@ impl<T> Call<T> {
     }
 }
 
-/// The input for `sh -s` that runs these commands, among which are [`Call::shell_line`]s.
+/// Builds the `sh -s` input that runs these commands, which may include [`Call::shell_line`]s.
 pub(crate) fn script(commands: Vec<StdinPart>) -> Vec<StdinPart> {
     let start =
         [StdinPart::hidden("script", SCRIPT.to_owned()), StdinPart::Text("main() {\n".into())];
@@ -389,8 +391,8 @@ pub(crate) fn script(commands: Vec<StdinPart>) -> Vec<StdinPart> {
     start.into_iter().chain(commands).chain(end).collect()
 }
 
-/// An Erlang expression in one line that binds `Call`, which calls these functions. It stands in
-/// single quotes of a shell.
+/// A one-line Erlang expression that binds `Call` to a dispatcher for these functions. It's escaped
+/// for use inside single quotes in a shell.
 #[derive(Debug)]
 pub(crate) struct Interpreter {
     pub(crate) functions: Vec<&'static str>,
@@ -398,7 +400,7 @@ pub(crate) struct Interpreter {
 
 impl Interpreter {
     pub(crate) fn expression(&self) -> String {
-        // The last function of this module becomes an anonymous one.
+        // Turn the module's last function into an anonymous one.
         let module = MODULES.get_file("mqctl_interpreter.erl").and_then(File::contents_utf8);
         let (_, load) = module.unwrap_or_default().split_once("\nload(").unwrap_or_default();
         let function = code_lines(load).collect::<Vec<_>>().join(" ");
@@ -411,7 +413,7 @@ impl Interpreter {
         ))
     }
 
-    /// The modules of the functions, and all that these call.
+    /// The modules that define the functions, plus their transitive dependencies.
     fn source(&self) -> String {
         let mut unsent: Vec<_> = MODULES.files().collect();
         let mut references = self.functions.join("\n");
@@ -450,7 +452,7 @@ fn within_single_quotes(text: &str) -> String {
     text.replace('\'', r"'\''")
 }
 
-/// The JSON that a function has returned, as text.
+/// The JSON that a function returned, unparsed.
 pub(super) fn answer(reply: &CommandOutput) -> Option<&str> {
     reply.stdout.lines().find_map(|line| line.strip_prefix("mqctl "))
 }
@@ -459,19 +461,18 @@ pub(super) fn answer(reply: &CommandOutput) -> Option<&str> {
 pub(super) fn read<T: DeserializeOwned>(reply: &CommandOutput) -> Answer<T> {
     if let Some(json) = answer(reply) {
         return serde_json::from_str(json)
-            .map_err(|error| format!("the broker's answer is not JSON: {error}"));
+            .map_err(|error| format!("could not parse the broker's response: {error}"));
     }
     if reply.timed_out || reply.code == Some(TIMED_OUT) {
-        return Err("the broker did not answer in time".to_owned());
+        return Err("the broker did not respond in time".to_owned());
     }
 
     let line = reply.stderr.lines().map(str::trim).find(|line| !matches!(*line, "" | "Error:"));
-    let reason = line.unwrap_or("the broker did not answer").trim_start_matches("Error: ");
+    let reason = line.unwrap_or("the broker did not respond").trim_start_matches("Error: ");
     Err(reason.to_owned())
 }
 
-/// The reason with which a function has failed. `None` if it has succeeded, or has not come to an
-/// end.
+/// Why a function failed. `None` if it succeeded or never finished.
 pub(crate) fn refusal(reply: &CommandOutput) -> Option<&str> {
     if reply.code != Some(FUNCTION_FAILED) {
         return None;
@@ -490,7 +491,7 @@ pub(crate) fn failure(operation: &str, reply: &CommandOutput) -> Failure {
         "the broker is not running",
     ];
 
-    // A signal ends the shell when its container stops.
+    // When a container stops, its shell is killed by a signal.
     let was_cut_off = matches!(reply.code, Some(UNREACHABLE | TIMED_OUT | 137 | 143));
     let failure = kubectl::from_output(operation, reply);
     if was_cut_off || RESTARTING.iter().any(|text| reply.stderr.contains(text)) {
@@ -543,6 +544,6 @@ mod tests {
     fn says_why_there_is_no_answer() {
         let reason = |code, stderr| read::<Value>(&reply(code, "", stderr)).unwrap_err();
         assert_eq!(reason(69, "Error: unable to connect\ncommand terminated"), "unable to connect");
-        assert_eq!(reason(124, ""), "the broker did not answer in time");
+        assert_eq!(reason(124, ""), "the broker did not respond in time");
     }
 }

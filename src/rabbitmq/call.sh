@@ -37,7 +37,7 @@ call_broker() { # SECONDS EXPRESSION
 
   case $status in
     124 | 137 | 143)
-      echo 'Error: the broker did not answer in time' >&2
+      echo 'Error: the broker did not respond in time' >&2
       return 124
       ;;
   esac

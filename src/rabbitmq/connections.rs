@@ -1,5 +1,5 @@
-//! Which users are connected to which virtual hosts. A change that affects such a client needs the
-//! release's name.
+//! Which users are connected to which virtual hosts. A change that affects a connected client must
+//! be confirmed with the release name.
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -20,16 +20,16 @@ struct Connection {
     vhost: String,
 }
 
-/// The connections of a cluster. The default is unknown.
+/// A cluster's connections. The default value means that they're unknown.
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct Connections(Option<Vec<Connection>>);
 
-/// Asks one broker for the connections of its whole cluster.
+/// Asks one broker for all connections in its cluster.
 pub(crate) fn list() -> Call<Connections> {
     Function::ListClients.without_input()
 }
 
-/// Closes the connections of these clients to one broker. The clients see the reason.
+/// Closes these clients' connections to one broker. The clients see the reason.
 pub(crate) fn close(clients: &[&ClientId], reason: &str) -> Call {
     Function::CloseConnections.with(json!({"clients": clients, "reason": reason}))
 }
@@ -39,7 +39,7 @@ impl Connections {
         self.0.as_ref().map(Vec::len)
     }
 
-    /// Returns why these clients count as connected, or `None` if certainly none of them is.
+    /// Returns why these clients count as connected, or `None` if they definitely aren't.
     pub(crate) fn describe_use(&self, filter: &ClientFilter) -> Option<&'static str> {
         let Some(connections) = &self.0 else { return Some("clients may be connected") };
         let is_selected = |connection: &Connection| {
@@ -50,8 +50,8 @@ impl Connections {
     }
 }
 
-/// Returns whether the new pattern of a permission may refuse a name that the old one accepts.
-/// Regular expressions cannot be compared, so only the obvious cases count as safe.
+/// Returns whether a new permission pattern might reject a name that the old one accepts. Regular
+/// expressions can't be compared, so only the obvious cases count as safe.
 pub(crate) fn may_restrict(old: &str, new: &str) -> bool {
     old != new && !matches!(old, "" | "^$") && new != ".*"
 }

@@ -23,8 +23,8 @@ pub(crate) struct Contents {
 #[derive(Clone, Debug)]
 pub(crate) struct DurableQueue {
     pub(crate) traits: QueueTraits,
-    /// The ready messages that survive a restart. For a stream, all messages ever written. `None`
-    /// if the queue did not answer.
+    /// The ready messages that would survive a restart. For a stream, all messages ever written.
+    /// `None` if the queue didn't respond.
     pub(crate) messages: Option<u64>,
     pub(crate) has_consumers: bool,
 }
@@ -45,7 +45,7 @@ pub(crate) struct QueueTraits {
     pub(crate) has_dead_letter_exchange: bool,
 }
 
-/// The counters of one broker since its boot.
+/// One broker's counters since it booted.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct BrokerActivity {
@@ -54,14 +54,14 @@ pub(crate) struct BrokerActivity {
     pub(crate) open_connections: u64,
     pub(crate) opened_connections: u64,
     pub(crate) deleted_queues: u64,
-    /// All deliveries. `deliveries` has those for which RabbitMQ records the queue.
+    /// All deliveries. `deliveries` covers only the ones that RabbitMQ attributes to a queue.
     pub(crate) delivered: u64,
     pub(crate) deliveries: ByQueue,
     pub(crate) consumers: ByQueue,
     pub(crate) expired: Vec<Expired>,
 }
 
-/// RabbitMQ counts expired messages only by the kind of their queue.
+/// RabbitMQ counts expired messages only per queue type.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Expired {
@@ -86,14 +86,14 @@ pub(crate) fn sample_activity() -> Call<Vec<BrokerActivity>> {
 }
 
 impl QueueTraits {
-    /// The pod of a classic queue. Other queues have replicas.
+    /// The pod that hosts a classic queue. `None` for the other types, which are replicated.
     pub(crate) fn only_pod(&self) -> Option<String> {
         (self.kind == QueueType::Classic).then(|| pod_of(&self.broker))
     }
 }
 
-// The broker answers in groups and columns, which it can build much faster than one object for
-// each queue.
+// The broker responds with groups and columns, which it can build much faster than one object per
+// queue.
 
 #[derive(Deserialize)]
 struct Answer {

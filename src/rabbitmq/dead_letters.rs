@@ -11,8 +11,8 @@ use crate::error::code::ErrorCode;
 use crate::system::units::{count, format_number};
 use crate::text::{Text, mqctl, text};
 
-/// A warning names this many queues, and counts the others.
-const MOST_NAMED: usize = 10;
+/// The warning lists up to this many queues and counts the rest.
+const MAX_LISTED: usize = 10;
 
 #[derive(Debug, Deserialize)]
 pub(crate) struct QueuesAtRisk {
@@ -35,14 +35,14 @@ struct QueueAtRisk {
 pub struct AtMostOnce {
     /// The queue was declared with the strategy `at-most-once`, which no policy overrides.
     pub has_strategy_argument: bool,
-    /// Of the policy that applies to the queue, if there is one.
+    /// The priority of the policy that applies to the queue, if any.
     pub policy_priority: Option<i64>,
     pub policy_definition: Map<String, Value>,
 }
 
-/// Asks one broker about the queues of its whole cluster.
+/// Asks one broker about all queues in its cluster.
 pub(crate) fn at_risk() -> Call<QueuesAtRisk> {
-    Function::ListDeadLetterRisks.with(json!({"limit": MOST_NAMED})).within(Duration::from_secs(15))
+    Function::ListDeadLetterRisks.with(json!({"limit": MAX_LISTED})).within(Duration::from_secs(15))
 }
 
 impl QueuesAtRisk {
@@ -53,7 +53,7 @@ impl QueuesAtRisk {
         }
 
         let mut names = Vec::new();
-        for QueueAtRisk { id, messages } in self.queues.iter().take(MOST_NAMED) {
+        for QueueAtRisk { id, messages } in self.queues.iter().take(MAX_LISTED) {
             names.push(match messages {
                 Some(messages) => format!("{id} ({})", count(*messages, "message")),
                 None => id.to_string(),

@@ -18,7 +18,7 @@ const LIMIT: Duration = Duration::from_secs(600);
 /// Identifies one definition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Identity {
-    /// The key of its kind in a definitions file, such as `queues`.
+    /// Its section in a definitions file, such as `queues`.
     pub kind: &'static str,
     /// The values of the fields that identify it, such as the virtual host and the name.
     pub names: Vec<String>,
@@ -49,38 +49,38 @@ pub fn export() -> Call<Value> {
     Function::ExportDefinitions.without_input().within(Duration::from_secs(60))
 }
 
-/// Returns the answer to an [`export`] as unparsed JSON, because it can be many megabytes long.
+/// Returns the result of an [`export`] as unparsed JSON, because it can run to many megabytes.
 pub(crate) fn exported_json(reply: &CommandOutput) -> Result<&str, Failure> {
     if reply.success() {
         return Ok(broker::answer(reply).unwrap_or_default());
     }
 
     let failure = broker::failure("export the definitions", reply);
-    if broker::refusal(reply).is_some_and(|reason| reason.contains("fails at a parameter")) {
+    if broker::refusal(reply).is_some_and(|reason| reason.contains("fails on parameters")) {
         let list = Command::new(["rabbitmqctl", "list_parameters"]);
-        return Err(failure.hint(list.comment("in a pod; then clear_parameter")));
+        return Err(failure.hint(list.comment("in a pod, then use clear_parameter")));
     }
     Err(failure)
 }
 
-/// The source provides the definitions as JSON. `administrator` gets full access to each new virtual
-/// host for which they give it no permissions. A failure contains RabbitMQ's own reason.
+/// Imports JSON definitions. `administrator` gets full access to each new virtual host, unless the
+/// definitions set its permissions there. A failure includes RabbitMQ's own reason.
 pub fn import(definitions: impl StdinSource + 'static, administrator: Option<&str>) -> Call {
     let call = Function::ImportDefinitions.with(json!({"administrator": administrator}));
     with_definitions(call, definitions)
 }
 
-/// The entry at which an import fails.
+/// The entry that makes an import fail.
 #[derive(Debug, Deserialize)]
 pub(crate) struct RefusedEntry {
-    /// The key of its kind in a definitions file, such as `queues`.
+    /// Its section in a definitions file, such as `queues`.
     pub(crate) kind: String,
-    /// Counted from 0 within its kind.
+    /// The zero-based index within that section.
     pub(crate) position: usize,
     pub(crate) reason: String,
 }
 
-/// Repeats a refused import in parts.
+/// Retries a rejected import piece by piece to find the offending entry.
 pub(crate) fn find_refused(definitions: impl StdinSource + 'static) -> Call<Option<RefusedEntry>> {
     with_definitions(Function::FindRefusedDefinition.without_input(), definitions)
 }
@@ -90,9 +90,9 @@ fn with_definitions<T>(call: Call<T>, definitions: impl StdinSource + 'static) -
     call.within(LIMIT).hiding("definitions", source)
 }
 
-/// Deletes the entries, last one first. Fails at a queue with messages or consumers and at an entry
-/// with connected clients, unless it is in `in_use`. Also fails at a virtual host that still has
-/// queues.
+/// Deletes the entries in reverse order. Fails on a queue with messages or consumers and on an
+/// entry with connected clients, unless it's listed in `in_use`. Also fails on a virtual host that
+/// still contains queues.
 pub(crate) fn delete(entries: &[Identity], in_use: &[&Identity]) -> Call {
     let mut input = Vec::new();
     for entry in entries {
@@ -102,7 +102,7 @@ pub(crate) fn delete(entries: &[Identity], in_use: &[&Identity]) -> Call {
         input.push(fields);
     }
 
-    // The arguments of a binding can contain secrets.
+    // Binding arguments can contain secrets.
     let input = StdinPart::hidden("definitions", Value::Array(input).to_string());
     Function::DeleteDefinitions.without_input().within(LIMIT).hiding("entries", input)
 }

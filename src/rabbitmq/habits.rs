@@ -1,9 +1,9 @@
-//! What later versions of RabbitMQ refuse, or treat differently.
+//! What later RabbitMQ versions refuse or treat differently.
 //!
-//! Both tables are measured. The end-to-end test `applications::forecast` runs each habit on real
-//! brokers from 3.13 to 4.3, and compares the settings that they accept. Only the row for
-//! the settings of 3.13 is older than that test. Don't add a row from release notes alone:
-//! those of 4.3 say that `x-queue-mode` is refused, but it isn't.
+//! Both tables are based on measurements. The end-to-end test `applications::forecast` tries each
+//! habit on real brokers from 3.13 to 4.3, and compares the settings that they accept. Only the
+//! 3.13 settings row predates that test. Don't add a row based on release notes alone: the 4.3
+//! notes say that `x-queue-mode` is refused, but it isn't.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -43,24 +43,24 @@ pub enum Habit {
 /// What a newer RabbitMQ does about a habit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub enum Treatment {
+pub enum Effect {
     /// The client gets an error.
     Refused,
     /// The client gets no error, but RabbitMQ behaves differently.
     Changed,
 }
 
-/// How a habit ends.
-pub struct Ending {
+/// When and how a habit stops working.
+pub struct BreakingChange {
     pub since: Version,
-    pub treatment: Treatment,
+    pub effect: Effect,
     /// Completes a sentence that begins with "RabbitMQ 4.3".
     pub description: &'static str,
     pub advice: &'static str,
     pub exemption: Option<Exemption>,
 }
 
-/// A setting of rabbitmq.conf that keeps the old behavior.
+/// A rabbitmq.conf setting that keeps the old behavior.
 #[derive(Clone, Copy)]
 pub enum Exemption {
     /// `deprecated_features.permit.FEATURE = true`
@@ -70,92 +70,93 @@ pub enum Exemption {
 }
 
 impl Habit {
-    pub fn ending(self) -> Ending {
+    pub fn breaking_change(self) -> BreakingChange {
+        use Effect::{Changed, Refused};
         use Exemption::{Permit, Setting};
-        use Treatment::{Changed, Refused};
 
         match self {
-            Self::Mirroring => Ending {
+            Self::Mirroring => BreakingChange {
                 since: Version(Series(4, 0), 0),
-                treatment: Refused,
+                effect: Refused,
                 description: "refuses policies with `ha-mode`, and keeps only one copy of a \
                               mirrored queue",
-                advice: "use quorum queues where you need copies, then remove the `ha-` keys from \
-                         the policies",
+                advice: "use quorum queues where you need replication, then remove the `ha-` \
+                     keys from the policies",
                 exemption: None,
             },
-            Self::LargeMessages => Ending {
+            Self::LargeMessages => BreakingChange {
                 since: Version(Series(4, 0), 0),
-                treatment: Refused,
-                description: "refuses messages above 16 MiB",
+                effect: Refused,
+                description: "refuses messages larger than 16 MiB",
                 advice: "send smaller messages, or keep the old limit with `max_message_size = \
                          134217728`",
                 exemption: Some(Setting("max_message_size")),
             },
-            Self::UnlimitedRedelivery => Ending {
+            Self::UnlimitedRedelivery => BreakingChange {
                 since: Version(Series(4, 0), 0),
-                treatment: Changed,
+                effect: Changed,
                 description: "drops or dead-letters a message that a quorum queue has redelivered \
                               20 times",
                 advice: "give these queues a dead-letter exchange, or a policy with a higher \
                          `delivery-limit`",
                 exemption: None,
             },
-            Self::SmallFrames => Ending {
+            Self::SmallFrames => BreakingChange {
                 since: Version(Series(4, 1), 0),
-                treatment: Refused,
+                effect: Refused,
                 description: "refuses connections with a `frame_max` below 8192",
-                advice: "raise `frame_max` in the client; amqplib for Node.js does so since 0.10.7",
+                advice: "raise `frame_max` in the client; with amqplib for Node.js, upgrade to \
+                     0.10.7 or later",
                 exemption: None,
             },
             // Debian patches its package to permit these queues. The official image doesn't.
-            Self::TransientQueue => Ending {
+            Self::TransientQueue => BreakingChange {
                 since: Version(Series(4, 3), 0),
-                treatment: Refused,
+                effect: Refused,
                 description: "refuses queues that are neither durable nor exclusive",
                 advice: "declare them as durable or exclusive",
                 exemption: Some(Permit("transient_nonexcl_queues")),
             },
-            Self::MasterLocator => Ending {
+            Self::MasterLocator => BreakingChange {
                 since: Version(Series(4, 3), 0),
-                treatment: Refused,
+                effect: Refused,
                 description: "refuses new queues and policies with `queue-master-locator`",
-                advice: "remove it, or use `queue-leader-locator` once the brokers run 4.0",
+                advice: "remove it, or use `queue-leader-locator` once the brokers are on 4.0",
                 exemption: Some(Permit("queue_master_locator")),
             },
-            Self::QueueVersionOne => Ending {
+            Self::QueueVersionOne => BreakingChange {
                 since: Version(Series(4, 3), 0),
-                treatment: Refused,
+                effect: Refused,
                 description: "refuses new queues with `x-queue-version: 1`",
                 advice: "remove the argument",
                 exemption: None,
             },
-            Self::OldAmqpAddress => Ending {
+            Self::OldAmqpAddress => BreakingChange {
                 since: Version(Series(4, 3), 0),
-                treatment: Refused,
-                description: "refuses the old addresses of AMQP 1.0, such as `/amq/queue/NAME`",
-                advice: "use `/queues/NAME` and `/exchanges/NAME/KEY` once the brokers run 4.0",
+                effect: Refused,
+                description: "refuses old-style AMQP 1.0 addresses, such as `/amq/queue/NAME`",
+                advice: "use `/queues/NAME` and `/exchanges/NAME/KEY` once the brokers are on 4.0",
                 exemption: Some(Permit("amqp_address_v1")),
             },
-            Self::GlobalPrefetch => Ending {
+            Self::GlobalPrefetch => BreakingChange {
                 since: Version(Series(4, 3), 0),
-                treatment: Changed,
-                description: "applies a global prefetch to each consumer instead of its channel",
-                advice: "set a prefetch for each consumer",
+                effect: Changed,
+                description: "applies a global prefetch per consumer instead of per channel",
+                advice: "set a per-consumer prefetch",
                 exemption: Some(Permit("global_qos")),
             },
-            // The first patch releases of 4.3 are known only from their source code.
-            Self::StreamFilterSize => Ending {
+            // The early 4.3 patch releases were only checked against their source code.
+            Self::StreamFilterSize => BreakingChange {
                 since: Version(Series(4, 3), 1),
-                treatment: Refused,
+                effect: Refused,
                 description: "refuses new queues with `x-stream-filter-size-bytes`, except for \
                               streams",
                 advice: "remove the argument",
                 exemption: None,
             },
-            Self::ConsumerTimeout => Ending {
+            Self::ConsumerTimeout => BreakingChange {
                 since: Version(Series(4, 3), 2),
-                treatment: Refused,
+                effect: Refused,
                 description: "refuses `x-consumer-timeout` for classic queues, streams and their \
                               consumers",
                 advice: "remove the argument, or use a quorum queue",
@@ -164,15 +165,15 @@ impl Habit {
         }
     }
 
-    /// Whether an upgrade between these versions ends the habit, unless a setting exempts it.
-    pub fn ends_between(self, from: Version, to: Version) -> bool {
-        let since = self.ending().since;
+    /// Whether an upgrade between these versions breaks the habit, ignoring exemptions.
+    pub fn breaks_between(self, from: Version, to: Version) -> bool {
+        let since = self.breaking_change().since;
         from < since && since <= to
     }
 }
 
-/// The settings with which a broker no longer starts, and the first series that lacks each. `*`
-/// stands for a part that the user chooses. A setting with a value is fine with any other value.
+/// Settings that keep a broker from starting, grouped by the series that removed them. `*` stands
+/// for a user-chosen part. If an entry includes a value, other values are fine.
 pub const REMOVED_SETTINGS: [(Series, &[&str]); 4] = [
     (
         Series(3, 13),
@@ -217,7 +218,7 @@ pub const REMOVED_SETTINGS: [(Series, &[&str]); 4] = [
     ),
 ];
 
-/// Returns the series that has removed this setting, if that is `to` or an earlier one.
+/// Returns the series that removed this setting, if that is `to` or earlier.
 pub fn removal_of(key: &str, value: &str, to: Series) -> Option<Series> {
     let matches = |removed: &&str| match removed.split_once(" = ") {
         Some(setting) => setting == (key, value),

@@ -12,7 +12,7 @@ use crate::kube::target::Target;
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::text::printable;
 
-/// A client connection of any protocol, to any broker. The shovels of a migration are no clients.
+/// A client connection to any broker, over any protocol. Migration shovels don't count as clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct ClientConnection {
@@ -26,19 +26,19 @@ pub struct ClientConnection {
 #[serde(default, rename_all = "camelCase")]
 pub struct ClusterInventory {
     pub version: String,
-    /// The durable queues, with their counts. Those whose names begin with `amq.` are left out,
-    /// because no broker accepts such a name from a shovel or an import.
+    /// The durable queues, with their counts. Names that start with `amq.` are left out, because
+    /// brokers reject them from shovels and imports.
     pub queues: Vec<Queue>,
-    /// Messages in queues that do not outlive a restart or their client.
+    /// Messages in queues that won't survive a restart or outlive their client.
     pub transient_messages: u64,
     /// `None` if a broker did not report its clients.
     pub clients: Option<Vec<ClientConnection>>,
     pub plugins: Vec<String>,
-    /// Whether the user exists with which the shovels of a migration log in.
+    /// Whether the migration shovels' user exists.
     pub has_migration_user: bool,
-    /// The shovels of a migration.
+    /// Only the shovels that belong to a migration.
     pub shovels: Vec<Shovel>,
-    /// The number of all other shovels and of the federation upstreams.
+    /// The number of other shovels, plus federation upstreams.
     pub other_links: u64,
 }
 
@@ -50,13 +50,13 @@ pub fn query(target: &Target, pod: &str) -> CommandSpec {
         .on(target, pod)
 }
 
-/// `None` if the broker did not answer.
+/// `None` if the broker didn't respond.
 pub fn read(reply: &CommandOutput) -> Option<ClusterInventory> {
     broker::read(reply).ok()
 }
 
 impl ClientConnection {
-    /// Describes the connection for people, such as `10.1.2.3:4711 (user shop)`.
+    /// Formats the connection for display, such as `10.1.2.3:4711 (user shop)`.
     pub fn shown(&self) -> String {
         let port = self.port.map_or_else(String::new, |port| format!(":{port}"));
         printable::one_line(&format!("{}{port} (user {})", self.host, self.user))
@@ -69,13 +69,13 @@ impl ClusterInventory {
         self.queues.iter().filter(|queue| !queue.is_stream())
     }
 
-    /// Returns the names of the streams. A shovel cannot empty a stream, because reading removes no
-    /// messages from it.
+    /// Returns the stream names. A shovel can't empty a stream, because reading doesn't remove
+    /// messages.
     pub fn streams(&self) -> Vec<String> {
         self.queues.iter().filter(|queue| queue.is_stream()).map(Queue::title).collect()
     }
 
-    /// Returns the queues whose leader did not report their messages.
+    /// Returns the queues whose leader didn't report a message count.
     pub fn unresponsive_queues(&self) -> Vec<String> {
         self.transferable_queues()
             .filter(|queue| queue.counts.is_none())
@@ -103,13 +103,13 @@ impl ClusterInventory {
         self.transferable_queues().filter_map(|queue| queue.counts).map(|counts| counts.ready).sum()
     }
 
-    /// Returns whether all queues are empty and no client is connected. If a broker did not report
-    /// either, the cluster counts as used.
+    /// Returns whether all queues are empty and no client is connected. If either is unknown, the
+    /// cluster counts as in use.
     pub fn is_unused(&self) -> bool {
         self.non_empty_queues().is_empty() && self.clients.as_ref().is_some_and(Vec::is_empty)
     }
 
-    pub fn lacking_in(&self, other: &Self) -> Vec<String> {
+    pub fn missing_from(&self, other: &Self) -> Vec<String> {
         let existing: HashSet<[String; 2]> = other.queues.iter().map(Queue::names).collect();
         let missing = self.queues.iter().filter(|queue| !existing.contains(&queue.names()));
         missing.map(Queue::title).collect()
@@ -128,8 +128,7 @@ mod tests {
         read(&reply(0, &format!("deprecated\nmqctl {text}\nok\n"), "")).unwrap()
     }
 
-    /// Returns a queue in the virtual host `/`. `counts` are its ready and its unacknowledged
-    /// messages.
+    /// Returns a queue in the virtual host `/`. `counts` is `[ready, unacknowledged]`.
     fn queue(name: &str, kind: &str, counts: &Value) -> Value {
         let counts = counts[0]
             .is_u64()
@@ -163,7 +162,7 @@ mod tests {
         assert!(inventory(&queues, &json!([])).is_unused());
         assert!(
             !inventory(&queues, &Value::Null).is_unused(),
-            "a node did not say who is connected"
+            "a broker didn't report its clients"
         );
 
         let client = json!({"host": "10.1.2.3", "port": 4711, "user": "shop"});
@@ -180,11 +179,11 @@ mod tests {
             &json!([]),
         );
         let existing = inventory(&json!([queue("b", "quorum", &json!([0, 0]))]), &json!([]));
-        assert_eq!(here.lacking_in(&existing), ["/ a"]);
+        assert_eq!(here.missing_from(&existing), ["/ a"]);
 
         let elsewhere = Queue { vhost: "shop".to_owned(), ..existing.queues[0].clone() };
         assert_eq!(
-            existing.lacking_in(&ClusterInventory { queues: vec![elsewhere], ..here }),
+            existing.missing_from(&ClusterInventory { queues: vec![elsewhere], ..here }),
             ["/ b"]
         );
     }

@@ -12,8 +12,8 @@ use crate::system::secret::{Secret, SecretKind, SecretStore};
 const INTERNAL: &str = "rabbit_auth_backend_internal";
 
 impl BrokerStatus {
-    /// Returns the authentication backends if the internal one is not among them, so that no login
-    /// can be tested.
+    /// Returns the authentication backends if they don't include the internal one, in which case
+    /// logins can't be tested.
     pub fn external_login(&self) -> Option<String> {
         let backends = self.auth_backends.as_ref()?;
         if backends.is_empty() || backends.iter().any(|backend| backend == INTERNAL) {
@@ -23,12 +23,12 @@ impl BrokerStatus {
     }
 }
 
-/// Explains to people why no login was tested.
+/// Explains why the login wasn't tested.
 pub fn not_tested(backends: &str) -> String {
-    format!("no login was tested: the brokers use other authentication backends ({backends})")
+    format!("the login was not tested: the brokers use external authentication ({backends})")
 }
 
-/// The secrets that a broker runs with, in Base64.
+/// The secrets that a broker is using, in base64.
 #[derive(Deserialize)]
 pub(crate) struct DisclosedSecrets {
     cookie: Option<String>,
@@ -49,13 +49,13 @@ impl DisclosedSecrets {
     }
 }
 
-/// Reads the Erlang cookie and the password from one broker. Never print the reason for a missing
-/// answer, because a parse error can quote them.
+/// Reads the Erlang cookie and password from one broker. Never print this call's error, because a
+/// parse error can quote them.
 pub(crate) fn disclose_secrets() -> Call<DisclosedSecrets> {
     Function::DiscloseCredentials.without_input()
 }
 
-/// Gives the user the secret of this kind as its password.
+/// Sets the user's password to the given secret.
 pub(crate) fn change_password(username: &str, password: SecretKind) -> Call {
     let call = Function::ChangePassword.with(json!({"username": username}));
     call.hiding("password", StdinPart::JsonSecret(password))

@@ -1,5 +1,5 @@
-//! Changes which brokers are members of a cluster and of its queues, and gets a cluster running
-//! again. Every call can be repeated.
+//! Changes cluster and queue membership, and gets a cluster running again. Every call is safe to
+//! retry.
 
 use std::time::Duration;
 
@@ -15,43 +15,43 @@ const LIMIT: Duration = Duration::from_secs(180);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Placement {
     AllQueues,
-    /// Those with fewer members than they were declared with, although there are brokers for more.
+    /// Queues with fewer members than they were declared with, even though there are brokers to
+    /// spare.
     QueuesWithTooFewMembers,
 }
 
 /// Gives quorum queues and streams one member on each of the first `size` brokers, and deletes all
-/// other members. It runs on one of these brokers, and fails as long as queues are left.
+/// other members. Runs on one of those brokers, and fails until all queues are done.
 pub(crate) fn place_members(size: u32, placement: Placement) -> Call {
     let input = json!({
         "size": size,
         "onlyTooSmall": placement == Placement::QueuesWithTooFewMembers,
-        // The broker begins no further queue after this time.
+        // The broker won't start on another queue after this long.
         "seconds": LIMIT.as_secs() / 2,
     });
     Function::PlaceMembers.with(input).within(LIMIT)
 }
 
-/// Stops this broker, makes the cluster of the broker `peer` forget it, and renames its
-/// data folder. The call fails and the broker keeps running if it has a member of a queue, or a
-/// classic queue that is not in `lost`.
+/// Stops this broker, makes `peer`'s cluster forget it, and renames its data directory. Fails and
+/// leaves the broker running if it hosts a queue member, or a classic queue that isn't in `lost`.
 pub(crate) fn leave(peer: &str, lost: &[&Queue]) -> Call {
     let lost: Vec<[String; 2]> = lost.iter().map(|queue| queue.names()).collect();
     Function::LeaveCluster.with(json!({"peer": peer, "lost": lost})).within(LIMIT)
 }
 
-/// Makes this broker's cluster forget another broker. It fails while that one runs.
+/// Makes this broker's cluster forget another broker. Fails while that one is running.
 pub(crate) fn forget(broker: &str) -> Call {
     Function::ForgetBroker.with(json!({"broker": broker})).within(LIMIT)
 }
 
-/// Makes this broker join the cluster of the broker `peer`, unless it is a member. That
-/// deletes its own data, so the call fails while the broker holds messages.
+/// Makes this broker join `peer`'s cluster, unless it's already a member. Joining wipes its data,
+/// so the call fails while the broker holds messages.
 pub(crate) fn join(peer: &str) -> Call {
     Function::JoinCluster.with(json!({"peer": peer})).within(LIMIT)
 }
 
-/// Removes the brokers in `lost` from the stream coordinator and from each stream that has another
-/// member. The call fails until these streams run. This broker must have a volume with data.
+/// Removes the `lost` brokers from the stream coordinator and from each stream that has another
+/// member. Fails until those streams are running. This broker must still have its data.
 pub(crate) fn shrink_streams(lost: &[String]) -> Call {
     Function::ShrinkStreams.with(json!({"lost": lost})).within(LIMIT)
 }
@@ -67,21 +67,21 @@ pub(crate) fn shrink_quorum_queues() -> Call {
     Function::ShrinkQuorumQueues.without_input()
 }
 
-/// Makes the leader of Khepri send its log to members that have lost theirs. It needs a majority,
-/// and changes no metadata.
+/// Makes the Khepri leader send its log to members that have lost theirs. Requires a majority, and
+/// doesn't change any metadata.
 pub(crate) fn write_to_khepri() -> Call {
     Function::WriteToKhepri.without_input()
 }
 
-/// Succeeds if the broker is no member of the cluster, or if it has joined again and runs.
+/// Succeeds if the broker isn't a cluster member, or has rejoined and is running.
 pub(crate) fn require_forgotten(broker: &str) -> Call {
     Function::RequireForgotten.with(json!({"broker": broker}))
 }
 
-/// Fails unless `size` members run. Then it waits up to 10 seconds until no queue needs this broker
-/// for its majority.
-pub(crate) fn await_dispensable(size: u32) -> Call {
-    Function::AwaitDispensable.with(json!({"size": size})).within(Duration::from_secs(40))
+/// Fails unless `size` members are running. Then waits up to 10 seconds until no queue needs this
+/// broker for its majority.
+pub(crate) fn await_safe_to_stop(size: u32) -> Call {
+    Function::AwaitSafeToStop.with(json!({"size": size})).within(Duration::from_secs(40))
 }
 
 /// Makes a Mnesia broker that is waiting for its peers load its own copy of the metadata.
@@ -94,11 +94,11 @@ pub(crate) fn register_projections() -> Call {
     Function::RegisterProjections.without_input()
 }
 
-/// The part of the evidence that is of use outside the probe, which parses the rest from the output
-/// of its script.
+/// The only part of the evidence that is used outside the probe. The probe parses the rest from its
+/// script's output.
 #[derive(Deserialize)]
 pub(crate) struct VmState {
-    /// The Erlang VM runs without RabbitMQ, as after `rabbitmqctl stop_app`.
+    /// The Erlang VM is running without RabbitMQ, as after `rabbitmqctl stop_app`.
     pub(crate) stopped: Option<bool>,
 }
 

@@ -1,4 +1,4 @@
-//! Counts the messages of each queue in the detail that a backup needs.
+//! Per-queue message counts, with the detail that a backup needs.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,15 +9,15 @@ use super::broker::{Call, Function};
 use super::queues::{QueueName, QueueType};
 use crate::system::units::{count, named};
 
-/// Asks one broker about its whole cluster. The call fails if a queue doesn't answer.
-pub(crate) fn count_messages() -> Call<Census> {
+/// Asks one broker about its whole cluster. Fails if a queue doesn't respond.
+pub(crate) fn count_messages() -> Call<MessageCounts> {
     Function::CountMessages.without_input().within(Duration::from_secs(300))
 }
 
-/// Times are in milliseconds by the brokers' clocks, and totals count from the brokers' start.
+/// Times are in milliseconds on the brokers' clocks, and totals are since the brokers started.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub(crate) struct Census {
+pub(crate) struct MessageCounts {
     pub(crate) queues: Vec<CountedQueue>,
     pub(crate) routes: BTreeMap<String, Route>,
     pub(crate) time: u64,
@@ -25,8 +25,8 @@ pub(crate) struct Census {
     pub(crate) delivered: u64,
     /// The messages that have expired in queues without a dead-letter exchange.
     pub(crate) discarded: u64,
-    /// For each broker, the folders of its members of quorum queues.
-    pub(crate) member_folders: Vec<(String, Vec<String>)>,
+    /// The directories of each broker's quorum queue members.
+    pub(crate) member_dirs: Vec<(String, Vec<String>)>,
 }
 
 /// Where a dead-letter exchange and a routing key lead.
@@ -35,7 +35,8 @@ pub(crate) struct Census {
 pub(crate) struct Route {
     pub(crate) vhost: String,
     pub(crate) targets: Vec<String>,
-    /// Each target gets every message. Otherwise the message decides, by its routing key or headers.
+    /// Each target gets every message. Otherwise it depends on the message's routing key or
+    /// headers.
     pub(crate) is_certain: bool,
 }
 
@@ -52,7 +53,7 @@ pub(crate) struct CountedQueue {
     /// Changes if a quorum queue or a stream is deleted and declared again.
     #[serde(default, skip_serializing)]
     pub(crate) identity: String,
-    /// Zero in the backups of earlier versions, which have none of the optional fields either.
+    /// Zero in backups from earlier versions, which don't have any of the optional fields either.
     #[serde(default)]
     pub(crate) counted_at: u64,
 
@@ -68,11 +69,12 @@ pub(crate) struct CountedQueue {
     pub(crate) delivered: u64,
     #[serde(default, skip_serializing)]
     pub(crate) delivered_per_second: u64,
-    /// The most that consumers can have finished between this count and the stop of the broker.
+    /// The most messages that consumers could have finished between this count and the broker's
+    /// shutdown.
     #[serde(default)]
     pub(crate) in_flight: u64,
 
-    /// The queue may end with its broker or with its consumers.
+    /// The queue may disappear along with its broker or its consumers.
     pub(crate) is_temporary: bool,
     /// RabbitMQ deletes the queue when it has been unused for this long.
     pub(crate) expires: Option<u64>,
@@ -89,7 +91,7 @@ pub(crate) struct CountedQueue {
     #[serde(default)]
     pub(crate) first_offset: u64,
 
-    /// The id of its dead-letter route.
+    /// The ID of its dead-letter route.
     pub(crate) route: Option<String>,
     #[serde(default)]
     pub(crate) is_at_most_once: bool,
@@ -100,8 +102,8 @@ impl CountedQueue {
         self.identity == other.identity && self.members == other.members
     }
 
-    /// The messages that outlive a restart for certain.
-    pub(crate) fn lasting(&self) -> u64 {
+    /// The messages that are guaranteed to survive a restart.
+    pub(crate) fn persistent(&self) -> u64 {
         if self.is_temporary { 0 } else { self.messages.saturating_sub(self.transient) }
     }
 
@@ -110,20 +112,21 @@ impl CountedQueue {
         self.messages.max(self.most_messages)
     }
 
-    /// Whether a message that was in the queue at the count, or came right after, can have expired
-    /// by this time.
+    /// Whether a message that was queued during or right after the count could have expired by
+    /// `time`.
     pub(crate) fn is_due_at(&self, time: u64) -> bool {
         let by_ttl = self.message_ttl.map(|ttl| self.counted_at.saturating_add(ttl));
         [self.first_expiry, by_ttl].into_iter().flatten().any(|expiry| expiry <= time)
     }
 }
 
-impl Census {
-    /// What a restart loses, such as "120 messages in `thumbs`". `None` if it loses nothing.
-    pub(crate) fn fleeting(queues: &[CountedQueue]) -> Option<String> {
-        let fleeting = queues.iter().filter(|queue| queue.lasting() < queue.messages);
-        let messages: u64 = fleeting.clone().map(|queue| queue.messages - queue.lasting()).sum();
-        let names: Vec<String> = fleeting.map(|queue| queue.id.to_string()).collect();
+impl MessageCounts {
+    /// What a restart would lose, if anything, such as "120 messages in `thumbs`".
+    pub(crate) fn transient(queues: &[CountedQueue]) -> Option<String> {
+        let transient = queues.iter().filter(|queue| queue.persistent() < queue.messages);
+        let messages: u64 =
+            transient.clone().map(|queue| queue.messages - queue.persistent()).sum();
+        let names: Vec<String> = transient.map(|queue| queue.id.to_string()).collect();
         (messages > 0).then(|| format!("{} in {}", count(messages, "message"), named(&names)))
     }
 

@@ -1,4 +1,4 @@
-//! The calls that read, delete and move the messages of a queue.
+//! The calls that read, delete and move a queue's messages.
 
 use std::time::Duration;
 
@@ -37,7 +37,6 @@ pub(crate) fn origins(queue: &QueueName, limit: u64) -> Call<Origins> {
     Function::ListOrigins.with(json!({"queue": queue, "limit": limit}))
 }
 
-/// Where messages are moved to.
 #[derive(Debug)]
 pub(crate) enum Destination {
     Queue(String),
@@ -62,7 +61,7 @@ pub(crate) fn move_some(
         input["memoryBaseline"] = bytes.into();
     }
 
-    // Longer than all the waits of one call together.
+    // Longer than all the waits in one call combined.
     Function::MoveMessages.with(input).within(Duration::from_secs(180))
 }
 
@@ -70,7 +69,7 @@ pub(crate) fn move_some(
 pub(crate) struct QueueSearch {
     /// The queues with one of the requested names.
     pub(crate) queues: Vec<QueueFacts>,
-    /// Their virtual hosts and names, or those of all queues if a name was not found.
+    /// Their virtual hosts and names. Lists every queue if a requested name wasn't found.
     pub(crate) names: Vec<(String, String)>,
 }
 
@@ -82,14 +81,15 @@ pub(crate) struct QueueFacts {
     #[serde(rename = "type")]
     pub(crate) kind: QueueType,
     pub(crate) leader: Option<String>,
-    /// RabbitMQ deletes the queue by itself: it is exclusive, auto-delete, transient or expires.
+    /// RabbitMQ deletes the queue automatically, because it's exclusive, auto-delete, transient or
+    /// set to expire.
     pub(crate) is_temporary: bool,
     pub(crate) max_length: Option<u64>,
     pub(crate) max_bytes: Option<u64>,
     /// Milliseconds.
     pub(crate) message_ttl: Option<u64>,
     pub(crate) has_dead_letter_exchange: bool,
-    /// `None` if the queue does not answer.
+    /// `None` if the queue didn't respond.
     pub(crate) depth: Option<Depth>,
 }
 
@@ -111,7 +111,7 @@ pub(crate) struct Message {
     pub(crate) properties: Map<String, Value>,
     pub(crate) headers: Map<String, Value>,
     pub(crate) death: Option<Death>,
-    /// The bytes of the whole body.
+    /// The size of the full body, in bytes.
     pub(crate) size: u64,
     body_base64: String,
 }
@@ -123,12 +123,12 @@ impl Message {
     }
 }
 
-/// Where and why a message last became a dead letter.
+/// Where and why a message was last dead-lettered.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 pub(crate) struct Death {
     pub(crate) queue: String,
     pub(crate) reason: String,
-    /// Seconds since 1970.
+    /// When the message was dead-lettered.
     #[serde(serialize_with = "as_timestamp")]
     #[schemars(with = "Timestamp")]
     pub(crate) time: i64,
@@ -166,11 +166,11 @@ pub(crate) struct MoveResult {
     pub(crate) moved: u64,
     pub(crate) obstacle: Option<Obstacle>,
     pub(crate) left: Option<Depth>,
-    /// The size of the broker in bytes, near which the next call should keep it.
+    /// The broker's memory use in bytes, which the next call should stay close to.
     pub(crate) memory_baseline: Option<u64>,
 }
 
-/// Why the next message cannot move, with the name of the queue that is concerned.
+/// Why the next message can't be moved, and which queue is involved.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Obstacle {
     pub(crate) cause: Cause,
@@ -185,7 +185,7 @@ pub(crate) enum Cause {
     Withheld,
     NoOrigin,
     Forged,
-    Fleeting,
+    Transient,
     Missing,
     Unsupported,
     Full,

@@ -1,4 +1,4 @@
-//! The calls to a broker, by subject, with the types of their answers, and the parsers for its log.
+//! Broker calls and their response types, grouped by subject, plus the log parsers.
 
 use std::collections::BTreeSet;
 
@@ -45,7 +45,7 @@ pub mod versions;
 pub mod wal;
 pub(crate) mod well_known_passwords;
 
-/// A part of the status that a broker reports only on request, and only while it serves clients.
+/// A part of the status that a broker reports only on request, and only while it's serving clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Detail {
@@ -56,11 +56,11 @@ pub enum Detail {
     QueueReport,
     /// Takes half a second if clients are connected.
     Activity,
-    /// The queues that lack a leader or a member, from each broker that is asked.
+    /// Queues that are missing a leader or member, as seen by each queried broker.
     Impaired,
 }
 
-/// What a broker is asked besides its usual status.
+/// What to ask a broker in addition to its usual status.
 #[derive(Clone, Debug, Default)]
 pub struct StatusQuery {
     details: BTreeSet<Detail>,
@@ -74,7 +74,7 @@ impl StatusQuery {
         self
     }
 
-    /// Asks which plugins the broker runs, and which of these settings it does not run with.
+    /// Asks which plugins the broker is running, and which of these settings aren't in effect.
     #[must_use]
     pub fn comparing(mut self, settings: BrokerSettings) -> Self {
         self.details.insert(Detail::Applications);
@@ -85,7 +85,7 @@ impl StatusQuery {
         self
     }
 
-    /// The call also tests the password if `secrets` has it.
+    /// The call also tests the password if it's in `secrets`.
     pub fn call(&self, username: &str, secrets: &SecretStore) -> Call<BrokerStatus> {
         let mut input = json!({"username": username, "details": self.details});
         if self.details.contains(&Detail::Largest) {
@@ -129,15 +129,15 @@ pub struct BrokerStatus {
     pub version: Option<String>,
     pub khepri: Option<bool>,
     pub members: Option<Vec<String>>,
-    /// The members that run and share their metadata with this broker.
+    /// The running members that share their metadata with this broker.
     pub up: Option<Vec<String>>,
-    /// The members whose Erlang VM answers this broker.
+    /// The members whose Erlang VM responds to this broker.
     #[serde(skip_serializing)]
     pub reachable: Option<Vec<String>>,
-    /// The broker has stopped itself because it is in the minority of a network partition.
+    /// The broker paused itself because it's on the minority side of a network partition.
     #[serde(skip_serializing)]
     pub is_paused: bool,
-    /// The Erlang VM runs without RabbitMQ, as after `rabbitmqctl stop_app`.
+    /// The Erlang VM is running without RabbitMQ, as after `rabbitmqctl stop_app`.
     #[serde(skip_serializing)]
     pub is_stopped: Option<bool>,
     #[serde(skip_serializing, default = "serving::not_asked")]
@@ -146,27 +146,27 @@ pub struct BrokerStatus {
     #[serde(skip_serializing)]
     pub has_streams: bool,
     pub alarms: Option<Vec<String>>,
-    /// Bytes.
+    /// Memory in use, in bytes.
     pub memory: Option<u64>,
-    /// The memory that the broker believes it may use in total, in bytes.
+    /// The total memory that the broker believes is available, in bytes.
     pub memory_limit: Option<u64>,
-    /// Bytes.
+    /// Free disk space, in bytes.
     pub disk_free: Option<u64>,
-    /// The bytes of used memory above which the broker raises an alarm.
+    /// The memory alarm threshold, in bytes.
     #[serde(skip_serializing)]
     pub watermark: Option<u64>,
     #[serde(skip_serializing)]
     #[schemars(skip)]
     pub wal: Option<wal::WriteAheadLog>,
-    /// The bytes of free disk space below which the broker raises an alarm.
+    /// The disk alarm threshold, in bytes of free space.
     #[serde(skip_serializing)]
     pub disk_limit: Option<u64>,
-    /// The ID that a backup has written into the data folder; empty if there is none.
+    /// The ID that a backup wrote to the data directory. Empty if there is none.
     #[serde(skip_serializing)]
     pub data_id: Option<String>,
-    /// Seconds.
+    /// Uptime in seconds.
     pub uptime: Option<u64>,
-    /// Queues of the whole cluster.
+    /// The number of queues in the whole cluster.
     pub queues: Option<u64>,
     /// Queues whose leader is on this broker.
     pub leaders: Option<u64>,
@@ -176,17 +176,16 @@ pub struct BrokerStatus {
     /// Queues whose leader is on this broker and that have reported their message counts.
     #[serde(skip_serializing)]
     pub counted: Option<u64>,
-    /// Queues of the whole cluster that report their message counts.
+    /// Queues in the whole cluster that can report message counts.
     #[serde(skip_serializing)]
     pub countable: Option<u64>,
     /// Stable feature flags that are not enabled.
     pub flags_off: Option<Vec<String>>,
-    /// SHA-256 of the Erlang cookie that the broker runs with, in hexadecimal. It is never printed
-    /// completely.
+    /// The SHA-256 of the broker's current Erlang cookie, in hex. It's never printed in full.
     #[serde(skip_serializing)]
     pub cookie: Option<String>,
-    /// SHA-256 of the cookie in the file that the broker would read at its next start. Absent if
-    /// the variable `RABBITMQ_ERLANG_COOKIE` overrides that file.
+    /// The SHA-256 of the cookie in the file that the broker would read on its next start. Absent
+    /// if `RABBITMQ_ERLANG_COOKIE` overrides that file.
     #[serde(skip_serializing)]
     pub cookie_file: Option<String>,
     /// Whether the internal authentication backend accepts the password; `None` if this was not
@@ -199,14 +198,13 @@ pub struct BrokerStatus {
     #[serde(skip_serializing)]
     #[schemars(skip)]
     pub users: Option<Vec<BrokerUser>>,
-    /// The definitions of the cluster in the format of an export; only with [`Detail::Defined`].
+    /// The cluster's definitions, in export format. Only with [`Detail::Defined`].
     #[serde(skip_serializing)]
     pub defined: Option<Value>,
-    /// The Erlang applications that run, among them the plugins; only with
-    /// [`StatusQuery::comparing`].
+    /// The running Erlang applications, including plugins. Only with [`StatusQuery::comparing`].
     #[serde(skip_serializing)]
     pub applications: Option<Vec<String>>,
-    /// The settings of that query that the broker does not run with.
+    /// The settings from that query that aren't in effect.
     #[serde(skip_serializing)]
     #[schemars(skip)]
     pub differing_settings: Option<Vec<settings::DifferingSetting>>,
@@ -233,13 +231,13 @@ pub struct BrokerUser {
 }
 
 impl BrokerStatus {
-    /// Returns whether the answer contains everything that a healthy broker must report.
-    pub fn is_whole(&self) -> bool {
+    /// Returns whether the response contains everything that a healthy broker must report.
+    pub fn is_complete(&self) -> bool {
         let has_all = self.up.is_some() && self.alarms.is_some() && self.serving.is_some();
         self.running.is_some_and(|runs| !runs || has_all)
     }
 
-    /// The queues of the cluster that lack a leader or a member, if this broker has reported them.
+    /// The cluster's queues that are missing a leader or member, if this broker reported them.
     pub fn impaired_queues(&self) -> Option<&queues::ClusterQueues> {
         self.impaired.as_ref().or_else(|| self.queue_report.as_ref()?.impaired.as_ref())
     }
@@ -249,18 +247,18 @@ impl BrokerStatus {
     }
 }
 
-/// Parses the answer to a [`StatusQuery`].
+/// Parses the response to a [`StatusQuery`].
 ///
 /// # Errors
-/// The reason why the broker gave none.
+/// The reason why there is no response.
 pub fn read(reply: &CommandOutput) -> Result<BrokerStatus, String> {
     broker::read(reply)
 }
 
-/// Returns the pod of a broker, for example `q-0` for `rabbit@q-0.q-headless.n.svc…`.
+/// Returns a broker's pod name, for example `q-0` for `rabbit@q-0.q-headless.n.svc…`.
 ///
-/// The name comes from a broker or its log, and ends up in commands and scripts. So anything that a
-/// host name can't contain becomes `_`, which no pod has in its name.
+/// The name comes from a broker or its log, and ends up in commands and scripts. So any character
+/// that isn't valid in a hostname becomes `_`, which never appears in a real pod name.
 pub(crate) fn pod_of(broker: &str) -> String {
     let host = broker.split_once('@').map_or(broker, |(_, host)| host);
     let pod = host.split('.').next().unwrap_or(host);

@@ -1,5 +1,5 @@
-//! Finds users that everyone can log in as from outside the broker's pod, because their password is
-//! their own name or a well-known default.
+//! Finds users that anyone can log in as from outside the broker's pod, because their password is
+//! their username or a well-known default.
 
 use serde_json::json;
 

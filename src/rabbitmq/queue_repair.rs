@@ -5,8 +5,8 @@ use serde_json::json;
 
 use super::broker::{Call, Function};
 
-/// A repair on one broker. The variants are in the order in which a plan needs them. Only those
-/// that empty something, and those of damaged files, lose messages.
+/// A repair on one broker. The variants are in plan order. Messages are lost only by the repairs
+/// that empty something or fix damaged files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Repair {
@@ -14,16 +14,16 @@ pub enum Repair {
     OpenListeners,
     /// Starts the broker's member of the metadata store.
     StartKhepri,
-    /// Restarts the broker, which then copies the tables of its peers.
+    /// Restarts the broker, which then copies the tables from its peers.
     ReloadMnesia,
     /// Starts the broker's member of the stream coordinator, or replaces one that has no data.
     StartCoordinator,
-    /// Lets the message stores of virtual hosts read their files again, without the damaged parts.
+    /// Makes virtual host message stores rescan their files and drop the damaged parts.
     RepairStores,
-    /// Replaces members of streams that have a damaged file. The only member keeps what is intact.
+    /// Replaces stream members that have a damaged file. A sole member keeps whatever is intact.
     RepairStreams,
     StartVhosts,
-    /// Sets the messages of virtual hosts aside that still do not run, and starts them without.
+    /// Sets aside the messages of virtual hosts that still aren't running, and starts them empty.
     EmptyVhosts,
     /// Starts classic queues and members from their data.
     Start,
@@ -32,7 +32,7 @@ pub enum Repair {
     /// Restarts the broker in its container, unless that would lose messages.
     RestartBroker,
     Elect,
-    /// Deletes members that still do not run, and adds them again.
+    /// Deletes and re-adds members that still aren't running.
     Replace,
     /// Deletes the members on a lost broker.
     Delete,
@@ -40,6 +40,10 @@ pub enum Repair {
 }
 
 impl Repair {
+    pub(crate) fn restarts_broker(self) -> bool {
+        matches!(self, Self::StartKhepri | Self::ReloadMnesia | Self::RestartBroker)
+    }
+
     pub fn empties(self) -> bool {
         matches!(self, Self::Empty | Self::EmptyVhosts)
     }
@@ -59,7 +63,7 @@ pub enum RepairSubject {
     Queue(String, String),
 }
 
-/// A queue, virtual host or broker whose repair has failed.
+/// A queue, virtual host or broker that couldn't be repaired.
 #[derive(Debug, Deserialize)]
 pub struct FailedRepair {
     pub name: String,

@@ -1,5 +1,4 @@
-//! The fields of a broker's status with which `mqctl status` shows queues by state, and the largest
-//! ones.
+//! The broker status fields that `mqctl status` uses to show queue states and the largest queues.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -12,11 +11,11 @@ pub const LARGEST: usize = 3;
 
 pub const DETAILS: [Detail; 3] = [Detail::Largest, Detail::QueueReport, Detail::Activity];
 
-/// The queues of the whole cluster. A field is `None` if the broker could not read it.
+/// Covers the whole cluster. A field is `None` if the broker couldn't read it.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct QueueReport {
     pub total: Option<u64>,
-    /// The queues that lack a leader or a member.
+    /// Queues that are missing a leader or member.
     pub impaired: Option<ClusterQueues>,
 }
 

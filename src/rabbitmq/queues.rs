@@ -14,7 +14,7 @@ use crate::kube::target::Target;
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::text::{Command, Text, mqctl, printable};
 
-/// Ten thousand quorum queues take a minute to tell their counts.
+/// Ten thousand quorum queues take a minute to report their counts.
 pub(super) const COUNT_LIMIT: Duration = Duration::from_secs(120);
 
 #[derive(
@@ -38,7 +38,7 @@ pub enum QueueType {
     Classic,
     Quorum,
     Stream,
-    /// The type of a plugin, such as the MQTT plugin's.
+    /// A type provided by a plugin, such as MQTT.
     Other,
 }
 
@@ -47,15 +47,15 @@ pub enum QueueType {
 #[serde(rename_all = "camelCase")]
 pub enum QueueState {
     Running,
-    /// Half of the members or more do not run.
+    /// At least half of the members are down.
     Minority,
-    /// A majority of the members runs, but has elected no leader.
+    /// A majority of the members are running, but haven't elected a leader.
     Leaderless,
-    /// The process of a classic queue does not run.
+    /// The classic queue's process isn't running.
     Down,
 }
 
-/// `Display` prints the names for a sentence, and leaves out the virtual host `/`.
+/// Identifies a queue by its virtual host and name.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, JsonSchema,
 )]
@@ -70,7 +70,7 @@ impl QueueName {
         let command = mqctl!["queues", verb, profile];
         let vhost = [format!("--vhost={}", self.vhost)];
 
-        // Clients choose the name, which must not pass for a flag.
+        // Clients choose the name, so make sure it can't be mistaken for a flag.
         if self.name.starts_with('-') {
             return command.args(vhost).args(flags).args(["--", &self.name]);
         }
@@ -93,18 +93,18 @@ impl Display for QueueName {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Queue {
     pub vhost: String,
-    /// Bytes that are not UTF-8 appear as private characters, which the broker turns back.
+    /// Invalid UTF-8 bytes appear as private-use characters, which the broker converts back.
     pub name: String,
     #[serde(rename = "type")]
     pub kind: QueueType,
-    /// The broker on which the leader runs now. A leader that has lost its majority may not have
-    /// noticed that yet.
+    /// The broker that currently hosts the leader. A leader that lost its majority may not have
+    /// noticed yet.
     pub leader: Option<String>,
     /// The brokers that should have a member. A classic queue has one.
     pub members: Vec<String>,
-    /// The brokers whose member runs and counts for the majority.
+    /// The brokers whose member is running and counts toward the majority.
     pub online: Vec<String>,
-    /// The brokers whose member is new, and has no vote until it has copied the messages.
+    /// The brokers whose member is new and can't vote until it catches up.
     pub joining: Vec<String>,
     /// The number of members that the queue was declared with, or the default.
     #[serde(default)]
@@ -113,16 +113,16 @@ pub struct Queue {
     pub durable: bool,
     #[serde(default, skip_serializing, rename = "autoDelete")]
     pub auto_delete: bool,
-    /// `None` unless the counts were asked for, and the queue has answered.
+    /// `None` unless counts were requested and the queue responded.
     #[serde(default, skip_serializing)]
     pub counts: Option<QueueCounts>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct QueueCounts {
-    /// Messages that are ready for delivery. For a stream, all messages as of some seconds ago.
+    /// Messages that are ready for delivery. For a stream, all messages as of a few seconds ago.
     pub ready: u64,
-    /// Messages that are delivered, but not acknowledged yet.
+    /// Messages that have been delivered but not yet acknowledged.
     pub unacked: u64,
     pub consumers: usize,
 }
@@ -161,7 +161,7 @@ impl Queue {
         }
     }
 
-    /// Returns whether a majority of the members still runs if the broker in this pod stops.
+    /// Returns whether the queue would keep its majority if the broker in this pod stopped.
     pub fn has_majority_without(&self, pod: &str) -> bool {
         self.is_majority(self.online.iter().filter(|broker| pod_of(broker) != pod).count())
     }
@@ -170,7 +170,7 @@ impl Queue {
         members * 2 > self.voters()
     }
 
-    /// Returns the number of members that count for the majority, even if they do not run.
+    /// Returns the number of members that count toward the majority, running or not.
     pub fn voters(&self) -> usize {
         self.members.len().saturating_sub(self.joining.len())
     }
@@ -190,25 +190,25 @@ impl Display for Queue {
 /// What a recovery compares before and after.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QueueOverview {
-    /// The queues that outlive their clients and a restart, as `VHOST NAME`.
+    /// The queues that outlive their clients and survive a restart, as `VHOST NAME`.
     pub queues: Vec<String>,
-    /// Those of them with several members, which outlive the loss of a volume.
+    /// The subset with more than one member, which can survive losing a volume.
     pub replicated: Vec<String>,
     /// The queues that clients cannot use, as `VHOST NAME`.
     pub leaderless: Vec<String>,
-    /// The number of ready messages in all queues that answered.
+    /// The number of ready messages in all queues that responded.
     pub messages: u64,
 }
 
 impl From<ClusterQueues> for QueueOverview {
     fn from(ClusterQueues { queues, .. }: ClusterQueues) -> Self {
-        let lasting = queues.iter().filter(|queue| queue.durable && !queue.auto_delete);
-        let replicated = lasting.clone().filter(|queue| queue.members.len() > 1);
+        let persistent = queues.iter().filter(|queue| queue.durable && !queue.auto_delete);
+        let replicated = persistent.clone().filter(|queue| queue.members.len() > 1);
         let leaderless = queues.iter().filter(|queue| queue.state() != QueueState::Running);
         let counts = queues.iter().filter_map(|queue| queue.counts);
 
         Self {
-            queues: lasting.map(Queue::title).collect(),
+            queues: persistent.map(Queue::title).collect(),
             replicated: replicated.map(Queue::title).collect(),
             leaderless: leaderless.map(Queue::title).collect(),
             messages: counts.map(|counts| counts.ready).sum(),
@@ -216,22 +216,22 @@ impl From<ClusterQueues> for QueueOverview {
     }
 }
 
-/// A virtual host that does not run on a broker that serves clients.
+/// A virtual host that is down on a broker that is otherwise serving clients.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct StoppedVhost {
     pub vhost: String,
     pub broker: String,
 }
 
-/// The queues of a cluster, as one broker reports them after it has asked all others.
+/// A cluster's queues, as reported by one broker after querying the others.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterQueues {
     /// The members of the cluster.
     pub brokers: Vec<String>,
-    /// The brokers that serve clients and have answered.
+    /// The brokers that responded and are serving clients.
     pub running: Vec<String>,
-    /// The brokers that seem to run, but did not answer. Their members are not counted as online.
+    /// The brokers that seem to be running but didn't respond. Their members don't count as online.
     pub silent: Vec<String>,
     /// The running brokers whose Raft system has stopped. No quorum queue can have a member on
     /// them.
@@ -240,10 +240,10 @@ pub struct ClusterQueues {
     pub stopped_vhosts: Vec<StoppedVhost>,
     /// The classic queues, quorum queues and streams, without exclusive queues.
     pub queues: Vec<Queue>,
-    /// Only in the answer to [`list`] and [`list_with_counts`].
+    /// Only set by [`list`] and [`list_with_counts`].
     #[serde(default, skip_serializing)]
     pub vhosts_with_exclusive_queues: Vec<String>,
-    /// The version of the broker that answers; only in the same answers.
+    /// The responding broker's version. Only set by [`list`] and [`list_with_counts`].
     #[serde(default, skip_serializing)]
     pub version: String,
     /// Only in a report of the impaired queues. `None` if the broker could not tell.
@@ -251,8 +251,8 @@ pub struct ClusterQueues {
     pub dependents: Option<Vec<Dependents>>,
 }
 
-/// The queues that need a broker even while all their members run: either its classic queues, or
-/// the quorum queues and streams with fewer than three members.
+/// The queues that depend on a broker even when all their members are up: either its classic
+/// queues, or the quorum queues and streams with fewer than three members.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Dependents {
@@ -264,8 +264,8 @@ pub struct Dependents {
 }
 
 impl ClusterQueues {
-    /// Chooses among the reports of several brokers, which answer at slightly different moments.
-    /// The mildest report lacks the queues that a client is just declaring.
+    /// Picks the healthiest of several brokers' reports. They respond at slightly different times,
+    /// so this filters out queues that a client is in the middle of declaring.
     pub fn mildest<'a>(reports: impl Iterator<Item = &'a Self>) -> Option<&'a Self> {
         reports.max_by_key(|report| {
             (report.brokers.len(), report.running.len(), Reverse(report.queues.len()))
@@ -278,24 +278,24 @@ impl ClusterQueues {
         streams::new_leader_warning(&self.version).filter(|_| self.queues.iter().any(can_elect))
     }
 
-    /// Returns the queues if the brokers in all these pods have answered.
+    /// Returns the queues if the brokers in all these pods responded.
     ///
     /// # Errors
-    /// The first broker that has not.
-    pub fn require_answers_of(self, pods: &[String]) -> Result<Self, String> {
+    /// Identifies the first broker that didn't.
+    pub fn require_responses_from(self, pods: &[String]) -> Result<Self, String> {
         let running: Vec<String> = self.running.iter().map(|broker| pod_of(broker)).collect();
         let silent = self.silent.iter().map(|broker| pod_of(broker));
         let missing = pods.iter().filter(|pod| !running.contains(pod)).cloned();
 
-        let unanswered = silent.chain(missing).next();
-        match unanswered {
-            Some(pod) => Err(format!("`{pod}` did not answer the other brokers")),
+        let unresponsive = silent.chain(missing).next();
+        match unresponsive {
+            Some(pod) => Err(format!("`{pod}` did not respond to the other brokers")),
             None => Ok(self),
         }
     }
 }
 
-/// Asks the broker in this pod for all queues of its cluster.
+/// Asks the broker in this pod for all queues in its cluster.
 pub fn list(target: &Target, pod: &str) -> CommandSpec {
     Function::ListQueues.with::<ClusterQueues>(json!({"withCounts": false})).on(target, pod)
 }
@@ -308,10 +308,10 @@ pub fn list_with_counts(target: &Target, pod: &str) -> CommandSpec {
         .on(target, pod)
 }
 
-/// Parses the answer to [`list`] or [`list_with_counts`].
+/// Parses the response to [`list`] or [`list_with_counts`].
 ///
 /// # Errors
-/// The reason why the broker did not report them.
+/// The reason why the broker didn't report its queues.
 pub fn read(reply: &CommandOutput) -> Result<ClusterQueues, String> {
     broker::read(reply)
 }

@@ -1,4 +1,4 @@
-//! The part of a broker's status that tells whether it serves clients.
+//! The part of a broker's status that shows whether it's serving clients.
 
 use std::path::Path;
 
@@ -11,21 +11,21 @@ use crate::text::printable::one_line;
 #[serde(rename_all = "camelCase", default)]
 pub struct Serving {
     pub in_maintenance: bool,
-    /// The ports that the configuration has for AMQP, with and without TLS.
+    /// The configured AMQP ports, with and without TLS.
     pub amqp_ports: Vec<u16>,
-    /// Configured ports of any protocol on which no listener accepts connections.
+    /// Configured ports, for any protocol, that aren't accepting connections.
     pub closed_ports: Vec<u16>,
     /// Ports that accept connections only from within the pod.
     pub loopback_ports: Vec<u16>,
     /// The number of virtual hosts.
     pub vhosts: usize,
-    /// The virtual hosts whose limit of connections is 0.
+    /// Virtual hosts with a connection limit of 0.
     pub closed_vhosts: Vec<String>,
-    /// The role in Khepri. It is `Down` on Mnesia.
+    /// The broker's Khepri role. Always `Down` on Mnesia.
     pub metadata_store: Option<RaftRole>,
-    /// It is `Down` until the cluster has its first stream.
+    /// `Down` until the cluster's first stream is declared.
     pub stream_coordinator: Option<RaftRole>,
-    /// Durable queues that other brokers serve, but that are missing in this one's Mnesia.
+    /// Durable queues that other brokers serve but that are missing from this one's Mnesia.
     pub unknown_queues: usize,
     pub damaged_files: Vec<DamagedFile>,
     pub other_data: Vec<OtherData>,
@@ -35,12 +35,12 @@ pub struct Serving {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DamagedFile {
-    /// Relative to the broker's data folder.
+    /// Relative to the broker's data directory.
     pub path: String,
     /// Only its mode or its owner is wrong.
     pub is_forbidden: bool,
     pub vhost: String,
-    /// `None` for a file of the message store, which the classic queues of the virtual host share.
+    /// `None` for a file in the message store, which the virtual host's classic queues share.
     pub stream: Option<String>,
     /// The stream has members on other brokers.
     pub has_copies: bool,
@@ -58,8 +58,9 @@ impl DamagedFile {
 
     /// What the repair loses, if anything.
     pub(crate) fn loss(&self) -> Option<String> {
-        // The index of a stream is written again from its segment.
-        let is_index = Path::new(&self.path).extension().is_some_and(|ending| ending == "index");
+        // A stream index is rebuilt from its segment.
+        let is_index =
+            Path::new(&self.path).extension().is_some_and(|extension| extension == "index");
         if self.is_forbidden || self.has_copies || is_index {
             return None;
         }
@@ -67,10 +68,10 @@ impl DamagedFile {
         let owner = self.owner();
         Some(match self.stream {
             Some(_) => format!(
-                "{owner} loses the messages from the damage to the end of its segment; if a \
-                 newer segment follows, it loses all older ones too"
+                "{owner} will lose the messages from the damaged spot to the end of that \
+                 segment, and all older ones too unless it's the newest segment"
             ),
-            None => format!("{owner} lose their unreadable and their transient messages"),
+            None => format!("{owner} will lose all unreadable or transient messages"),
         })
     }
 }
@@ -84,16 +85,16 @@ pub enum RaftRole {
     Down,
 }
 
-/// The data folder of another node name, on the volume of this broker.
+/// A data directory on this broker's volume that belongs to another node name.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct OtherData {
     pub path: String,
     pub bytes: u64,
 }
 
-/// An answer in a bundle of an earlier mqctl lacks the field. A broker that cannot tell says
+/// Bundles from older mqctl versions omit the field, whereas a broker that can't tell reports
 /// `null`.
-#[expect(clippy::unnecessary_wraps, reason = "serde needs the type of the field")]
+#[expect(clippy::unnecessary_wraps, reason = "serde requires the field's type")]
 pub(super) fn not_asked() -> Option<Serving> {
     Some(Serving::default())
 }

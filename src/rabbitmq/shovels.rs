@@ -1,5 +1,5 @@
-//! Shovels that move the messages of one cluster to the queues of the same names in another
-//! cluster. They run on the cluster that receives the messages. Each call can be repeated.
+//! Shovels that move messages from one cluster to the matching queues in another. They run on the
+//! receiving cluster. Every call is safe to retry.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,18 +12,17 @@ use super::queues::Queue;
 use crate::system::process::StdinPart;
 use crate::system::secret::SecretKind;
 
-/// The user with which the shovels log in to the other cluster. It exists only as long as the
-/// shovels.
+/// The user that the shovels log in to the other cluster as. It exists only as long as they do.
 pub const USER: &str = "mqctl-migrate";
 
-/// The prefix in the names of a migration's shovels; the name of the queue follows. RabbitMQ names
-/// their connections after them.
+/// A migration shovel's name is this prefix plus the queue name. RabbitMQ names each shovel's
+/// connections after it.
 pub const PREFIX: &str = "mqctl-migrate-";
 
 /// The plugin that the receiving cluster must run.
 pub const PLUGIN: &str = "rabbitmq_shovel";
 
-/// A shovel of a migration. Its name is unique only in its virtual host.
+/// A migration shovel. Its name is unique only within its virtual host.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Shovel {
     vhost: String,
@@ -36,7 +35,7 @@ impl Shovel {
     }
 }
 
-/// For the old cluster. The user may only read the queues in the virtual hosts of these queues.
+/// Runs on the old cluster. The user gets read-only access to these queues' virtual hosts.
 pub fn create_user(queues: &[&Queue]) -> Call {
     let vhosts: BTreeSet<&String> = queues.iter().map(|queue| &queue.vhost).collect();
     Function::CreateMigrationUser
@@ -48,7 +47,7 @@ pub fn delete_user() -> Call {
     Function::DeleteMigrationUser.with(json!({"user": USER}))
 }
 
-/// For the new cluster. `host` is the address of the old one, with its port.
+/// Runs on the new cluster. `host` is the old cluster's address, including the port.
 pub fn create_shovels(host: &str, queues: &[&Queue]) -> Call {
     let names: Vec<[String; 2]> = queues.iter().map(|queue| queue.names()).collect();
     Function::CreateShovels

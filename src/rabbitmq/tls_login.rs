@@ -1,5 +1,5 @@
-//! A login over AMQP with TLS. It runs in the broker, because this computer may have no route to
-//! the pods.
+//! Tests an AMQP login over TLS. Runs in the broker, because this machine may have no route to the
+//! pods.
 
 use serde::Deserialize;
 use serde_json::json;
@@ -11,9 +11,9 @@ use crate::system::secret::SecretKind;
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum TlsLogin {
-    /// The broker has shown the certificate with this fingerprint.
+    /// The broker presented the certificate with this fingerprint.
     Accepted(String),
-    /// This setting of rabbitmq.conf rules the test out.
+    /// This rabbitmq.conf setting rules out the test.
     Untested(String),
     Failed(String),
 }

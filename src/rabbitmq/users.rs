@@ -1,7 +1,7 @@
-//! Reads, creates, changes and deletes the users of applications.
+//! Reads, creates, updates and deletes application users.
 //!
-//! A tag marks each user that mqctl has created. The broker stores user and tag in one write, so no
-//! interruption can separate them, and the mark stays on the volumes when the release is deleted.
+//! mqctl tags each user that it creates. The broker stores the user and tag in one write, so an
+//! interruption can't separate them, and the tag stays on the volumes when the release is deleted.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -24,13 +24,13 @@ use crate::text::{Text, printable, text};
 /// Each new virtual host starts its message stores on every broker.
 const CHANGE_LIMIT: Duration = Duration::from_secs(300);
 
-/// Returns the tag of the users of this release. It names the release, because an import of
-/// definitions copies tags to other releases, whose profiles do not list these users.
+/// Returns the tag for this release's users. It includes the release name, because importing
+/// definitions copies tags to other releases whose profiles don't list these users.
 pub(crate) fn owner_tag(target: &Target) -> String {
     format!("mqctl:{}/{}", target.namespace, target.release)
 }
 
-/// An entry of `users` in a profile.
+/// An entry in a profile's `users`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ApplicationUser {
     pub name: String,
@@ -47,7 +47,7 @@ impl ApplicationUser {
         self.password == PasswordSource::Generated
     }
 
-    /// The name of the Secret from which the profile takes the password.
+    /// The name of the Secret that holds the password.
     pub(crate) fn secret(&self) -> Option<&str> {
         match &self.password {
             PasswordSource::Secret { name, .. } => Some(name),
@@ -55,22 +55,22 @@ impl ApplicationUser {
         }
     }
 
-    /// The virtual host in the URLs of this user.
+    /// The virtual host in this user's URLs.
     pub(crate) fn vhost(&self) -> &str {
         self.permissions.first().map_or("/", |permission| &permission.vhost)
     }
 }
 
-/// Finds the user that a command line names.
+/// Finds a user specified on the command line.
 pub(crate) fn find<'a>(
     users: &'a [ApplicationUser],
     name: &str,
 ) -> Result<&'a ApplicationUser, Failure> {
     users.iter().find(|user| user.name == name).ok_or_else(|| {
         let names: Vec<&str> = users.iter().map(|user| user.name.as_str()).collect();
-        let listed = if names.is_empty() { "no user".to_owned() } else { names.join(", ") };
+        let listed = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
         let name = printable::one_line(name);
-        let message = format!("`{name}` is not in `users` of the profile, which lists {listed}");
+        let message = format!("`{name}` is not in the profile's `users` (available: {listed})");
         Failure::new(ErrorKind::Usage, message)
     })
 }
@@ -79,12 +79,12 @@ pub(crate) fn find<'a>(
 pub enum PasswordSource {
     #[strum(to_string = "generated password")]
     Generated,
-    /// A key of a Secret in the namespace of the release.
+    /// A key in a Secret in the release namespace.
     #[strum(to_string = "password from Secret {name}")]
     Secret { name: String, key: String },
 }
 
-/// The Secret from which an application reads its connection.
+/// The Secret that an application reads its connection details from.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Binding {
     pub namespace: String,
@@ -92,7 +92,7 @@ pub struct Binding {
 }
 
 impl Binding {
-    /// Reads `NAMESPACE/NAME`.
+    /// Parses `NAMESPACE/NAME`.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let (namespace, name) = text.split_once('/')?;
         (is_dns_label(namespace) && is_dns_name(name))
@@ -106,8 +106,8 @@ impl fmt::Display for Binding {
     }
 }
 
-/// The regular expressions for the queues and exchanges that a user may use. An empty one matches
-/// no name.
+/// Regular expressions for the queues and exchanges that a user may access. An empty one matches
+/// nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct VhostPermission {
     pub vhost: String,
@@ -116,7 +116,7 @@ pub struct VhostPermission {
     pub read: String,
 }
 
-/// What a broker reports about the users that mqctl has sent.
+/// What a broker reports about the users that mqctl sent.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct UserReport {
@@ -135,7 +135,7 @@ pub(crate) struct ExistingUser {
     pub(crate) login: bool,
 }
 
-/// Why a broker cannot have a user as the profile describes it.
+/// Why a broker can't set up a user the way the profile describes it.
 #[derive(Debug, Deserialize)]
 pub(crate) struct UserProblem {
     user: String,
@@ -150,18 +150,18 @@ impl UserProblem {
 
         match self.kind.as_str() {
             "foreign" => {
-                format!("`users`: the brokers have a user `{user}` that mqctl did not create")
+                format!("`users`: user `{user}` already exists, and mqctl did not create it")
             }
             "pattern" => format!(
-                "`users`: the permission `{detail}` of `{user}` is not a regular expression"
+                "`users`: permission `{detail}` for `{user}` is not a valid regular expression"
             ),
             "password" => {
                 format!(
-                    "`users`: the `credential_validator` of the brokers rejects the password \
-                     of `{user}`"
+                    "`users`: the brokers' `credential_validator` rejected the password for \
+                     `{user}`"
                 )
             }
-            _ => format!("`users`: the broker could not write user `{user}`: {detail}"),
+            _ => format!("`users`: the broker could not save user `{user}`: {detail}"),
         }
     }
 
@@ -169,20 +169,23 @@ impl UserProblem {
         let pod = target.first_pod();
         match self.kind.as_str() {
             "foreign" => {
-                // `set_user_tags` replaces all tags, so the command repeats the present ones.
+                // `set_user_tags` replaces all tags, so the command repeats the current ones.
                 let adopt = target
                     .exec(&pod, &["rabbitmqctl", "set_user_tags", &self.user, &owner_tag(target)])
                     .args(self.detail.lines());
-                text!["choose another name, or let mqctl change and delete this user: ", adopt]
+                text![
+                    "choose a different name, or allow mqctl to change and delete this user: ",
+                    adopt
+                ]
             }
-            "pattern" => "correct it in the profile; `.*` matches all names".into(),
-            "password" => "store another password in its Secret".into(),
+            "pattern" => "fix it in the profile; use `.*` to match all names".into(),
+            "password" => "store a different password in the user's Secret".into(),
             _ => target.kubectl(&["logs", &pod, "--container", &target.container]).into(),
         }
     }
 }
 
-/// The passwords by user name. Plans and traces print only the name of this source.
+/// Passwords by username. Plans and traces print only a placeholder.
 #[derive(Debug)]
 pub(crate) struct Passwords {
     pub(crate) target: Target,
@@ -191,7 +194,7 @@ pub(crate) struct Passwords {
 
 impl fmt::Display for Passwords {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("passwords of the users")
+        f.write_str("user passwords")
     }
 }
 
@@ -203,13 +206,13 @@ impl StdinSource for Passwords {
     }
 }
 
-/// Asks about these users, and changes nothing.
+/// Looks up these users without changing anything.
 pub(crate) fn query(users: &[ApplicationUser], passwords: &Arc<Passwords>) -> Call<UserReport> {
     with_passwords(Function::ReadUsers.with(json!({"users": users})), passwords)
 }
 
-/// Creates or changes these users, and creates their virtual hosts with full access for
-/// `administrator`. That worked unless the report has a problem.
+/// Creates or updates these users, and creates their virtual hosts with full access for
+/// `administrator`. Failures are returned in the report's `problem`.
 pub(crate) fn write(
     users: &[ApplicationUser],
     passwords: &Arc<Passwords>,
@@ -224,7 +227,7 @@ fn with_passwords(call: Call<UserReport>, passwords: &Arc<Passwords>) -> Call<Us
     call.hiding("passwords", StdinPart::Source(passwords.clone()))
 }
 
-/// Deletes those of these users that still have the tag of the release.
+/// Deletes these users if they still have the release's tag.
 pub(crate) fn delete(target: &Target, names: &[&str]) -> Call {
     let call = Function::DeleteUsers.with(json!({"names": names, "owner": owner_tag(target)}));
     call.within(CHANGE_LIMIT)

@@ -33,12 +33,11 @@ pub const NEWEST: Series = Series(4, 3);
 /// The last series that can store its metadata in Mnesia.
 pub const LAST_WITH_MNESIA: Series = Series(4, 2);
 
-/// The only series whose early releases cannot be upgraded to the next one, and its first patch
-/// release that can.
+/// The only series that requires a minimum patch release before upgrading to the next one, and that
+/// patch number.
 pub const MINIMUM_PATCH: (Series, u64) = (Series(3, 11), 18);
 
-/// A release series, such as `4.0` for version 4.0.5. Releases of the same series can replace each
-/// other freely.
+/// A release series, such as `4.0` for version 4.0.5. Releases within a series are interchangeable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Series(pub u64, pub u64);
 
@@ -63,7 +62,7 @@ impl Series {
 pub struct Version(pub Series, pub u64);
 
 impl Version {
-    /// Takes the same texts as [`Series::parse`]. A series alone stands for its newest release.
+    /// Accepts the same input as [`Series::parse`]. A bare series means its newest release.
     pub fn parse(text: &str) -> Option<Self> {
         Some(Self(Series::parse(text)?, patch(text).unwrap_or(u64::MAX)))
     }
@@ -78,8 +77,9 @@ impl fmt::Display for Version {
     }
 }
 
-/// Returns the version that an upgrade uses if the user names none for this series: the last
-/// community release up to 4.1, and from 4.2 on the release that the end-to-end tests run.
+/// Returns the version that an upgrade uses if the user doesn't specify one for this series.
+/// Through 4.1, that's the last community release. From 4.2 on, it's the release that the
+/// end-to-end tests run.
 pub fn default_version(series: Series) -> Option<&'static str> {
     ["3.9.29", "3.10.25", "3.11.28", "3.12.14", "3.13.7", "4.0.9", "4.1.8", "4.2.5", "4.3.6"]
         .into_iter()
@@ -148,19 +148,19 @@ impl fmt::Display for UpgradeError {
                 f.write_str("RabbitMQ does not support downgrades to an older series")
             }
             Self::NotInOneStep(path) if path.is_empty() => {
-                f.write_str("RabbitMQ has no upgrade path between these versions")
+                f.write_str("there is no upgrade path between these RabbitMQ versions")
             }
             Self::NotInOneStep(path) => {
                 let path: Vec<String> = path.iter().map(ToString::to_string).collect();
-                write!(f, "this needs several steps: {}", path.join(", then "))
+                write!(f, "this upgrade takes several steps: {}", path.join(", then "))
             }
             Self::MnesiaToKhepri => f.write_str(
                 "this cluster stores its metadata in Mnesia, and 4.3 would lose it while \
                  every pod stays Ready",
             ),
             Self::ExperimentalKhepri => f.write_str(
-                "this cluster uses the experimental Khepri of 3.13, whose data no later \
-                 series can read",
+                "this cluster uses 3.13's experimental Khepri, whose data later versions \
+                 cannot read",
             ),
             Self::FlagsDisabled(flags) => {
                 write!(f, "stable feature flags are not enabled: {}", flags.join(", "))
@@ -169,9 +169,9 @@ impl fmt::Display for UpgradeError {
     }
 }
 
-/// Checks whether the brokers can be upgraded to a series in one step. The step begins at the
-/// oldest series that a broker runs, and no broker may be downgraded. If a single broker uses
-/// Mnesia, the whole cluster does.
+/// Checks whether the brokers can be upgraded to a series in one step. The step starts from the
+/// oldest running series, and no broker may be downgraded. If any broker uses Mnesia, the whole
+/// cluster does.
 pub fn check_upgrade(brokers: &[BrokerVersion<'_>], to: Series) -> Result<(), UpgradeError> {
     let from = brokers.iter().map(|broker| broker.series).min().unwrap_or(to);
     let highest = brokers.iter().map(|broker| broker.series).max().unwrap_or(to);
@@ -193,8 +193,8 @@ pub fn check_upgrade(brokers: &[BrokerVersion<'_>], to: Series) -> Result<(), Up
         return Err(UpgradeError::ExperimentalKhepri);
     }
 
-    // If a broker already runs the new series, the enabled flags were sufficient. The new flags of
-    // that series are enabled last.
+    // If a broker is already running the new series, the enabled flags were sufficient. That
+    // series' new flags are enabled last.
     if highest == to {
         return Ok(());
     }
@@ -203,7 +203,7 @@ pub fn check_upgrade(brokers: &[BrokerVersion<'_>], to: Series) -> Result<(), Up
     if disabled.is_empty() { Ok(()) } else { Err(UpgradeError::FlagsDisabled(disabled)) }
 }
 
-/// Returns the disabled flags that the brokers of one series report. Brokers of a later series also
+/// Returns the disabled flags reported by brokers on one series. Brokers on a later series also
 /// report flags that only they support.
 fn disabled_flags(brokers: &[BrokerVersion<'_>], series: Series) -> Vec<String> {
     let of_series = brokers.iter().filter(|broker| broker.series == series);
@@ -309,15 +309,15 @@ mod tests {
             check_upgrade(&brokers.map(|(of, khepri)| broker(of, khepri)), series(to))
         };
         let mixed = [("4.0", false), ("4.0", false), ("4.1", false)];
-        assert_eq!(step(mixed, "4.1"), Ok(()), "an interrupted step is finished");
-        assert_eq!(step(mixed, "4.2"), Ok(()), "a series that both may go to");
+        assert_eq!(step(mixed, "4.1"), Ok(()), "an interrupted step can be finished");
+        assert_eq!(step(mixed, "4.2"), Ok(()), "both series can upgrade to it");
         assert_eq!(step(mixed, "4.0"), Err(UpgradeError::Downgrade));
         assert_eq!(step([("4.2", true), ("4.2", true), ("4.3", true)], "4.3"), Ok(()));
         let far = step([("3.12", false), ("3.13", false), ("3.13", false)], "4.0");
         assert_eq!(far, Err(UpgradeError::NotInOneStep(vec![series("3.13"), series("4.0")])));
         for mnesia in 0..3 {
             let brokers = [0, 1, 2].map(|index| ("4.2", index != mnesia));
-            assert_eq!(step(brokers, "4.3"), Err(UpgradeError::MnesiaToKhepri), "node {mnesia}");
+            assert_eq!(step(brokers, "4.3"), Err(UpgradeError::MnesiaToKhepri), "broker {mnesia}");
         }
     }
 
@@ -330,12 +330,12 @@ mod tests {
         assert_eq!(
             check_upgrade(&[before, before], series("4.2")),
             Err(UpgradeError::FlagsDisabled(old.to_vec())),
-            "named once"
+            "each flag is listed once"
         );
         assert_eq!(
             check_upgrade(&[before], series("4.0")),
             Ok(()),
-            "within a series nothing is asked"
+            "flags don't matter within a series"
         );
         assert_eq!(
             check_upgrade(&[before, after], series("4.2")),
@@ -349,7 +349,7 @@ mod tests {
         assert_eq!(
             check_upgrade(&[before, after], series("4.1")),
             Ok(()),
-            "a node of 4.1 has booted"
+            "a 4.1 broker has already booted"
         );
     }
 
@@ -364,6 +364,6 @@ mod tests {
         assert_eq!(words("3.10", "4.3"), ["3.11", "3.12", "3.13", "4.2", "4.3"]);
         assert_eq!(words("4.0", "4.3"), ["4.2", "4.3"]);
         assert_eq!(words("4.3", "4.2"), [""; 0]);
-        assert_eq!(words("3.7", "3.9"), [""; 0], "before 3.8 nothing is known");
+        assert_eq!(words("3.7", "3.9"), [""; 0], "no paths are known before 3.8");
     }
 }

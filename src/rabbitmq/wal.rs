@@ -25,7 +25,7 @@ pub struct WriteAheadLog {
     pub limit: u64,
 }
 
-/// Returns the key of rabbitmq.conf under which this series reads one of [`MOVED_SETTINGS`].
+/// Returns the rabbitmq.conf key that this series uses for one of [`MOVED_SETTINGS`].
 pub(crate) fn key(setting: &str, series: Series) -> String {
     let section = if series >= MOVED_IN { "quorum_queue" } else { "raft" };
     format!("{section}.{setting}")

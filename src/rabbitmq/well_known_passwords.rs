@@ -1,4 +1,4 @@
-//! Recognizes well-known passwords, also by their hashes. This module never returns a user's
+//! Recognizes well-known passwords, even when they're hashed. This module never returns a user's
 //! password or hash.
 
 use base64::Engine as _;
@@ -22,10 +22,10 @@ pub(crate) const DEFAULTS: [&str; 12] = [
     "123456",
 ];
 
-/// RabbitMQ puts a salt of four bytes before the hash.
+/// RabbitMQ prepends a four-byte salt to the hash.
 const SALT: usize = 4;
 
-/// The versions of RabbitMQ whose exports name no algorithm and mean MD5.
+/// RabbitMQ versions whose exports don't specify an algorithm and implicitly use MD5.
 const MD5_SERIES: [&str; 6] = ["3.0.", "3.1.", "3.2.", "3.3.", "3.4.", "3.5."];
 
 /// What is wrong with a password hash.
@@ -38,14 +38,14 @@ pub(crate) enum HashFault {
         expected: usize,
         found: usize,
     },
-    /// The import fails or no login succeeds.
+    /// Either the import or every login fails.
     Algorithm,
     /// mqctl cannot compare it with known passwords.
     Md5,
 }
 
-/// Returns whether this is the password of the user. Hashes are case-sensitive, and a password is
-/// compared without case.
+/// Returns whether `guess` is the user's password. Plaintext passwords are compared
+/// case-insensitively, which isn't possible for hashes.
 pub(crate) fn has_password(user: &Value, version: Option<&str>, guess: &str) -> bool {
     if let Some(password) = user["password"].as_str() {
         return guess.eq_ignore_ascii_case(password);
@@ -53,23 +53,22 @@ pub(crate) fn has_password(user: &Value, version: Option<&str>, guess: &str) -> 
 
     let bytes = user["password_hash"].as_str().and_then(decoded).unwrap_or_default();
     match (Algorithm::detect(user, version), bytes.split_at_checked(SALT)) {
-        (Some(algorithm), Some((salt, hash))) => algorithm.fits(salt, hash, guess),
+        (Some(algorithm), Some((salt, hash))) => algorithm.matches(salt, hash, guess),
         _ => false,
     }
 }
 
-/// Returns why everyone can guess the password of this user, or `None` if mqctl does not recognize
-/// the password.
+/// Returns why this user's password is easy to guess, or `None` if mqctl doesn't recognize it.
 pub(crate) fn known(user: &Value, version: Option<&str>) -> Option<&'static str> {
     if has_password(user, version, user["name"].as_str().unwrap_or_default()) {
-        return Some("the password is the user name");
+        return Some("the password is the username");
     }
     let is_default = DEFAULTS.iter().any(|guess| has_password(user, version, guess));
     is_default.then_some("the password is a well-known default")
 }
 
-/// Returns the fault because of which the user cannot log in, the import fails, or mqctl cannot
-/// check the password.
+/// Returns any problem that would break the login or the import, or keep mqctl from checking the
+/// password.
 pub(crate) fn fault(user: &Value, version: Option<&str>) -> Option<HashFault> {
     if user["password"].as_str().is_some_and(|password| !password.is_empty()) {
         return None;
@@ -121,7 +120,7 @@ impl Algorithm {
         }
     }
 
-    fn fits(self, salt: &[u8], hash: &[u8], password: &str) -> bool {
+    fn matches(self, salt: &[u8], hash: &[u8], password: &str) -> bool {
         match self {
             Self::Sha256 => {
                 Sha256::new().chain_update(salt).chain_update(password).finalize()[..] == *hash
@@ -150,11 +149,11 @@ mod tests {
         // printf '\1\2\3\4guest' | sha256sum
         let guest = "AQIDBEMMOXwY6PKx/JKP9PAqfsb4ozuD0Ta3pxxa9gEYBMmD";
         let hashed = |name: &str| json!({"name": name, "password_hash": guest});
-        assert_eq!(known(&hashed("guest"), None), Some("the password is the user name"));
+        assert_eq!(known(&hashed("guest"), None), Some("the password is the username"));
         assert_eq!(known(&hashed("shop"), None), Some("the password is a well-known default"));
         assert_eq!(
             known(&json!({"name": "shop", "password": "Shop"}), None),
-            Some("the password is the user name")
+            Some("the password is the username")
         );
         for user in [
             json!({"name": "shop", "password": "Zq8-long"}),

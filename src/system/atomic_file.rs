@@ -1,5 +1,5 @@
-//! Writes files atomically: if mqctl is killed, a file has either its old content or its complete
-//! new content. Also creates temporary files for child processes.
+//! Atomic file writes: if mqctl is killed, a file has either its old contents or all of its new
+//! contents. Also creates temporary files for child processes.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
@@ -14,105 +14,105 @@ use crate::error::{ErrorKind, Failure};
 use crate::text::Command;
 use crate::text::printable::one_line;
 
-/// Determines who can read a new file.
+/// Who can read a new file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Readers {
     OwnerOnly,
-    /// Everyone whom the umask of the user permits, and who could read the file that is replaced.
+    /// Anyone the umask allows, as long as they could read the file being replaced.
     Umask,
 }
 
-/// Writes the text to a new file in the same folder, and then renames that file to `path`. The name
-/// of the new file ends with the name of `path`, so that a `.gitignore` rule such as
-/// `*.secrets.yaml` covers both.
+/// Writes to a temporary file in the same directory and renames it to `path`. The temporary name
+/// ends with the real one, so a `.gitignore` rule such as `*.secrets.yaml` covers both.
 pub(crate) fn write(path: &Path, text: &str, readers: Readers) -> Result<()> {
     write_bytes(path, text.as_bytes(), readers)
 }
 
-/// Writes a file like `write`, but with any content.
-#[expect(clippy::disallowed_methods, reason = "door: reads the mode of the file that is replaced")]
+/// Like `write`, but for arbitrary bytes.
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: reads the existing file's mode")]
 pub(crate) fn write_bytes(path: &Path, bytes: &[u8], readers: Readers) -> Result<()> {
     let mode = match readers {
         Readers::OwnerOnly => 0o600,
         Readers::Umask => fs_err::metadata(path).map_or(0o666, |file| file.mode() & 0o777),
     };
-    write_beside(&follow_link(path)?, bytes, mode)
+    write_via_sibling(&follow_link(path)?, bytes, mode)
         .with_context(|| format!("cannot write `{}`", path.display()))
 }
 
-#[expect(clippy::disallowed_methods, reason = "door: writes profiles, secrets files and backups")]
-fn write_beside(path: &Path, bytes: &[u8], mode: u32) -> Result<()> {
-    if let Some(folder) = path.parent() {
-        std::fs::create_dir_all(folder)?;
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: writes profiles, secrets and backups")]
+fn write_via_sibling(path: &Path, bytes: &[u8], mode: u32) -> Result<()> {
+    if let Some(dir) = path.parent() {
+        std::fs::create_dir_all(dir)?;
     }
 
-    let beside = create_beside(path, mode)?;
-    beside.as_file().write_all(bytes)?;
-    beside.as_file().sync_all()?;
-    beside.persist(path).map_err(|failure| failure.error)?;
+    let temporary = create_sibling(path, mode)?;
+    temporary.as_file().write_all(bytes)?;
+    temporary.as_file().sync_all()?;
+    temporary.persist(path).map_err(|failure| failure.error)?;
     Ok(())
 }
 
-/// Checks that the file can be written. Creates a file in the same folder, or in the closest parent
-/// folder that exists, and deletes it again.
+/// Checks that the file can be written, by creating and deleting a file in its closest existing
+/// ancestor directory.
 pub(crate) fn require_writable(path: &Path) -> Result<()> {
     let real = std::path::absolute(follow_link(path)?)?;
-    let folder = real.ancestors().skip(1).find(|folder| folder.is_dir()).unwrap_or(Path::new("/"));
+    let dir = real.ancestors().skip(1).find(|dir| dir.is_dir()).unwrap_or(Path::new("/"));
 
-    let probe = create_beside(&folder.join(real.file_name().unwrap_or_default()), 0o600)
+    let probe = create_sibling(&dir.join(real.file_name().unwrap_or_default()), 0o600)
         .with_context(|| format!("cannot write `{}`", path.display()))?;
     Ok(probe.close()?)
 }
 
-/// Returns the file that a symbolic link points to, or else the path. Without this, the rename
-/// would replace the link and not the file.
+/// Resolves `path` if it's a symlink, so that the rename replaces the target rather than the link.
 ///
 /// # Errors
-/// The link leads to no file. It may have come with a checkout, and its author must not choose
-/// where mqctl creates one.
+/// The link is dangling. It may have come with a checkout, whose author must not get to choose
+/// where mqctl creates files.
 pub(crate) fn follow_link(path: &Path) -> Result<PathBuf> {
     let Ok(target) = std::fs::read_link(path) else { return Ok(path.to_owned()) };
     std::fs::canonicalize(path).map_err(|_| {
         let target = one_line(&target.to_string_lossy());
-        let message = format!("`{}` is a link to `{target}`, which does not exist", path.display());
-        let hint = Command::new(["rm"]).path(path).comment("mqctl creates no file through a link");
+        let message =
+            format!("`{}` is a symlink to `{target}`, which does not exist", path.display());
+        let hint =
+            Command::new(["rm"]).path(path).comment("mqctl won't create files through symlinks");
         Failure::new(ErrorKind::InvalidProfile, message).hint(hint).into()
     })
 }
 
-/// Creates a new file with this mode in the folder of `path`. The file name is random, and an
-/// existing file or link is never opened. Otherwise, another user of the folder could choose where
-/// the text is written or who can read it.
-#[expect(clippy::disallowed_methods, reason = "door: creates the files that are written")]
-fn create_beside(path: &Path, mode: u32) -> io::Result<NamedTempFile> {
-    let folder = path.parent().unwrap_or(path);
+/// Creates a file with the given mode next to `path`. The name is random, and an existing file or
+/// link is never opened. Otherwise, another user with access to the directory could redirect the
+/// write or control who can read it.
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: creates the temporary file")]
+fn create_sibling(path: &Path, mode: u32) -> io::Result<NamedTempFile> {
+    let dir = path.parent().unwrap_or(path);
     let suffix = format!(".{}", path.file_name().unwrap_or_default().to_string_lossy());
 
     // `tempfile_in` would add the random name to its errors, which tells the user nothing.
-    tempfile::Builder::new().prefix("new-").rand_bytes(16).suffix(&suffix).make_in(folder, |path| {
+    tempfile::Builder::new().prefix("new-").rand_bytes(16).suffix(&suffix).make_in(dir, |path| {
         OpenOptions::new().read(true).write(true).create_new(true).mode(mode).open(path)
     })
 }
 
 /// A private temporary file for child processes.
 ///
-/// On Linux, mqctl deletes the name of the file at once, and child processes open it through the
-/// file descriptor of mqctl. A killed mqctl then leaves no file behind.
+/// On Linux the file is unlinked immediately, and children open it through mqctl's file descriptor,
+/// so nothing is left behind if mqctl is killed.
 #[derive(Debug)]
 pub(crate) struct TemporaryFile {
     path: PathBuf,
     /// Keeps the file descriptor open.
     _file: File,
-    /// Deletes the file at the end, if it still has a name.
+    /// Deletes the file on drop, unless it's already unlinked.
     _name: Option<TempPath>,
 }
 
 impl TemporaryFile {
-    #[expect(clippy::disallowed_methods, reason = "door: looks whether /proc exists")]
+    #[expect(clippy::disallowed_methods, reason = "I/O boundary: checks whether /proc exists")]
     pub(crate) fn new(name: &str, text: &str) -> Result<Self> {
-        let folder = std::env::temp_dir();
-        let (mut file, name) = create_beside(&folder.join(name), 0o600)
-            .with_context(|| format!("cannot write to `{}`", folder.display()))?
+        let dir = std::env::temp_dir();
+        let (mut file, name) = create_sibling(&dir.join(name), 0o600)
+            .with_context(|| format!("cannot write to `{}`", dir.display()))?
             .into_parts();
         file.write_all(text.as_bytes())?;
 
@@ -131,16 +131,16 @@ impl TemporaryFile {
 }
 
 #[cfg(test)]
-#[expect(clippy::disallowed_methods, reason = "tests look at the files that were written")]
+#[expect(clippy::disallowed_methods, reason = "tests inspect the written files")]
 mod tests {
     use std::os::unix::fs::{PermissionsExt as _, symlink};
 
     use super::*;
 
     #[test]
-    fn gives_a_replaced_file_no_further_readers() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("q.yaml");
+    fn does_not_loosen_permissions_of_a_replaced_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("q.yaml");
         write(&file, "old", Readers::OwnerOnly).unwrap();
         write(&file, "new", Readers::Umask).unwrap();
         assert_eq!(file.metadata().unwrap().mode() & 0o777, 0o600);
@@ -148,11 +148,11 @@ mod tests {
 
     #[test]
     fn writes_through_a_symbolic_link() {
-        let folder = tempfile::tempdir().unwrap();
-        let [link, target] = ["profiles/q.secrets.yaml", "vault/q.secrets.yaml"]
-            .map(|file| folder.path().join(file));
+        let dir = tempfile::tempdir().unwrap();
+        let [link, target] =
+            ["profiles/q.secrets.yaml", "vault/q.secrets.yaml"].map(|file| dir.path().join(file));
         for name in ["profiles", "vault"] {
-            fs_err::create_dir(folder.path().join(name)).unwrap();
+            fs_err::create_dir(dir.path().join(name)).unwrap();
         }
         symlink("../vault/q.secrets.yaml", &link).unwrap();
         assert!(write(&link, "first", Readers::OwnerOnly).is_err() && !target.exists());
@@ -166,15 +166,15 @@ mod tests {
         assert_eq!(
             target.parent().unwrap().read_dir().unwrap().count(),
             1,
-            "nothing is left beside it"
+            "no temporary file is left behind"
         );
     }
 
     #[test]
     fn ignores_files_and_links_of_other_users() {
-        let folder = tempfile::tempdir().unwrap();
-        let [file, stolen] = ["q.secrets.yaml", "stolen"].map(|name| folder.path().join(name));
-        symlink(&stolen, folder.path().join("new.q.secrets.yaml")).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let [file, stolen] = ["q.secrets.yaml", "stolen"].map(|name| dir.path().join(name));
+        symlink(&stolen, dir.path().join("new.q.secrets.yaml")).unwrap();
         write(&file, "canary", Readers::OwnerOnly).unwrap();
         assert!(!stolen.exists() && !file.is_symlink());
         assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);

@@ -1,5 +1,5 @@
-//! Reads names and dates from X.509 certificates (RFC 5280, section 4.1). It checks no signature:
-//! the result explains problems and never decides whom to trust.
+//! Reads names and dates from X.509 certificates (RFC 5280, section 4.1). Signatures aren't
+//! verified, because the result is only used for diagnostics, never for trust decisions.
 
 use std::net::IpAddr;
 
@@ -19,17 +19,17 @@ const DAY: i64 = 24 * 60 * 60;
 #[derive(Clone, Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Certificate {
-    /// SHA-256 in hexadecimal digits.
+    /// The SHA-256 fingerprint, in hex.
     #[serde(serialize_with = "with_algorithm")]
     pub(crate) fingerprint: String,
-    /// The subject alternative names: host names and addresses.
+    /// The subject alternative names: hostnames and IP addresses.
     pub(crate) names: Vec<String>,
     #[serde(skip)]
     pub(crate) not_before: Timestamp,
     pub(crate) not_after: Timestamp,
     #[serde(skip)]
     pub(crate) allows_client_auth: bool,
-    /// The distinguished names in DER.
+    /// DER-encoded distinguished names.
     #[serde(skip)]
     subject: Vec<u8>,
     #[serde(skip)]
@@ -41,7 +41,7 @@ fn with_algorithm<S: Serializer>(fingerprint: &str, serializer: S) -> Result<S::
 }
 
 impl Certificate {
-    /// Returns the certificates in a PEM text, or `None` if one of them is damaged.
+    /// Parses all certificates in a PEM string. Returns `None` if any is malformed.
     pub(crate) fn parse_pem(text: &str) -> Option<Vec<Self>> {
         let mut certificates = Vec::new();
         for block in text.split("-----BEGIN CERTIFICATE-----").skip(1) {
@@ -57,7 +57,7 @@ impl Certificate {
             Some(names) => names.value.general_names.iter().filter_map(host_name).collect(),
             None => Vec::new(),
         };
-        // Without this extension, a certificate may be used for everything.
+        // Without this extension, a certificate is valid for any purpose.
         let usage = certificate.extended_key_usage().ok()?;
 
         Some(Self {
@@ -79,16 +79,15 @@ impl Certificate {
         self.is_issued_by(self)
     }
 
-    /// Returns whether a client accepts the certificate for this host. A wildcard stands for
-    /// exactly one label.
+    /// Whether a client would accept the certificate for this host. A wildcard matches exactly one
+    /// label.
     pub(crate) fn is_for(&self, host: &str) -> bool {
         let wildcard = host.split_once('.').map(|(_, domain)| format!("*.{domain}"));
         self.names.iter().any(|name| name == host || Some(name) == wildcard.as_ref())
     }
 
-    /// Returns whether less than 30 days and less than a quarter of the lifetime are left.
-    /// cert-manager renews a certificate when a third is left, so a short lifetime alone is no
-    /// problem.
+    /// Whether the time left is under both 30 days and a quarter of the lifetime. cert-manager
+    /// renews with a third left, so a short lifetime alone isn't a problem.
     pub(crate) fn needs_renewal(&self, now: Timestamp) -> bool {
         let quarter = (self.not_after.0 - self.not_before.0) / 4;
         now.plus(quarter.clamp(0, 30 * DAY)) > self.not_after

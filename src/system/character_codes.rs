@@ -1,5 +1,5 @@
-//! Turns lists of character codes in a log back into text. Erlang prints a text this way if it
-//! contains a letter beyond Latin-1 or a control character.
+//! Turns lists of character codes in a log back into text. Erlang prints a string this way if it
+//! contains a control character or anything outside Latin-1.
 
 use std::borrow::Cow;
 use std::sync::LazyLock;
@@ -8,9 +8,9 @@ use regex::{Captures, Regex};
 
 use super::pattern::pattern;
 
-/// Matches a list or a binary of numbers. It may continue on the next line of the log, after the
-/// pod's name and the timestamp. A list may end with a word: `[…,32|directory]`. A shortened list
-/// ends with dots, and may lack its bracket.
+/// Matches a list or binary of numbers, which may continue on the next log line after the pod name
+/// and timestamp. A list may end with a word, as in `[…,32|directory]`. A truncated list ends with
+/// dots and may be missing its closing bracket.
 static LIST: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?x)
@@ -39,8 +39,8 @@ static LIST: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 
-/// Returns the log with readable texts. The caller must mask it afterwards, because a text may
-/// contain a secret.
+/// Decodes the character codes in a log. The caller must mask the result, because a decoded string
+/// may contain a secret.
 pub(crate) fn as_text(log: &str) -> Cow<'_, str> {
     if !has_numbers(log) {
         return Cow::Borrowed(log);
@@ -57,14 +57,14 @@ pub(crate) fn as_text(log: &str) -> Cow<'_, str> {
     })
 }
 
-/// Returns whether a list or a binary begins with a digit. Most texts have none, and then `LIST`
-/// need not be compiled.
+/// Whether any list or binary starts with a digit. This cheap check usually avoids compiling
+/// `LIST`.
 fn has_numbers(log: &str) -> bool {
     let is_number = |at: usize| log.as_bytes().get(at).is_some_and(u8::is_ascii_digit);
     ["[", "<<"].iter().any(|open| log.match_indices(open).any(|(at, _)| is_number(at + open.len())))
 }
 
-/// Returns whether the line ends within a list of numbers, which continues on the next line.
+/// Whether the line ends in the middle of a list of numbers.
 pub(crate) fn is_unfinished(line: &str) -> bool {
     let line = line.trim_end();
     let before = line.trim_end_matches(|c: char| c.is_ascii_digit() || c == ',');
@@ -73,8 +73,7 @@ pub(crate) fn is_unfinished(line: &str) -> bool {
         && (before.ends_with('[') || before.ends_with("<<"))
 }
 
-/// Returns the rest of an unfinished list. The line may begin with the pod, the time, the level and
-/// the Erlang process.
+/// Returns the rest of an unfinished list, skipping any prefix of pod, time, level and Erlang PID.
 pub(crate) fn continuation(line: &str) -> Option<&str> {
     let text = line.split_once(".0> ").map_or(line, |(_, text)| text).trim_start();
     let after_number = text.trim_start_matches(|c: char| c.is_ascii_digit());
@@ -82,7 +81,7 @@ pub(crate) fn continuation(line: &str) -> Option<&str> {
     (has_number && after_number.starts_with([',', ']', '|', '>'])).then_some(text)
 }
 
-/// Returns the lines of a log that contain character codes, as text.
+/// Returns only the log lines that contain character codes, decoded.
 pub(crate) fn decoded_lines(log: &str) -> impl Iterator<Item = String> {
     let mut lines = log.lines().peekable();
     let joined = std::iter::from_fn(move || {
@@ -102,8 +101,8 @@ pub(crate) fn decoded_lines(log: &str) -> impl Iterator<Item = String> {
     })
 }
 
-/// Returns the text for an input that consists only of character codes, even if it is short or not
-/// a sentence.
+/// Decodes input that consists solely of character codes, even if it's short or doesn't look like
+/// prose.
 pub(crate) fn decode(input: &str) -> Option<String> {
     let list = input.trim_matches(|c: char| c.is_whitespace() || "[]<>,|.…".contains(c));
     let numbers = list.split([',', ' ', '\n']).filter(|number| !number.is_empty());
@@ -112,7 +111,7 @@ pub(crate) fn decode(input: &str) -> Option<String> {
     (list.contains(',') && is_readable(&text)).then_some(text)
 }
 
-/// Returns the same as `as_text`, but searches only the lines with a list.
+/// Like `as_text`, but only searches lines that contain a list.
 pub(crate) fn long_log_as_text(log: &str) -> String {
     let mut text = String::with_capacity(log.len());
     let mut done = 0;
@@ -140,8 +139,7 @@ fn numbers(list: &str) -> impl Iterator<Item = Option<u32>> + '_ {
     list.split(',').map(|number| number.split_whitespace().next_back()?.parse().ok())
 }
 
-/// Returns the text of a list, or `None` if it does not consist mostly of letters. Sizes and
-/// identifiers are lists of numbers, too.
+/// Decodes a list if it's mostly letters. Lists of numbers can also be sizes or identifiers.
 fn list_as_text(list: &str) -> Option<String> {
     let text: String =
         numbers(list).map(|number| char::from_u32(number?)).collect::<Option<_>>()?;
@@ -156,7 +154,7 @@ fn is_readable(text: &str) -> bool {
     text.chars().all(|c| !c.is_control() || c.is_whitespace())
 }
 
-/// Returns the text of a binary, such as the name of a queue or of a virtual host.
+/// Decodes a binary, such as a queue or virtual host name.
 fn binary_as_text(list: &str) -> Option<String> {
     let bytes = numbers(list).map(|number| u8::try_from(number?).ok()).collect::<Option<_>>()?;
     String::from_utf8(bytes).ok().filter(|text| !text.chars().any(char::is_control))

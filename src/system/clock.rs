@@ -1,19 +1,19 @@
-//! The only place that reads the clock, and that sleeps.
+//! The only module that reads the clock or sleeps.
 
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
 
-/// How often a sleep looks whether it should end early.
+/// How often a sleep checks whether it should end early.
 const TICK: Duration = Duration::from_millis(50);
 
-/// Calls `check` until it breaks or the limit expires, and returns its last value. It is called at
-/// least once. `pause` gets the time that the last check has taken.
+/// Calls `check`, at least once, until it breaks or `limit` expires, and returns its last value.
+/// `pause` is passed the duration of the last check.
 ///
 /// # Errors
-/// `check` fails, or `stop` does. `stop` also ends a pause early.
-#[expect(clippy::disallowed_methods, reason = "door: the wait has a limit")]
+/// Propagates errors from `check` and `stop`. An error from `stop` also cuts a pause short.
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: measures the timeout")]
 pub(crate) fn poll<T>(
     limit: Duration,
     pause: impl Fn(Duration) -> Duration,
@@ -35,7 +35,7 @@ pub(crate) fn poll<T>(
 }
 
 /// Sleeps for `length`, or until `stops` returns true.
-#[expect(clippy::disallowed_methods, reason = "door: the one place that waits")]
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: the only place that sleeps")]
 pub(crate) fn interruptible_sleep(length: Duration, stops: &dyn Fn() -> bool) {
     let end = Instant::now() + length;
     while !stops() && Instant::now() < end {
@@ -43,7 +43,7 @@ pub(crate) fn interruptible_sleep(length: Duration, stops: &dyn Fn() -> bool) {
     }
 }
 
-#[expect(clippy::disallowed_methods, reason = "door: the clock is read here")]
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: reads the clock")]
 pub(crate) fn now() -> jiff::Timestamp {
     jiff::Timestamp::now()
 }

@@ -1,9 +1,9 @@
 //! Reads the `KEY = VALUE` lines of rabbitmq.conf.
 
-/// One setting, without the whitespace around its key and value. The value can be a secret.
+/// A setting, with its key and value trimmed. The value may be a secret.
 #[derive(Clone, Copy)]
 pub(crate) struct ConfSetting<'a> {
-    /// The index of the line, from 0.
+    /// The zero-based line number.
     pub(crate) line: usize,
     pub(crate) key: &'a str,
     /// Includes a trailing comment, because a password can contain a `#`.

@@ -1,9 +1,8 @@
-//! SHA-256 hashes: short ones for comparisons, and the checksums of large files.
+//! SHA-256 hashing: short digests for comparisons, and checksums for large files.
 
 use sha2::{Digest as _, Sha256};
 
-/// Returns the first `digits` hexadecimal digits of the SHA-256 hash of all pieces, joined in this
-/// order.
+/// Returns the first `digits` hex digits of the SHA-256 hash of the concatenated pieces.
 pub(crate) fn sha256_prefix<'a>(
     pieces: impl IntoIterator<Item = &'a [u8]>,
     digits: usize,
@@ -28,7 +27,7 @@ pub(crate) fn checksum(chunks: impl IntoIterator<Item = Vec<u8>>) -> String {
     hex::encode(hash.finish())
 }
 
-/// The same for the platforms that are built without ring.
+/// The fallback for platforms built without ring.
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
 pub(crate) fn checksum(chunks: impl IntoIterator<Item = Vec<u8>>) -> String {
     hex::encode(chunks.into_iter().fold(Sha256::new(), Sha256::chain_update).finalize())

@@ -1,6 +1,6 @@
-//! Reads Erlang terms in texts such as `advanced.config`.
+//! Reads Erlang terms from files such as `advanced.config`.
 
-/// Returns the text without its comments. Line numbers stay the same.
+/// Strips comments, preserving line numbers.
 pub(crate) fn without_comments(text: &str) -> String {
     let mut code = String::new();
     let mut open_quote = None;
@@ -8,8 +8,8 @@ pub(crate) fn without_comments(text: &str) -> String {
     while let Some(character) = characters.next() {
         match (open_quote, character) {
             (None, '%') => code.extend(characters.find(|&next| next == '\n')),
-            // The next character is literal, as in `$%` and `"\""`: it starts no comment and ends
-            // no quoted text.
+            // The next character is literal, as in `$%` and `"\""`, so it can't start a comment or
+            // end a string.
             (None, '$') | (Some(_), '\\') => {
                 code.push(character);
                 code.extend(characters.next());
@@ -27,8 +27,8 @@ pub(crate) fn without_comments(text: &str) -> String {
     code
 }
 
-/// Returns the key and the value of each Erlang tuple `{KEY, VALUE`, and the byte offset of the key
-/// in the text. Only the first word of a value is returned.
+/// Returns the key, the first word of the value, and the key's byte offset for each `{KEY, VALUE`
+/// tuple.
 pub(crate) fn terms(text: &str) -> impl Iterator<Item = (&str, &str, usize)> {
     text.match_indices('{').filter_map(move |(brace, _)| {
         let inside = text[brace + 1..].trim_start().trim_start_matches('\'');

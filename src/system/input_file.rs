@@ -1,6 +1,6 @@
-//! Reads the files that a user names. mqctl reads only regular files, and limits their size and the
-//! time for reading: a pipe, a device or a network mount that does not answer would block mqctl
-//! forever or fill its memory.
+//! Reads user-specified files. Only regular files are read, with a size limit and a timeout,
+//! because a pipe, a device or an unresponsive network mount could hang mqctl or exhaust its
+//! memory.
 
 use std::io::{Error, ErrorKind, Read as _, Result};
 use std::path::Path;
@@ -10,22 +10,22 @@ use std::time::Duration;
 
 use zeroize::Zeroizing;
 
-/// The time limit for reading a file. A network mount may need a few seconds before it answers.
+/// Allows for a network mount that takes a few seconds to respond.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The number of reads that are under way.
+/// The number of reads in progress.
 static READING: AtomicUsize = AtomicUsize::new(0);
 
-/// The purpose of a file. It determines the size limit.
+/// What a file is for, which determines its size limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// A file with a password, an Erlang cookie, or both.
     Secrets,
-    /// A kubeconfig, a part of a chart, a `.gitignore`.
+    /// A kubeconfig, chart file or `.gitignore`.
     Settings,
-    /// The definitions of a whole broker, as RabbitMQ exports them.
+    /// A full RabbitMQ definitions export.
     Definitions,
-    /// The compressed archive of `mqctl bundle`.
+    /// A compressed archive created by `mqctl bundle`.
     Bundle,
 }
 
@@ -43,7 +43,7 @@ impl Kind {
 /// Reads a whole file.
 ///
 /// # Errors
-/// The errors of `read_start`, or the file is larger than the limit for its kind.
+/// `read_start` fails, or the file exceeds the size limit for its kind.
 pub(crate) fn read(path: &Path, kind: Kind) -> Result<Zeroizing<Vec<u8>>> {
     let largest = kind.limit_in_mib() << 20;
     let bytes = read_start(path, largest + 1)?;
@@ -57,11 +57,12 @@ pub(crate) fn read(path: &Path, kind: Kind) -> Result<Zeroizing<Vec<u8>>> {
 /// Reads a whole text file.
 ///
 /// # Errors
-/// The errors of `read`, or the file is not UTF-8.
+/// `read` fails, or the file isn't valid UTF-8.
 pub(crate) fn read_text(path: &Path, kind: Kind) -> Result<Zeroizing<String>> {
     let mut bytes = read(path, kind)?;
 
-    // The bytes are checked first: the error of `String::from_utf8` would not overwrite them.
+    // Validate first, because a `String::from_utf8` error would drop the bytes without zeroizing
+    // them.
     std::str::from_utf8(&bytes)
         .map_err(|_| Error::new(ErrorKind::InvalidData, "not UTF-8 text"))?;
     Ok(Zeroizing::new(String::from_utf8(std::mem::take(&mut *bytes)).unwrap_or_default()))
@@ -84,14 +85,13 @@ pub(crate) fn named(path: &Path, error: &Error) -> Error {
 /// Reads the first `limit` bytes of a file.
 ///
 /// # Errors
-/// The operating system reports an error; the file is a pipe, a socket or a device; or the time
-/// limit has passed.
+/// The read fails or times out, or the file is a pipe, socket or device.
 pub(crate) fn read_start(path: &Path, limit: u64) -> Result<Zeroizing<Vec<u8>>> {
     let file = path.to_owned();
     let size = with_timeout(move || regular_size(&file))?;
 
-    // The buffer has room for the whole file. If it had to grow, a copy of a secret would stay in
-    // freed memory. It is allocated here, because glibc keeps freed memory for each thread, and a
+    // Reserve room for the whole file, because growing the buffer would leave a copy of a secret in
+    // freed memory. Allocate on this thread, because glibc retains freed memory per thread and a
     // large file may be read several times.
     let capacity = usize::try_from(size.min(limit)).unwrap_or(0) + 1;
     let mut buffer = Zeroizing::new(Vec::with_capacity(capacity));
@@ -103,7 +103,7 @@ pub(crate) fn read_start(path: &Path, limit: u64) -> Result<Zeroizing<Vec<u8>>> 
     })
 }
 
-/// Accesses a file in another thread, which is left behind if the file system does not answer.
+/// Runs a file operation on another thread, which is abandoned if the file system doesn't respond.
 fn with_timeout<T: Send + 'static>(
     access: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
@@ -114,29 +114,29 @@ fn with_timeout<T: Send + 'static>(
     READING.fetch_sub(1, Ordering::SeqCst);
 
     result.unwrap_or_else(|_| {
-        Err(Error::new(ErrorKind::TimedOut, format!("no answer in {} s", TIMEOUT.as_secs())))
+        Err(Error::new(ErrorKind::TimedOut, format!("timed out after {} s", TIMEOUT.as_secs())))
     })
 }
 
-/// Also checks the type of the file, because `open` blocks on a pipe without a writer.
-#[expect(clippy::disallowed_methods, reason = "door: reads the files that a user names")]
+/// Also checks the file type, because `open` blocks on a pipe that has no writer.
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: reads user-specified files")]
 fn regular_size(path: &Path) -> Result<u64> {
     let metadata = std::fs::metadata(path)?;
     if !metadata.is_file() && !metadata.is_dir() {
-        let message = "not a regular file; save its content to a regular file first";
+        let message = "not a regular file; save its contents to a file first";
         return Err(Error::new(ErrorKind::InvalidInput, message));
     }
     Ok(metadata.len())
 }
 
-/// Returns whether mqctl is reading a file. If the file system does not answer, only the end of the
-/// process ends the read.
+/// Whether a read is in progress. If the file system hangs, the only way to stop the read is to
+/// exit.
 pub(crate) fn is_reading() -> bool {
     READING.load(Ordering::SeqCst) > 0
 }
 
-/// Lets Ctrl-C end mqctl at once from now on, as during a read. A command that changes nothing
-/// needs this if a hostile file can keep it busy.
+/// Makes Ctrl-C exit immediately from now on, as it does during a read. Meant for read-only
+/// commands that a malicious file could keep busy.
 pub(crate) fn keep_reading() {
     READING.fetch_add(1, Ordering::SeqCst);
 }
@@ -148,15 +148,15 @@ mod tests {
 
     #[test]
     fn reads_regular_files_up_to_the_size_limit() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("file");
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("file");
         atomic_file::write(&file, &"x".repeat(2 << 20), Readers::OwnerOnly).unwrap();
         assert_eq!(read(&file, Kind::Secrets).unwrap_err().to_string(), "larger than 1 MiB");
         assert_eq!(read(&file, Kind::Settings).unwrap().len(), 2 << 20);
         assert_eq!(read_start(&file, 3).unwrap().as_slice(), b"xxx");
-        assert_eq!(read(folder.path(), Kind::Secrets).unwrap_err().kind(), ErrorKind::IsADirectory);
+        assert_eq!(read(dir.path(), Kind::Secrets).unwrap_err().kind(), ErrorKind::IsADirectory);
         assert_eq!(
-            read(&folder.path().join("none"), Kind::Secrets).unwrap_err().kind(),
+            read(&dir.path().join("none"), Kind::Secrets).unwrap_err().kind(),
             ErrorKind::NotFound
         );
         assert!(

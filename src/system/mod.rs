@@ -1,4 +1,4 @@
-//! This computer: processes, time, files, secrets and the formats of text.
+//! The local machine: processes, time, files, secrets and text formats.
 
 pub(crate) mod atomic_file;
 pub(crate) mod certificate;

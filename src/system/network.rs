@@ -1,5 +1,5 @@
-//! Tests the connection to an exposed broker, and relays the connections of local clients. No other
-//! module opens network connections.
+//! Tests connections to exposed brokers and relays connections from local clients. No other module
+//! opens network connections.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{
@@ -8,25 +8,24 @@ use std::net::{
 use std::sync::mpsc;
 use std::time::Duration;
 
-/// The protocol header with which an AMQP 0-9-1 client begins.
+/// The first thing an AMQP 0-9-1 client sends.
 const PROTOCOL_HEADER: &[u8; 8] = b"AMQP\0\0\x09\x01";
-/// The size in bytes of the beginning of a method frame: type, channel, size, class and method.
+/// The size in bytes of a method frame's leading fields: type, channel, size, class and method.
 const FRAME_HEAD: usize = 11;
-/// The time limit for each of: resolving the host name, connecting, and the answer of the broker.
+/// Applies separately to resolving the hostname, connecting, and waiting for the broker's response.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Connects to the host. If the port speaks AMQP, sends the protocol header: a broker answers with
+/// Connects to the host. On an AMQP port, also sends the protocol header and expects
 /// `Connection.Start`.
 ///
 /// # Errors
-/// The host does not answer, or the answer does not come from a broker.
+/// The host doesn't respond, or the response isn't from a broker.
 pub(crate) fn check_listener(host: &str, port: u16, speaks_amqp: bool) -> Result<(), String> {
     let stream = connect(resolve(host, port)?).map_err(|error| describe(&error))?;
     if speaks_amqp { handshake(stream) } else { Ok(()) }
 }
 
-/// Returns the address of a host name. The system resolver has no time limit, so it runs in a
-/// separate thread.
+/// Resolves a hostname on a separate thread, because the system resolver can't be given a timeout.
 fn resolve(host: &str, port: u16) -> Result<SocketAddr, String> {
     let (sender, receiver) = mpsc::channel();
     let name = host.to_owned();
@@ -37,13 +36,13 @@ fn resolve(host: &str, port: u16) -> Result<SocketAddr, String> {
     match receiver.recv_timeout(TIMEOUT) {
         Ok(Ok(Some(address))) => Ok(address),
         Ok(Err(error)) => Err(error.to_string()),
-        Ok(Ok(None)) | Err(_) => Err("the host name does not resolve yet".to_owned()),
+        Ok(Ok(None)) | Err(_) => Err("the hostname does not resolve yet".to_owned()),
     }
 }
 
 #[expect(
     clippy::disallowed_methods,
-    reason = "door: the connection that proves an exposed broker to be reachable"
+    reason = "I/O boundary: checks that an exposed broker is reachable"
 )]
 fn connect(address: SocketAddr) -> io::Result<TcpStream> {
     let stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
@@ -55,7 +54,8 @@ fn connect(address: SocketAddr) -> io::Result<TcpStream> {
 fn handshake(mut stream: TcpStream) -> Result<(), String> {
     let mut head = [0; FRAME_HEAD];
     let answered = stream.write_all(PROTOCOL_HEADER).and_then(|()| stream.read_exact(&mut head));
-    answered.map_err(|error| format!("connected, but no broker answers: {}", describe(&error)))?;
+    answered
+        .map_err(|error| format!("connected, but no broker responded: {}", describe(&error)))?;
 
     if is_connection_start(&head) {
         Ok(())
@@ -69,15 +69,15 @@ fn is_connection_start(head: &[u8; FRAME_HEAD]) -> bool {
     head[..3] == [1, 0, 0] && head[7..] == [0, 10, 0, 10]
 }
 
-/// Returns the error text without the error number, such as `connection refused`.
+/// Returns the error message without the errno, such as `connection refused`.
 fn describe(error: &io::Error) -> String {
     let words = error.to_string();
     words.split(" (os error").next().unwrap_or_default().to_lowercase()
 }
 
-/// Returns the address of this computer that connections to the host come from. Connecting a UDP
-/// socket sends no packet.
-#[expect(clippy::disallowed_methods, reason = "door: asks the system for a route")]
+/// Returns the source address for connections to the host. Connecting a UDP socket doesn't send any
+/// packets.
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: looks up a route")]
 pub(crate) fn local_address(host: &str, port: u16) -> Option<IpAddr> {
     let remote = resolve(host, port).ok()?;
     let any = if remote.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
@@ -86,19 +86,20 @@ pub(crate) fn local_address(host: &str, port: u16) -> Option<IpAddr> {
     socket.local_addr().ok().map(|address| address.ip())
 }
 
-/// A port that only programs on this computer can reach.
+/// A port on the loopback interface.
 pub(crate) struct LocalPort {
     listener: TcpListener,
     pub(crate) number: u16,
 }
 
 impl LocalPort {
-    /// Opens the preferred port if it is free, or else any free port.
+    /// Opens the preferred port, falling back to any free one.
     pub(crate) fn open(preferred: u16) -> io::Result<Self> {
         const ANY: u16 = 0;
         let bind = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
 
-        // macOS and BSD would let mqctl take the clients of a server that listens on all addresses.
+        // On macOS and BSD, the bind would succeed and steal clients from a server listening on all
+        // addresses.
         let is_taken = !cfg!(target_os = "linux") && connect_local(preferred).is_ok();
         let listener = if is_taken { bind(ANY) } else { bind(preferred).or_else(|_| bind(ANY)) }?;
 
@@ -113,7 +114,7 @@ impl LocalPort {
     }
 }
 
-#[expect(clippy::disallowed_methods, reason = "door: the connection to `kubectl port-forward`")]
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: connects to `kubectl port-forward`")]
 pub(crate) fn connect_local(port: u16) -> io::Result<TcpStream> {
     TcpStream::connect((Ipv4Addr::LOCALHOST, port))
 }
@@ -136,7 +137,7 @@ fn copy(mut from: &TcpStream, mut to: &TcpStream) {
 mod tests {
     use super::*;
 
-    /// Starts a server that reads the protocol header and sends one answer, and returns its port.
+    /// Starts a server that reads the protocol header and sends one response. Returns its port.
     fn serving(answer: &'static [u8]) -> u16 {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
@@ -152,15 +153,15 @@ mod tests {
 
     #[test]
     fn recognizes_a_broker_by_its_answer() {
-        // The first bytes from RabbitMQ 4.3: a method frame on channel 0 with 527 bytes,
-        // `Connection.Start`.
+        // The first bytes from RabbitMQ 4.3: a 527-byte `Connection.Start` method frame on channel
+        // 0.
         let start = b"\x01\0\0\0\0\x02\x0f\0\x0a\0\x0a\0\x09";
         assert_eq!(check_listener("127.0.0.1", serving(start), true), Ok(()));
         let other = check_listener("127.0.0.1", serving(b"HTTP/1.1 400 Bad Request\r\n"), true)
             .unwrap_err();
         assert!(other.contains("does not speak AMQP"), "{other}");
         let silent = check_listener("127.0.0.1", serving(b"AMQP\0\0\x09\x01"), true).unwrap_err();
-        assert!(silent.starts_with("connected, but no broker answers: "), "{silent}");
+        assert!(silent.starts_with("connected, but no broker responded: "), "{silent}");
     }
 
     #[test]

@@ -9,17 +9,20 @@ use regex::Regex;
 /// `LazyLock`. `tests/it/repository/patterns.rs` compiles every argument that is a literal.
 #[expect(clippy::expect_used, reason = "tests compile each pattern")]
 pub(crate) fn pattern(text: &str) -> Regex {
-    compile(text).expect("a pattern of ours")
+    compile(text).expect("built-in patterns are valid")
 }
 
-/// Returns a function that matches text against the pattern of a policy or a schema. If mqctl
-/// cannot compile the pattern, the function accepts all text.
+/// Returns a matcher for a pattern from a policy or schema. If the pattern doesn't compile,
+/// everything matches.
 pub(crate) fn may_match(pattern: &str) -> impl Fn(&str) -> bool + use<> {
     let regex = compile(pattern).ok();
     move |text| regex.as_ref().is_none_or(|regex| regex.is_match(text))
 }
 
-#[expect(clippy::disallowed_methods, reason = "door: patterns are compiled here")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "I/O boundary: the only place that compiles patterns"
+)]
 fn compile(pattern: &str) -> Result<Regex, regex::Error> {
     Regex::new(&with_ascii_classes(pattern))
 }

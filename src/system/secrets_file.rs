@@ -20,23 +20,23 @@ use crate::text::Command;
 use crate::text::printable::one_line;
 use crate::ui::output;
 
-/// The key under which the file has the secret values that the profile refers to.
+/// The key for the secret values that the profile references.
 const VALUES: &str = "values";
 
-/// The key under which the file has the generated passwords of the profile's `users`.
+/// The key for the passwords generated for the profile's `users`.
 const USERS: &str = "users";
 
 /// The first line of a new file.
 const HEAD: &str = "# Erlang cookie and password: keep this file, keep it secret, \
                     keep it out of version control.\n";
 
-/// Returns the path of the secrets file: `NAME.secrets.yaml` in the folder of the profile.
+/// Returns the path of `NAME.secrets.yaml`, next to the profile.
 pub fn secrets_file_path(profile: &Path, name: &str) -> PathBuf {
     profile.with_file_name(format!("{name}.secrets.yaml"))
 }
 
-/// The existing files with secrets of this profile: its own, the authority's, and their old copies.
-#[expect(clippy::disallowed_methods, reason = "door: lists the secrets files")]
+/// The profile's existing secrets files: its own, the CA's, and old copies.
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: lists the secrets files")]
 pub(crate) fn all_of(profile: &Path, name: &str) -> Vec<PathBuf> {
     let own = ["{}", "{}.ca", "old-????????????.{}"]
         .map(|form| WildMatch::new(&format!("{}.secrets.yaml", form.replace("{}", name))));
@@ -48,30 +48,27 @@ pub(crate) fn all_of(profile: &Path, name: &str) -> Vec<PathBuf> {
     names.iter().map(|file| profile.with_file_name(file)).collect()
 }
 
-/// Returns the file that receives the secrets: this one, or the one behind a link.
+/// Returns the file that secrets will be written to, following symlinks.
 ///
 /// # Errors
-/// A link leads to no file, or to a file in a Git repository that the rule for secrets files does
-/// not cover.
+/// The link is dangling, or its target is in a Git repository and not covered by the ignore rule
+/// for secrets files.
 pub(crate) fn real_path(path: &Path) -> Result<PathBuf> {
     let real = atomic_file::follow_link(path)?;
-    if real.to_string_lossy().ends_with(".secrets.yaml") || git::folders_above(&real).is_empty() {
+    if real.to_string_lossy().ends_with(".secrets.yaml") || git::ancestor_dirs(&real).is_empty() {
         return Ok(real);
     }
 
     let target = one_line(&real.to_string_lossy());
     let message = format!(
-        "`{}` is a link to `{target}`, so the secrets could be committed to Git",
+        "`{}` is a symlink to `{target}`, so the secrets could be committed to Git",
         path.display()
     );
-    let hint = Command::new(["rm"])
-        .path(path)
-        .comment("or link to a file whose name ends with .secrets.yaml");
+    let hint = Command::new(["rm"]).path(path).comment("or link to a file named *.secrets.yaml");
     Err(Failure::new(ErrorKind::InvalidProfile, message).hint(hint).into())
 }
 
-/// Returns how a plan calls the secrets file: by its name if it is beside the profile, and else by
-/// its whole path.
+/// How a plan refers to the secrets file: by name if it's next to the profile, otherwise by path.
 pub(crate) fn title(file: &Path, profile: &Path) -> String {
     match file.file_name() {
         Some(name) if file.parent() == profile.parent() => name.to_string_lossy().into_owned(),
@@ -90,11 +87,11 @@ pub fn read_file(path: &Path) -> Result<SecretStore> {
     })
 }
 
-/// Reads a file with secrets, if it exists. SOPS may have encrypted it.
+/// Reads a file that contains secrets, if it exists, decrypting it with SOPS if needed.
 ///
 /// # Errors
-/// Other users can read the file, or this user cannot.
-#[expect(clippy::disallowed_methods, reason = "door: reads a file with secrets")]
+/// The file is unreadable, or readable by other users.
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: reads a secrets file")]
 pub(crate) fn read_private(path: &Path) -> Result<Option<Zeroizing<String>>> {
     let metadata = match fs_err::metadata(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -113,8 +110,8 @@ pub(crate) fn read_private(path: &Path) -> Result<Option<Zeroizing<String>>> {
     read_content(path).map(Some)
 }
 
-/// Writes a file with secrets that Git ignores. An existing file stays as it is, because it may be
-/// the only copy.
+/// Creates a Git-ignored secrets file. An existing file is left alone, because it may be the only
+/// copy.
 pub(crate) fn create_private(path: &Path, text: &str) -> Result<()> {
     if read_private(path)?.is_some() {
         return Ok(());
@@ -143,7 +140,7 @@ fn parse_file(text: &str) -> Result<SecretStore, String> {
         return Ok(secrets);
     }
 
-    let document = yaml::read(text).map_err(|mistakes| match mistakes.first() {
+    let document = yaml::read(text).map_err(|errors| match errors.first() {
         Some(first) => format!("{}{}", position_prefix(first.position), first.message),
         None => String::new(),
     })?;
@@ -156,13 +153,13 @@ fn parse_file(text: &str) -> Result<SecretStore, String> {
         let place = position_prefix(document.place(&[key.as_str()]));
         if key == VALUES {
             let expected =
-                "expected names of letters, digits and `._-`, each with a string in quotes";
+                "expected a mapping of names (letters, digits and `._-`) to quoted strings";
             secrets.values =
                 parse_values(value).ok_or_else(|| format!("{place}`{VALUES}`: {expected}"))?;
             continue;
         }
         if key == USERS {
-            let expected = "expected user names, each with a string in quotes";
+            let expected = "expected a mapping of usernames to quoted strings";
             secrets.users =
                 parse_users(value).ok_or_else(|| format!("{place}`{USERS}`: {expected}"))?;
             continue;
@@ -170,14 +167,14 @@ fn parse_file(text: &str) -> Result<SecretStore, String> {
 
         let Some(kind) = credential_named(key) else {
             return Err(format!(
-                "{place}unknown key; one of `erlangCookie`, `password`, `{VALUES}`, `{USERS}`"
+                "{place}unknown key; expected `erlangCookie`, `password`, `{VALUES}` or `{USERS}`"
             ));
         };
         let Some(secret) = value.as_str().and_then(Secret::new) else {
             return Err(format!("{place}`{key}`: expected a non-empty string in quotes"));
         };
-        if let Some(flaw) = secret.validation_error(kind) {
-            return Err(format!("{place}`{key}`: {flaw}"));
+        if let Some(problem) = secret.validation_error(kind) {
+            return Err(format!("{place}`{key}`: {problem}"));
         }
         secrets.insert(kind, secret);
     }
@@ -203,7 +200,7 @@ fn parse_users(entries: &Value) -> Option<SecretValues> {
     Some(passwords)
 }
 
-/// Rejects references that another program should have replaced: the brokers would use the
+/// Rejects references that another tool should have resolved, because the brokers would use the
 /// reference itself as the secret.
 fn reject_references(document: &yaml::Document) -> Result<(), String> {
     let mut refused = Vec::new();
@@ -211,8 +208,8 @@ fn reject_references(document: &yaml::Document) -> Result<(), String> {
         if let Some(source) = document.value[key].as_str().and_then(source_instead) {
             let place = position_prefix(document.place(&[key]));
             refused.push(format!(
-                "{place}`{key}`: mqctl replaces no references or variables here; delete the line \
-                 and write `credentials: {{{key}: {source}}}` in the profile"
+                "{place}`{key}`: mqctl does not expand references or variables here; delete \
+                 the line and add `credentials: {{{key}: {source}}}` to the profile"
             ));
         }
     }
@@ -223,23 +220,23 @@ fn position_prefix(place: Option<yaml::Position>) -> String {
     place.map_or_else(String::new, |(line, column)| format!("{line}:{column} "))
 }
 
-/// Adds `*.secrets.yaml` to `.gitignore` in the folder of the file, if the file is in a Git
-/// repository without this rule.
+/// Adds `*.secrets.yaml` to the `.gitignore` next to the file, if it's in a Git repository that
+/// doesn't have the rule yet.
 ///
 /// # Errors
-/// `.gitignore` cannot be read or written.
+/// `.gitignore` can't be read or written.
 fn ignore_in_git(path: &Path) -> Result<()> {
-    let folders = git::folders_above(path);
+    let dirs = git::ancestor_dirs(path);
 
-    // The rule may be in any folder, from the root of the repository down to that of the file.
+    // The rule may be in any directory between the repository root and the file.
     let mut new_text = None;
-    for folder in folders.iter().rev() {
-        let rules = folder.join(".gitignore");
-        // Git does not follow such a link, so its rules have no effect.
+    for dir in dirs.iter().rev() {
+        let rules = dir.join(".gitignore");
+        // Git doesn't follow a symlinked `.gitignore`, so its rules have no effect.
         if rules.is_symlink() {
             ensure!(
-                Some(folder) != folders.first(),
-                "`{}` is a link, so Git would not ignore the secrets",
+                Some(dir) != dirs.first(),
+                "`{}` is a symlink, so Git would not ignore the secrets",
                 rules.display()
             );
             continue;
@@ -250,27 +247,27 @@ fn ignore_in_git(path: &Path) -> Result<()> {
         }
     }
 
-    let (Some(folder), Some(text)) = (folders.first(), new_text) else { return Ok(()) };
-    let rules = folder.join(".gitignore");
+    let (Some(dir), Some(text)) = (dirs.first(), new_text) else { return Ok(()) };
+    let rules = dir.join(".gitignore");
     atomic_file::write(&rules, &text, Readers::Umask)?;
     output::print_status(format!(
-        "added `*.secrets.yaml` to {}, so that Git ignores the secrets",
+        "Added `*.secrets.yaml` to {} to keep secrets out of Git",
         rules.display()
     ));
     Ok(())
 }
 
-/// Returns the path for a backup of the secrets file: in the same folder, with a hash of the
-/// content in its name. Returns `None` if the file cannot be read.
+/// Returns a backup path next to the secrets file, with a content hash in its name. Returns `None`
+/// if the file can't be read.
 pub fn backup_path(path: &Path) -> Option<PathBuf> {
     let text = input_file::read(path, Kind::Secrets).ok()?;
     let name = path.file_name()?.to_string_lossy();
     Some(path.with_file_name(format!("old-{}.{name}", digest::sha256_prefix([&text[..]], 12))))
 }
 
-/// Copies the secrets file to `copy`, which only its owner can read. An existing copy is kept: its
-/// name contains the hash of the content, so it has the same content.
-#[expect(clippy::disallowed_methods, reason = "door: copies the secrets file")]
+/// Copies the secrets file to `copy`, readable only by its owner. An existing copy is kept, since
+/// the hash in its name means it's identical.
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: copies the secrets file")]
 pub fn back_up(path: &Path, copy: &Path) -> Result<()> {
     if copy.is_file() {
         return Ok(());
@@ -278,17 +275,16 @@ pub fn back_up(path: &Path, copy: &Path) -> Result<()> {
     atomic_file::write(copy, &read_content(path)?, Readers::OwnerOnly)
 }
 
-/// Writes these secrets to the file, and keeps all other lines.
+/// Writes these secrets to the file, preserving all other lines.
 pub fn write_secrets(path: &Path, secrets: &SecretStore, kinds: &[SecretKind]) -> Result<()> {
-    // A file that exists must be readable: without its content, the other secret would be lost.
+    // Fail if an existing file is unreadable, because overwriting it would lose the other secret.
     let old = match input_file::read_text(path, Kind::Secrets) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Zeroizing::default(),
         Ok(_) if sops::is_encrypted(path) => sops::decrypt(path)?,
         text => text.map_err(|error| input_file::named(path, &error))?,
     };
 
-    // The buffer has room for all secrets. If it had to grow, a copy of a secret would stay in
-    // freed memory.
+    // Reserve room for all secrets, because growing the buffer would leave a copy in freed memory.
     let mut new = Zeroizing::new(String::with_capacity(2 * old.len() + 4096));
     if old.is_empty() {
         new.push_str(HEAD);
@@ -309,17 +305,17 @@ pub fn write_secrets(path: &Path, secrets: &SecretStore, kinds: &[SecretKind]) -
     write_private(path, &new)
 }
 
-/// Adds these secret values to the file, and keeps its other values and lines.
+/// Adds these secret values to the file, preserving everything else.
 pub fn write_values(path: &Path, values: &SecretValues) -> Result<()> {
     write_block(path, VALUES, values, |file| file.values)
 }
 
-/// Writes the passwords of these users to the file, and keeps its other passwords and lines.
+/// Writes these users' passwords to the file, preserving everything else.
 pub(crate) fn write_users(path: &Path, passwords: &SecretValues) -> Result<()> {
     write_block(path, USERS, passwords, |file| file.users)
 }
 
-/// `select` returns what the parsed file has under `key`.
+/// `select` extracts the entries under `key` from the parsed file.
 fn write_block(
     path: &Path,
     key: &str,
@@ -335,7 +331,7 @@ fn write_block(
         all.add_missing(&parse(&old)?);
     }
 
-    // Keep all lines but the block of the values, which is written again at the end.
+    // Keep everything except the `key` block, which is rewritten at the end.
     let mut new = Zeroizing::new(String::new());
     let mut is_in_values = false;
     for line in old.lines() {
@@ -351,14 +347,14 @@ fn write_block(
     new.extend([key, ":\n", &Zeroizing::new(yaml::block(&entries, 2))]);
 
     if parse(&new)? != all {
-        return Err(cannot_change(path, "a value would not read back unchanged"));
+        return Err(cannot_change(path, "a value would be corrupted when saved"));
     }
     write_private(path, &new)
 }
 
 /// `reason` must not contain a secret. The errors of `parse_file` never do.
 fn cannot_change(path: &Path, reason: &str) -> anyhow::Error {
-    anyhow!("cannot change `{}`: {reason}", path.display())
+    anyhow!("cannot update `{}`: {reason}", path.display())
 }
 
 #[cfg(test)]
@@ -367,8 +363,8 @@ mod tests {
 
     #[test]
     fn keeps_existing_secrets_in_a_private_file() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("q.secrets.yaml");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("q.secrets.yaml");
         let mut secrets = SecretStore::default();
         secrets.insert(SecretKind::Password, Secret::new("with \"quotes\" # and: signs").unwrap());
         write_secrets(&path, &secrets, &[SecretKind::Password]).unwrap();
@@ -401,8 +397,8 @@ mod tests {
 
     #[test]
     fn rejects_a_file_readable_by_other_users() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("q.secrets.yaml");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("q.secrets.yaml");
         let mut secrets = SecretStore::default();
         secrets.insert(SecretKind::Password, Secret::new("x").unwrap());
         write_secrets(&path, &secrets, &[SecretKind::Password]).unwrap();
@@ -412,8 +408,8 @@ mod tests {
 
     #[test]
     fn replaces_a_rotated_secret() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("q.secrets.yaml");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("q.secrets.yaml");
         let mut secrets = SecretStore::default();
         for name in SecretKind::BOTH {
             secrets.insert(name, Secret::generate().unwrap());
@@ -432,6 +428,6 @@ mod tests {
         }
         assert_ne!(read.get(SecretKind::Password).unwrap().fingerprint(), old);
         assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
-        assert_eq!(folder.path().read_dir().unwrap().count(), 1, "nothing is left beside it");
+        assert_eq!(dir.path().read_dir().unwrap().count(), 1, "no temporary file is left behind");
     }
 }

@@ -1,4 +1,4 @@
-//! Reads and changes YAML files that SOPS has encrypted. Their plain text never reaches a disk.
+//! Reads and updates SOPS-encrypted YAML files. The plaintext is never written to disk.
 
 use std::path::Path;
 
@@ -13,7 +13,10 @@ use super::yaml;
 use crate::error::{ErrorKind, Failure};
 use crate::text::printable::one_line;
 
-#[expect(clippy::disallowed_methods, reason = "door: a pipe can be read only once")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "I/O boundary: skips pipes, which can be read only once"
+)]
 pub(crate) fn is_encrypted(path: &Path) -> bool {
     if !path.is_file() {
         return false;
@@ -23,19 +26,21 @@ pub(crate) fn is_encrypted(path: &Path) -> bool {
 }
 
 /// # Errors
-/// `sops` is missing, has no key, or finds the file changed.
+/// `sops` isn't installed, doesn't have the key, or detects tampering.
 pub(super) fn decrypt(path: &Path) -> Result<Zeroizing<String>> {
     run("decrypt", path, &[], Vec::new())
 }
 
-/// Returns the file's text with the fields of `plain`, encrypted for the same recipients.
+/// Returns the file's contents updated with the fields in `plain`, encrypted for the same
+/// recipients.
 pub(super) fn with_content(path: &Path, plain: &str) -> Result<Zeroizing<String>> {
     let parse = |text: &str| {
-        yaml::parse_lenient(text).map_err(|_| anyhow!("`{}` is no YAML", path.display()))
+        yaml::parse_lenient(text).map_err(|_| anyhow!("`{}` is not valid YAML", path.display()))
     };
     let (old, new) = (parse(&decrypt(path)?)?, parse(plain)?);
 
-    // SOPS overwrites a file in place, so an interruption would destroy the original.
+    // Work on a copy. SOPS overwrites files in place, so an interruption could destroy the
+    // original.
     let copy = TemporaryFile::new("secrets", &input_file::read_text(path, Kind::Secrets)?)?;
     for (key, value) in
         new.as_object().into_iter().flatten().filter(|(key, value)| old[key] != **value)
@@ -46,7 +51,7 @@ pub(super) fn with_content(path: &Path, plain: &str) -> Result<Zeroizing<String>
 
     ensure!(
         parse(&decrypt(copy.path())?)? == new,
-        "`{}` would not read back unchanged",
+        "cannot update `{}`: the re-encrypted file failed verification",
         path.display()
     );
     Ok(input_file::read_text(copy.path(), Kind::Secrets)?)
@@ -66,12 +71,12 @@ fn run(
     let call = CommandSpec::new(Program::Named("sops".to_owned()), args).with_stdin(input);
     let reason = match CommandRunner::default().run(&call) {
         Ok(reply) if reply.success() => return Ok(reply.stdout),
-        Ok(reply) => one_line(reply.stderr.lines().next().unwrap_or("it does not answer")),
+        Ok(reply) => one_line(reply.stderr.lines().next().unwrap_or("no response")),
         Err(error) => error.to_string(),
     };
 
     let message =
-        format!("`{}` is encrypted with SOPS, which fails: {reason:.200}", path.display());
-    let hint = "mqctl needs sops 3.11 or later, and its key, such as SOPS_AGE_KEY_FILE";
+        format!("`{}` is encrypted with SOPS, but `sops` failed: {reason:.200}", path.display());
+    let hint = "install sops 3.11 or later and provide the key, e.g. in SOPS_AGE_KEY_FILE";
     Err(Failure::new(ErrorKind::InvalidProfile, message).hint(hint).into())
 }

@@ -1,18 +1,18 @@
-//! Points in time in whole seconds, as read from files, logs and Mnesia records of the cluster.
+//! Timestamps with one-second precision, as read from files, logs and Mnesia records.
 
 use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A point in time in seconds since 1970-01-01 UTC. It is displayed as RFC 3339 in UTC.
+/// Seconds since the Unix epoch. Displayed as RFC 3339 in UTC.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, JsonSchema)]
-#[schemars(with = "String", description = "A time in RFC 3339.")]
+#[schemars(with = "String", description = "An RFC 3339 timestamp.")]
 pub struct Timestamp(pub i64);
 
 impl Timestamp {
-    /// Parses RFC 3339, with or without fractions of a second. Also accepts the format of the
-    /// RabbitMQ log, which has a space instead of the `T`.
+    /// Parses RFC 3339, with optional fractional seconds. Also accepts RabbitMQ's log format, which
+    /// uses a space instead of the `T`.
     pub fn read(text: &str) -> Option<Self> {
         let time: jiff::Timestamp = text.replacen(' ', "T", 1).parse().ok()?;
         Some(Self(time.as_second()))
@@ -40,7 +40,8 @@ impl Serialize for Timestamp {
 impl<'de> Deserialize<'de> for Timestamp {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        Self::read(&text).ok_or_else(|| serde::de::Error::custom(format!("`{text}` is not a time")))
+        Self::read(&text)
+            .ok_or_else(|| serde::de::Error::custom(format!("`{text}` is not a valid timestamp")))
     }
 }
 

@@ -1,8 +1,8 @@
-//! Sizes, names and durations in the notation of Kubernetes and Helm, and counts in messages. Each
-//! value is checked once, when it is parsed.
+//! Sizes, names and durations in Kubernetes and Helm notation, and number formatting for messages.
+//! Values are validated once, when they're parsed.
 //!
-//! A parse error says what was expected. It never repeats the input, so that it can be printed even
-//! if the input is secret.
+//! Parse errors say what was expected but never echo the input, so they're safe to print even if
+//! the input is secret.
 
 use std::fmt;
 use std::str::FromStr;
@@ -13,20 +13,19 @@ use serde::{Serialize, Serializer};
 
 use crate::text::printable::one_line;
 
-/// The longest timeout that a user can set, one day. A longer timeout is probably a typing mistake.
+/// The longest timeout a user can set. Anything over a day is probably a typo.
 pub const MAX_TIMEOUT: Duration = Duration::from_secs(86_400);
 
 const EXPECTED_SIZE: &str = "a size such as 8Gi";
-const EXPECTED_DURATION: &str = "a time such as 10m, 90s or 1h30m";
+pub(crate) const EXPECTED_DURATION: &str = "a duration such as 10m, 90s or 1h30m";
 
 /// The suffixes of a [`Quantity`].
 const SIZE_SUFFIXES: [&str; 10] = ["Ki", "Mi", "Gi", "Ti", "Pi", "k", "M", "G", "T", "P"];
 
 /// The number of names that [`named`] lists.
-const MOST_NAMES: usize = 5;
+const MAX_NAMES: usize = 5;
 
-/// Describes the input that a parser expects. `Display` adds the word "expected" before the
-/// description.
+/// Describes the input that a parser expects. `Display` prefixes it with "expected".
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ParseError(pub String);
 
@@ -42,7 +41,7 @@ fn expected<T>(what: &str) -> Result<T, ParseError> {
     Err(ParseError(what.to_owned()))
 }
 
-/// Implements `Display` and `Serialize` for types that wrap a checked text. Both return that text.
+/// Implements `Display` and `Serialize` for types that wrap a validated string.
 macro_rules! display_as_str {
     ($($name:ident),+) => {$(
         impl fmt::Display for $name {
@@ -61,12 +60,12 @@ macro_rules! display_as_str {
 
 display_as_str!(Quantity, DnsLabel, ReleaseName);
 
-/// A Kubernetes quantity of bytes such as `8Gi`, `500Mi`, `10G` or `1.5Ti`. It is positive and at
-/// most 2^63-1 bytes, and keeps the text as it was written.
+/// A Kubernetes byte quantity such as `8Gi`, `500Mi`, `10G` or `1.5Ti`. It's positive, at most
+/// 2^63-1 bytes, and remembers how it was written.
 ///
-/// This is a size that a user writes, so it has no sign, no exponent and no suffix for fractions
-/// (`m`, `u`, `n`): for a volume, `500m` is always a mistake for `500Mi`. [`parse_bytes`] reads the
-/// quantities of live objects.
+/// This is for user input, so signs, exponents and fractional suffixes (`m`, `u`, `n`) are
+/// rejected: for a volume, `500m` is always a typo for `500Mi`. Use [`parse_bytes`] for quantities
+/// from live objects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Quantity {
     text: String,
@@ -96,7 +95,7 @@ impl FromStr for Quantity {
         }
 
         match parse_bytes(text) {
-            Some(0) => expected("a size above zero, such as 8Gi"),
+            Some(0) => expected("a size greater than zero, such as 8Gi"),
             Some(bytes) => Ok(Self { text: text.to_owned(), bytes }),
             None => expected(EXPECTED_SIZE),
         }
@@ -107,9 +106,9 @@ fn is_digits(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Parses a quantity in any notation of Kubernetes, in thousandths and rounded up: `500m` and `0.5`
-/// are 500, `1e3` is a million. Returns `None` for a negative quantity. Source: Kubernetes,
-/// apimachinery, `resource.Quantity`.
+/// Parses any Kubernetes quantity into thousandths, rounding up: `500m` and `0.5` are 500, and
+/// `1e3` is a million. Returns `None` for a negative quantity. Source: Kubernetes apimachinery,
+/// `resource.Quantity`.
 pub fn parse_thousandths(text: &str) -> Option<u128> {
     const DECIMAL: [&str; 10] = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"];
     const BINARY: [&str; 6] = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
@@ -136,8 +135,8 @@ pub fn parse_thousandths(text: &str) -> Option<u128> {
     if exponent < 0 { Some(amount.div_ceil(scale)) } else { amount.checked_mul(scale) }
 }
 
-/// Parses a quantity of bytes in any notation of Kubernetes, which stores `1.1Gi` as
-/// `1181116006400m`. A fraction of a byte is rounded up.
+/// Parses any Kubernetes quantity into bytes, rounding up. Kubernetes stores `1.1Gi` as
+/// `1181116006400m`.
 pub fn parse_bytes(text: &str) -> Option<u64> {
     i64::try_from(parse_thousandths(text)?.div_ceil(1000)).ok()?.try_into().ok()
 }
@@ -153,7 +152,7 @@ pub fn readable_size(text: &str) -> String {
     }
 }
 
-/// Writes the bytes in this unit, if that takes at most three decimals and is at least 1.
+/// Formats `bytes` in this unit, if the result is at least 1 and exact to three decimal places.
 fn exact_size(bytes: u64, suffix: &str) -> Option<String> {
     let unit = parse_bytes(&format!("1{suffix}"))?;
     let thousandths = u128::from(bytes) * 1000 / u128::from(unit);
@@ -163,8 +162,8 @@ fn exact_size(bytes: u64, suffix: &str) -> Option<String> {
     (thousandths >= 1000 && parse_bytes(&size) == Some(bytes)).then_some(size)
 }
 
-/// A DNS label of RFC 1123, such as the name of a namespace: 1 to 63 characters from `a-z`, `0-9`
-/// and `-`, with a letter or digit at both ends.
+/// An RFC 1123 DNS label, such as a namespace name: 1 to 63 lowercase letters, digits or hyphens,
+/// starting and ending with a letter or digit.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DnsLabel(String);
 
@@ -181,12 +180,12 @@ impl FromStr for DnsLabel {
         if is_dns_label(text) && text.len() <= 63 {
             return Ok(Self(text.to_owned()));
         }
-        expected("1 to 63 of a-z, 0-9 and `-`, a letter or digit at both ends")
+        expected("1 to 63 characters (a-z, 0-9, `-`), not starting or ending with `-`")
     }
 }
 
-/// Returns whether the text is a DNS subdomain of RFC 1123: labels with dots between them, at most
-/// 253 characters. Most Kubernetes objects have such a name.
+/// Whether `text` is an RFC 1123 DNS subdomain, as most Kubernetes object names must be:
+/// dot-separated labels, up to 253 characters.
 pub fn is_dns_name(text: &str) -> bool {
     text.len() <= 253 && text.split('.').all(is_dns_label)
 }
@@ -199,7 +198,7 @@ pub(crate) fn is_dns_label(text: &str) -> bool {
         && !text.ends_with('-')
 }
 
-/// Returns whether the text is a valid key of a label or an annotation, such as `example.com/name`.
+/// Whether `text` is a valid label or annotation key, such as `example.com/name`.
 pub(crate) fn is_label_key(text: &str) -> bool {
     let name = match text.split_once('/') {
         Some((domain, name)) if is_dns_name(domain) => name,
@@ -213,19 +212,17 @@ pub(crate) fn is_label_value(text: &str) -> bool {
     text.len() <= 63 && text.chars().all(is_name_char) && text.trim_matches(['.', '_', '-']) == text
 }
 
-/// Returns whether the character is allowed in labels, keys of Secrets, image tags and similar
-/// names.
+/// Whether the character is allowed in labels, Secret keys, image tags and similar names.
 pub(crate) fn is_name_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-')
 }
 
-/// The name of a Helm release: a DNS label of at most 40 characters that begins with a letter.
+/// A Helm release name: a DNS label of at most 40 characters that starts with a letter.
 ///
-/// Helm itself permits 53 characters, but longer names are made from the release name: the names of
-/// the pods and of the headless Service (at most 63 characters), the revision labels of the
-/// StatefulSet (at most 63), and the names of the brokers, such as
-/// `rabbit@REL-0.REL-headless.NS.svc.cluster.local`. The first character must be a letter, because
-/// Services are named after the release (RFC 1035).
+/// Helm allows 53 characters, but longer names are derived from the release name: pod and headless
+/// Service names (limited to 63 characters), StatefulSet revision labels (also 63), and broker
+/// names such as `rabbit@REL-0.REL-headless.NS.svc.cluster.local`. It must start with a letter
+/// because Services are named after the release (RFC 1035).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReleaseName(String);
 
@@ -251,22 +248,24 @@ impl FromStr for ReleaseName {
         if is_dns_label(text) && begins_with_letter && text.len() <= Self::LONGEST {
             return Ok(Self(text.to_owned()));
         }
-        expected("1 to 40 of a-z, 0-9 and `-`, a letter first, no `-` at the end")
+        expected(
+            "1 to 40 characters (a-z, 0-9, `-`), starting with a letter and not ending with `-`",
+        )
     }
 }
 
-/// Parses a duration such as `10m`, `90s` or `1h30m`: whole hours, minutes and seconds, in this
-/// order.
+/// Parses a duration such as `10m`, `90s` or `1h30m`: whole hours, minutes and seconds, in that
+/// order. Zero is allowed.
 ///
 /// # Errors
-/// The text has another format; the error says what was expected. Zero is accepted here.
+/// `text` is in any other format.
 pub fn duration(text: &str) -> Result<Duration, ParseError> {
     let mut rest = text;
     let mut seconds = 0_u64;
     for (unit, length) in [('h', 3600), ('m', 60), ('s', 1)] {
         let Some((number, after)) = rest.split_once(unit) else { continue };
         match number.parse::<u64>() {
-            // At most six digits are accepted, so that nothing can overflow.
+            // The six-digit limit rules out overflow.
             Ok(count) if is_digits(number) && number.len() <= 6 => seconds += count * length,
             _ => return expected(EXPECTED_DURATION),
         }
@@ -285,14 +284,14 @@ pub fn format_duration(duration: Duration) -> String {
     SpanPrinter::new().spacing(Spacing::None).unsigned_duration_to_string(&whole_seconds)
 }
 
-/// Lists the first names, and adds `…` if there are more.
+/// Lists the first few names, followed by `…` if there are more.
 pub(crate) fn named(names: &[String]) -> String {
-    let first: Vec<String> = names.iter().take(MOST_NAMES).map(|name| one_line(name)).collect();
-    let more = if names.len() > MOST_NAMES { ", …" } else { "" };
+    let first: Vec<String> = names.iter().take(MAX_NAMES).map(|name| one_line(name)).collect();
+    let more = if names.len() > MAX_NAMES { ", …" } else { "" };
     first.join(", ") + more
 }
 
-/// Returns a number of any integer type with its noun: `1 volume`, `3 volumes`.
+/// Formats a count and pluralizes its noun: `1 volume`, `3 volumes`.
 pub(crate) fn count<N>(number: N, noun: &str) -> String
 where
     N: Copy + fmt::Display + PartialEq + From<u8>,
@@ -301,7 +300,7 @@ where
     format!("{} {noun}{ending}", format_number(number))
 }
 
-/// Formats an integer with a comma between thousands: `200,412`.
+/// Formats an integer with thousands separators: `200,412`.
 pub(crate) fn format_number(number: impl fmt::Display) -> String {
     let mut text = number.to_string();
     let mut end = text.len();
@@ -312,7 +311,7 @@ pub(crate) fn format_number(number: impl fmt::Display) -> String {
     text
 }
 
-/// Formats a rate as a whole number, or with one decimal if that would be zero.
+/// Formats a rate as a whole number, or with one decimal place if it's below 1.
 pub(crate) fn format_rate(rate: f64) -> String {
     if (0.05..0.95).contains(&rate) { format!("{rate:.1}") } else { format_number(whole(rate)) }
 }
@@ -322,7 +321,7 @@ pub(crate) fn approximate(number: u64) -> f64 {
     number as f64
 }
 
-/// Rounds an estimate. A negative one becomes zero.
+/// Rounds an estimate, clamping negative values to zero.
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the cast saturates")]
 pub(crate) fn whole(estimate: f64) -> u64 {
     estimate.round() as u64
@@ -384,12 +383,12 @@ mod tests {
     #[test]
     fn rejects_invalid_quantities() {
         let too_large = "9".repeat(20);
-        let mistakes =
+        let errors =
             "8GB 8gi Gi -1Gi +1Gi 1Ei 8192Pi 500m 1e9 1.2.3Gi 8i 8K 8ki ٣Gi . .Gi .5Gi 1.Gi";
-        for text in mistakes.split(' ').chain(["", "8 GB", "8Gi ", &too_large]) {
+        for text in errors.split(' ').chain(["", "8 GB", "8Gi ", &too_large]) {
             assert_eq!(text.parse::<Quantity>(), expected(EXPECTED_SIZE), "{text}");
         }
-        assert_eq!("0.0Gi".parse::<Quantity>(), expected("a size above zero, such as 8Gi"));
+        assert_eq!("0.0Gi".parse::<Quantity>(), expected("a size greater than zero, such as 8Gi"));
     }
 
     #[test]

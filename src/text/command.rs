@@ -8,43 +8,41 @@ use serde::{Serialize, Serializer};
 
 use super::{Text, command_name, flags, shell};
 
-/// Takes the place of a name that the program would read as a flag.
+/// Substituted for a name that the program would mistake for a flag.
 const INVALID_NAME: &str = "INVALID-NAME";
 
-/// `Display` prints the command with every word quoted for a shell, so a name from the cluster
-/// stays one argument.
+/// `Display` shell-quotes every word, so a name from the cluster always stays a single argument.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, JsonSchema)]
 #[schemars(with = "String", inline, description = "")]
 pub struct Command {
     program: Program,
-    /// Quoted already.
+    /// Already quoted.
     words: Vec<String>,
     replaces_all_pods: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Program {
-    /// mqctl under the name that the user has typed, with the flags that select the cluster of this
-    /// run.
+    /// mqctl under the name it was invoked as, followed by this run's cluster selection flags.
     Mqctl,
     MqctlOffline,
-    /// The first of the words.
+    /// The program is the first word.
     Other,
 }
 
 impl Command {
-    /// A command of mqctl that reads the cluster. The macro `mqctl!` takes words of mixed types.
+    /// An mqctl command that talks to the cluster. Use `mqctl!` for words of mixed types.
     pub fn mqctl(words: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
         Self { program: Program::Mqctl, words: Vec::new(), replaces_all_pods: false }.args(words)
     }
 
-    /// A command of another program, which is the first word. `Target` builds those of kubectl and
-    /// helm.
+    /// A command for another program, given as the first word. Use `Target` to build kubectl and
+    /// helm commands.
     pub fn new(words: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
         Self { program: Program::Other, words: Vec::new(), replaces_all_pods: false }.args(words)
     }
 
-    /// Leaves out the flags for the cluster, for a command of mqctl that needs none, such as
+    /// Omits the cluster selection flags, for mqctl commands that don't need them, such as
     /// `explain` or `--help`.
     #[must_use]
     pub fn offline(self) -> Self {
@@ -69,27 +67,26 @@ impl Command {
         Some(flags::first_unknown(program, &args)? + 1)
     }
 
-    /// Adds a path, which the program cannot take for a flag.
+    /// Adds a path in a form that can't be mistaken for a flag.
     #[must_use]
     pub fn path(self, path: &Path) -> Self {
         self.unquoted(shell::path(path))
     }
 
-    /// Adds mqctl's own shell syntax without quotes, such as `| jq .verdict` or `…`. Never pass
-    /// text from outside.
+    /// Adds raw shell syntax, such as `| jq .verdict` or `…`. Never pass untrusted text.
     #[must_use]
     pub fn unquoted(mut self, syntax: impl fmt::Display) -> Self {
         self.words.push(syntax.to_string());
         self
     }
 
-    /// Pipes the output into another program. Add no arguments afterwards.
+    /// Pipes the output into another program. Don't add arguments after this.
     #[must_use]
     pub(crate) fn pipe(self, next: Self) -> Self {
         self.unquoted("|").unquoted(next)
     }
 
-    /// Marks a command after which Kubernetes replaces the pods of all brokers.
+    /// Marks a command that makes Kubernetes replace all broker pods.
     #[must_use]
     pub(crate) fn replacing_pods(self) -> Self {
         Self { replaces_all_pods: true, ..self }
@@ -103,7 +100,7 @@ impl Command {
         self.replaces_all_pods || self.deletes(pod)
     }
 
-    /// Whether this is a `kubectl delete pod` that names the pod.
+    /// Whether this is a `kubectl delete pod` for the given pod.
     pub(crate) fn deletes(&self, pod: &str) -> bool {
         let verb = self.words.windows(2).position(|words| words == ["delete", "pod"]);
         verb.is_some_and(|verb| self.words[verb + 2..].iter().any(|word| word == pod))
@@ -113,12 +110,12 @@ impl Command {
         self.program != Program::Other
     }
 
-    /// The first word after `mqctl`. `None` for another program.
+    /// The mqctl subcommand, or `None` for another program.
     pub(crate) fn of_mqctl(&self) -> Option<&str> {
         self.words.first().map(String::as_str).filter(|_| self.is_mqctl())
     }
 
-    /// The command with `   # comment`.
+    /// Appends `   # comment`.
     pub fn comment(self, comment: impl fmt::Display) -> Text {
         Text::from(self).comment(comment)
     }

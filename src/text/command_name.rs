@@ -1,5 +1,5 @@
-//! The two names of the program: `mqctl`, and `kubectl mq` if kubectl starts it as a plugin.
-//! Commands that mqctl prints for the user use the same name.
+//! The program has two names: `mqctl`, and `kubectl mq` when it runs as a kubectl plugin. Suggested
+//! commands use whichever one the user typed.
 
 use std::ffi::OsStr;
 use std::path::Path;
@@ -7,24 +7,22 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 
 use super::{Command, shell};
 
-/// The executable that kubectl looks for on PATH to run `kubectl mq`. The names of the manual pages
-/// begin with it, too.
+/// The executable that kubectl looks for on PATH to run `kubectl mq`. Also the prefix of the man
+/// page names.
 pub(crate) const PLUGIN: &str = "kubectl-mq";
 
 /// The plugin command as the user types it.
 pub(crate) const PLUGIN_TYPED: &str = "kubectl mq";
 
-/// Whether kubectl started the program as a plugin. It is set once, before the first output.
+/// Whether kubectl started the program as a plugin. Set once, before any output.
 static IS_PLUGIN: OnceLock<bool> = OnceLock::new();
 
-/// The flags that select the cluster and the namespace of this run. The commands that mqctl prints
-/// need them, too.
+/// The flags that select this run's cluster and namespace. Suggested commands need to repeat them.
 static TARGET_FLAGS: Mutex<String> = Mutex::new(String::new());
 
-/// The names of all commands. They come from the command line, which lies above this module.
+/// All subcommand names. They're injected because the CLI definition is in a higher layer.
 static COMMANDS: OnceLock<Vec<String>> = OnceLock::new();
 
-/// Remembers the name by which the program was started.
 pub(crate) fn set_invoked_name(program: &OsStr) {
     IS_PLUGIN.get_or_init(|| Path::new(program).file_name() == Some(OsStr::new(PLUGIN)));
 }
@@ -33,13 +31,13 @@ pub(crate) fn is_plugin() -> bool {
     IS_PLUGIN.get().copied().unwrap_or(false)
 }
 
-/// Returns the name of the program as the user types it.
+/// The program name as the user types it.
 pub(crate) fn typed() -> &'static str {
     if is_plugin() { PLUGIN_TYPED } else { "mqctl" }
 }
 
-/// Remembers the flags of a run that reads a profile. `init` does not need this, because it writes
-/// the values into the profile.
+/// Records the flags for a run that reads a profile. `init` doesn't need them, because it writes
+/// their values to the profile.
 pub(crate) fn set_target_flags(flags: [(&str, Option<&str>); 3]) {
     let mut words = String::new();
     for (flag, value) in flags {
@@ -54,13 +52,13 @@ pub(super) fn target_flags() -> String {
     TARGET_FLAGS.lock().unwrap_or_else(PoisonError::into_inner).clone()
 }
 
-/// The command line of this run without a flag. `None` if the user has not typed that flag.
+/// This run's command line with `flag` removed, or `None` if the user didn't pass it.
 pub(crate) fn typed_without(flag: &str) -> Option<Command> {
     let mut args: Vec<String> =
         std::env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned()).collect();
     args.remove(args.iter().position(|arg| arg == flag)?);
 
-    // The user's own flags for the cluster are among the arguments.
+    // The arguments already include any cluster selection flags.
     Some(Command::mqctl(args).offline())
 }
 
@@ -72,9 +70,9 @@ pub(crate) fn commands() -> &'static [String] {
     COMMANDS.get().map(Vec::as_slice).unwrap_or_default()
 }
 
-/// Adapts a fixed text, such as a page of help, to the name that the user has typed. In the plugin,
-/// `mqctl install` becomes `kubectl mq install`, and `mqctl-install` becomes `kubectl-mq-install`.
-/// Other text stays the same, such as `mqctl drives helm` and `rabbitmqctl status`.
+/// Adapts static text, such as a help page, to the name the user typed. In the plugin, `mqctl
+/// install` becomes `kubectl mq install`, and `mqctl-install` becomes `kubectl-mq-install`.
+/// Anything else, such as `mqctl drives helm` or `rabbitmqctl status`, is left alone.
 pub(crate) fn adapt_page(page: &str) -> String {
     if is_plugin() { with_plugin_name(page, commands()) } else { page.to_owned() }
 }

@@ -1,8 +1,8 @@
-//! The flags that mqctl passes to other programs, or prints in their commands.
+//! The allowlist of flags that mqctl passes to other programs or prints in suggested commands.
 //!
-//! Quoting keeps a name from the cluster away from the shell, but kubectl still reads
-//! `--server=URL` as a flag. Names are validated where they're read. In case one slips through,
-//! mqctl neither runs nor prints a flag that isn't listed here. So a new flag must be added below.
+//! Quoting protects a name from the shell, but kubectl would still read `--server=URL` as a flag.
+//! Names are validated where they're read. In case one slips through, mqctl never runs or prints a
+//! flag that isn't listed here, so add new flags below.
 
 struct Flags {
     /// `--flag`
@@ -10,7 +10,7 @@ struct Flags {
     /// `--flag VALUE`
     before_value: &'static str,
     /// `--flag=VALUE`. An attacker needs only one word for this form, so never list a flag that
-    /// names a file, a server or a namespace.
+    /// specifies a file, server or namespace.
     joined: &'static str,
 }
 
@@ -45,11 +45,11 @@ const RESTIC: Flags = Flags {
     joined: "--host --retry-lock --stdin-filename --tag",
 };
 
-/// `rabbitmqctl` and its siblings, where `kubectl exec` starts them.
+/// `rabbitmqctl` and its siblings, when run through `kubectl exec`.
 const RABBITMQ: Flags = Flags { switches: "-q", before_value: "", joined: "--vhost" };
 
-/// Returns the position of the first argument that the program would take for a flag, although
-/// mqctl doesn't use that flag. Programs that get no names from outside aren't checked.
+/// Returns the position of the first argument that looks like a flag but isn't on the allowlist.
+/// Programs that never receive untrusted names aren't checked.
 pub(crate) fn first_unknown(program: &str, args: &[&str]) -> Option<usize> {
     let flags = match program {
         "kubectl" => KUBECTL,
@@ -84,7 +84,7 @@ impl Flags {
     }
 }
 
-/// Checks the command of a `kubectl exec`, which begins at `start`.
+/// Checks the command that `kubectl exec` runs, which begins at `start`.
 fn first_unknown_in_pod(args: &[&str], start: usize) -> Option<usize> {
     let program = match args[start..] {
         ["timeout", "-k", _, _, ..] => start + 4,

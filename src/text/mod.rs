@@ -1,5 +1,5 @@
-//! Text for people. It keeps what a terminal needs to know: which parts are commands to paste, and
-//! which are verdicts.
+//! Human-readable text, with the structure a terminal needs to display it: which parts are commands
+//! to paste, and which are verdicts.
 
 use std::fmt;
 
@@ -15,7 +15,7 @@ pub(crate) mod flags;
 pub(crate) mod printable;
 pub(crate) mod shell;
 
-/// One line of text in parts. `Display` and `Serialize` give the plain words. Build it with
+/// One line of text, made up of spans. `Display` and `Serialize` produce plain text. Build it with
 /// `into()` or `text!`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, JsonSchema)]
 #[schemars(with = "String", inline, description = "")]
@@ -28,13 +28,13 @@ pub(crate) enum Span {
     /// Something to paste into a profile, such as `image: {tag: 4.2.1}`.
     Setting(String),
     Command(Command),
-    /// Words beside a fix. A command among them is no step of that fix.
+    /// A side note on a fix. Commands inside it don't count as steps of the fix.
     Remark(Text),
-    /// A number that traffic changes all the time, such as `12 messages`.
+    /// A number that fluctuates with traffic, such as `12 messages`.
     Volatile(Text),
 }
 
-/// A step of a fix that a program can take.
+/// A step of a fix that can be automated.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum FixStep {
@@ -43,8 +43,8 @@ pub enum FixStep {
     Profile(Map<String, Value>),
 }
 
-/// What a part of a text means. A terminal shows it as a colour, which only stresses what the words
-/// say already.
+/// The meaning of a span. Terminals show it as a color, which only reinforces what the words
+/// already say.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Style {
     Good,
@@ -64,8 +64,7 @@ impl Style {
 }
 
 impl Text {
-    /// Something to paste into a profile. Like a command, it stays on one line in a narrow
-    /// terminal.
+    /// Something to paste into a profile. It's never wrapped, even in a narrow terminal.
     pub fn setting(yaml: impl Into<String>) -> Self {
         Self(vec![Span::Setting(yaml.into())])
     }
@@ -74,7 +73,7 @@ impl Text {
         Self(vec![Span::Remark(words.into())])
     }
 
-    /// Marks a count of messages or clients. A plan stays valid while only these change.
+    /// Marks a message or client count. A plan stays valid if nothing but these counts changes.
     pub(crate) fn volatile(count: impl Into<Self>) -> Self {
         Self(vec![Span::Volatile(count.into())])
     }
@@ -85,7 +84,7 @@ impl Text {
         self
     }
 
-    /// Returns the commands and the changes of the profile, in their order.
+    /// Returns the commands and profile changes, in order.
     pub fn steps(&self) -> Vec<FixStep> {
         let step = |span: &Span| match span {
             Span::Command(command) => Some(FixStep::Command(command.clone())),
@@ -95,7 +94,7 @@ impl Text {
         self.0.iter().filter_map(step).collect()
     }
 
-    /// Returns the commands to run, without those in remarks.
+    /// Returns the commands to run, excluding any in remarks.
     pub(crate) fn commands(&self) -> Vec<&Command> {
         let commands = self.0.iter().filter_map(|span| match span {
             Span::Command(command) => Some(command),
@@ -104,7 +103,7 @@ impl Text {
         commands.collect()
     }
 
-    /// Returns the text with something else in the place of each command to run.
+    /// Substitutes `replacement` for each command to run.
     #[must_use]
     pub(crate) fn with_commands(&self, replacement: &Self) -> Self {
         let spans = self.0.iter().flat_map(|span| match span {
@@ -118,14 +117,14 @@ impl Text {
         self.0.extend(more.into().0);
     }
 
-    /// Adds `   # comment`, which a shell and a YAML file both ignore.
+    /// Appends `   # comment`, which both shells and YAML ignore.
     #[must_use]
     pub fn comment(mut self, comment: impl fmt::Display) -> Self {
         self.push(format!("   # {comment}"));
         self
     }
 
-    /// Adds spaces until the text has this many characters.
+    /// Pads the text with trailing spaces to `width` characters.
     #[must_use]
     pub fn padded(mut self, width: usize) -> Self {
         let missing = width.saturating_sub(self.to_string().chars().count());
@@ -161,8 +160,8 @@ impl Text {
     }
 }
 
-/// Parses a setting. Returns `None` if it only describes a change, as for a chart whose value mqctl
-/// does not know.
+/// Parses a setting. Returns `None` if it's only a description of the change, which happens when
+/// mqctl doesn't know the chart's key for it.
 pub(crate) fn profile_fields(setting: &str) -> Option<Map<String, Value>> {
     let fields: Map<String, Value> = serde_yaml::from_str(setting).ok()?;
     fields.keys().all(|key| !key.contains(' ')).then_some(fields)
@@ -219,15 +218,16 @@ impl Serialize for Text {
     }
 }
 
-/// Joins strings, commands and texts: `text!["finish it with: ", mqctl!["recover", name]]`.
+/// Concatenates strings, commands and [`Text`]s: `text!["finish it with: ", mqctl!["recover",
+/// name]]`.
 macro_rules! text {
     ($($part:expr),+ $(,)?) => {
         $crate::text::Text::join([$($crate::text::Text::from($part)),+], "")
     };
 }
 
-/// A [`Command`] of mqctl for the cluster of this run: `mqctl!["recover", name, "--yes"]`.
-/// Each argument is one word of any type with `Display`.
+/// An mqctl [`Command`] for this run's cluster: `mqctl!["recover", name, "--yes"]`. Each argument
+/// becomes one word, and can be anything that implements `Display`.
 macro_rules! mqctl {
     ($($word:expr),+ $(,)?) => {
         $crate::text::Command::mqctl([$($word.to_string()),+])
@@ -236,7 +236,7 @@ macro_rules! mqctl {
 
 pub(crate) use {mqctl, text};
 
-/// A fix with a remark in a column of its own: `mqctl plan rmq     shows the remaining changes`.
+/// A fix with a remark in a second column: `mqctl plan rmq     shows the remaining changes`.
 pub(crate) fn with_remark(fix: impl Into<Text>, remark: impl Into<Text>) -> Text {
     Text::join([fix.into(), Text::remark(remark)], "     ")
 }

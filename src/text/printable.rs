@@ -1,11 +1,11 @@
-//! Removes control sequences before a text is printed. Data from the cluster could otherwise move
-//! the cursor, hide lines or set the clipboard. Even a client without an account can write such
-//! data into the log of a broker.
+//! Strips control sequences from text before it's printed. Data from the cluster could otherwise
+//! move the cursor, hide lines or set the clipboard. Even an unauthenticated client can get such
+//! data into a broker's log.
 
 use std::borrow::Cow;
 
-/// Returns the text without control sequences. Line breaks and tabs stay, colours are removed, and
-/// every other control character becomes U+FFFD.
+/// Strips control sequences. Newlines and tabs are kept, colors are removed, and every other
+/// control character becomes U+FFFD.
 pub(crate) fn printable(text: &str) -> Cow<'_, str> {
     if text.chars().all(|c| is_harmless(c) || matches!(c, '\n' | '\t')) {
         return Cow::Borrowed(text);
@@ -15,7 +15,7 @@ pub(crate) fn printable(text: &str) -> Cow<'_, str> {
     let mut rest = text;
     while let Some(c) = rest.chars().next() {
         rest = &rest[c.len_utf8()..];
-        match (c, after_colour(rest)) {
+        match (c, after_color(rest)) {
             ('\u{1b}', Some(after)) => rest = after,
             ('\r', _) if rest.starts_with('\n') => {}
             ('\n' | '\t', _) => clean.push(c),
@@ -25,15 +25,14 @@ pub(crate) fn printable(text: &str) -> Cow<'_, str> {
     Cow::Owned(clean)
 }
 
-/// Returns the text as part of one line: like `printable`, but with `\n` for a line break. Clients
-/// choose the names of queues, and the rest of such a name could otherwise pass for a line of
-/// mqctl.
+/// Like `printable`, but also escapes newlines as `\n`. Clients choose queue names, and part of a
+/// name could otherwise pass for a line of mqctl's own output.
 pub(crate) fn one_line(text: &str) -> String {
     printable(text).replace('\n', "\\n")
 }
 
-/// Breaks up what the runner of GitHub Actions would obey: `::COMMAND::` at the start of a line,
-/// even after spaces, and `##[COMMAND]` anywhere. Source: actions/runner, `ActionCommand.cs`.
+/// Defuses GitHub Actions workflow commands: `::COMMAND::` at the start of a line, even if
+/// indented, and `##[COMMAND]` anywhere. Source: actions/runner, `ActionCommand.cs`.
 pub(crate) fn without_workflow_commands(page: &str) -> String {
     let mut lines = Vec::new();
     for line in page.split('\n') {
@@ -44,8 +43,8 @@ pub(crate) fn without_workflow_commands(page: &str) -> String {
     lines.join("\n").replace("##[", "## [")
 }
 
-/// Returns the whole text on one line, with control characters as escape sequences such as `\n`. A
-/// user who approves a command must see all of it.
+/// Escapes control characters (as in `\n`) instead of removing them, because a user who approves a
+/// command must see all of it.
 pub(crate) fn escaped(text: &str) -> String {
     let mut escaped = String::new();
     for character in text.chars() {
@@ -58,24 +57,23 @@ pub(crate) fn escaped(text: &str) -> String {
     escaped
 }
 
-/// Returns the character, or U+FFFD if the character is invisible, controls the terminal or changes
-/// the text direction.
+/// Substitutes U+FFFD for a character that is invisible, controls the terminal or changes the text
+/// direction.
 pub(crate) fn replace_unprintable(c: char) -> char {
     if is_harmless(c) { c } else { char::REPLACEMENT_CHARACTER }
 }
 
-/// Returns whether a terminal prints the character in its place. Some characters are not control
-/// characters, but are invisible or change the direction of the text around them.
+/// Whether a terminal simply prints the character. Besides control characters, this rules out
+/// invisible characters and those that change the text direction.
 pub(crate) fn is_harmless(c: char) -> bool {
-    let turns_text =
+    let is_invisible_or_bidi =
         matches!(c, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    // The layout of pages uses this private character.
-    !c.is_control() && !turns_text && c != '\u{f8ff}'
+    // The page layout reserves these private-use characters as markers.
+    !c.is_control() && !is_invisible_or_bidi && !matches!(c, '\u{f8fe}' | '\u{f8ff}')
 }
 
-/// Returns the text after a colour sequence such as `[0;32m`. RabbitMQ colours the lines of its log
-/// by level.
-pub(crate) fn after_colour(text: &str) -> Option<&str> {
+/// Returns what follows a color sequence such as `[0;32m`. RabbitMQ colors its log lines by level.
+pub(crate) fn after_color(text: &str) -> Option<&str> {
     let end = text.strip_prefix('[')?.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';');
     end.strip_prefix('m')
 }

@@ -1,5 +1,5 @@
-//! What `-o json` and `-o yaml` print. Every result is a [`Document`], and the published JSON Schema
-//! is generated from the same types: their doc comments are its descriptions.
+//! What `-o json` and `-o yaml` print. Every result is a [`Document`]. The published JSON Schema is
+//! generated from the same types, with their doc comments as descriptions.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 
 const API_VERSION: &str = "mqctl/v1";
 
-/// A result for scripts. Add a new one to the list in `app::output_schema`.
+/// A machine-readable result. Add new ones to the list in `app::output_schema`.
 pub trait Document: Serialize + JsonSchema {
-    /// The name of the type, unless `#[serde(rename)]` gives it another one.
+    /// The type name, unless `#[serde(rename)]` overrides it.
     fn kind() -> Cow<'static, str> {
         Self::schema_name()
     }
@@ -47,8 +47,8 @@ impl<D: Document> JsonSchema for Envelope<D> {
     }
 }
 
-/// Any document in its envelope, ready to print. The keys are sorted, so that users can compare two
-/// runs. `{}` formats it on one line, and `{:#}` with indentation.
+/// Any document in its envelope, ready to print. Keys are sorted, so that users can diff two runs.
+/// `{}` prints it on one line, and `{:#}` pretty-prints it.
 #[derive(Clone, PartialEq, Serialize)]
 pub struct Json(Value);
 

@@ -1,28 +1,29 @@
-//! Fits a page to the width of a terminal without losing a word. A command or a URL that is wider
-//! than the terminal stays one line, so that it can be copied.
+//! Fits a page to the terminal width without dropping any words. Anything meant to be copied stays
+//! usable: a long command is continued with backslashes, and a URL or setting stays on one line.
 
 use clap::builder::styling::{self, AnsiColor};
 use textwrap::core::display_width;
 
 use super::page::{Block, Page, Table};
 use crate::text::printable::one_line;
-use crate::text::{Span, Style, Text};
+use crate::text::{Span, Style, Text, shell};
 
-/// Stands for a space at which no line may break. It is one column wide, and `printable` removes it
-/// from every text.
+/// A non-breaking space. It's one column wide, and `printable` strips it from all input.
 const GLUE: char = '\u{f8ff}';
-/// The spaces between the columns of a table that had to shrink.
+/// Like [`GLUE`], but between the words of a command, where a line may break after a backslash.
+const SHELL_SPACE: char = '\u{f8fe}';
+const CONTINUATION: &str = " \\";
+/// The gap between columns in a table that had to shrink.
 const NARROW_GAP: usize = 2;
-/// With fewer columns, a table reads better if each line is wrapped by itself.
+/// A table with fewer columns reads better if each row is wrapped on its own.
 const MIN_COLUMNS_TO_SHRINK: usize = 4;
-/// A column does not shrink below this width.
 const NARROWEST_COLUMN: usize = 14;
-/// A longer text in backticks is a quotation from a log, not a name, and may be wrapped.
-const LONGEST_NAME: usize = 40;
+/// Anything longer in backticks is probably a log excerpt rather than a name, and may be wrapped.
+const MAX_NAME_LEN: usize = 40;
 
 #[derive(Clone, Copy)]
 pub(super) struct Layout {
-    /// In columns of the terminal.
+    /// In terminal columns.
     pub(super) width: usize,
     pub(super) has_color: bool,
 }
@@ -40,14 +41,14 @@ impl Layout {
                 Block::Table(table) => lines.extend(self.table(table)),
             }
         }
-        lines.join("\n").replace(GLUE, " ")
+        lines.join("\n").replace([GLUE, SHELL_SPACE], " ")
     }
 
-    /// The words with their colours, and with [`GLUE`] within all that must stay together.
+    /// Applies colors, and joins words that must stay together with [`GLUE`].
     fn paint(self, text: &Text) -> String {
         let mut painted = String::new();
         for span in text.spans() {
-            // A backtick of an earlier span may still be open, as around a command.
+            // An earlier span may have opened a backtick, for example around a command.
             let is_in_name = painted.matches('`').count() % 2 == 1;
             painted += &match span {
                 Span::Styled(style, words) if self.has_color => {
@@ -58,7 +59,7 @@ impl Layout {
                     glue_names(&one_line(words), is_in_name)
                 }
                 Span::Setting(yaml) => glue(&one_line(yaml)),
-                Span::Command(command) => glue(&one_line(&command.to_string())),
+                Span::Command(command) => glue_command(&one_line(&command.to_string())),
                 Span::Remark(text) | Span::Volatile(text) => self.paint(text),
             };
         }
@@ -95,7 +96,8 @@ impl Layout {
         aligned.iter().flat_map(|(head, body)| self.line(head, body)).collect()
     }
 
-    /// Splits a row before its last cell that begins in the left half of the terminal.
+    /// Pads a row's cells, and splits it before the last cell that starts in the left half of the
+    /// terminal.
     fn align(self, row: &[String], widths: &[usize], table: &Table) -> (String, String) {
         let used = row.iter().rposition(|cell| !cell.is_empty()).map_or(0, |last| last + 1);
         let mut line = String::new();
@@ -130,11 +132,16 @@ fn glue(words: &str) -> String {
     words.replace(' ', &GLUE.to_string())
 }
 
+fn glue_command(command: &str) -> String {
+    let words: Vec<String> = shell::split(command).into_iter().map(glue).collect();
+    words.join(&SHELL_SPACE.to_string())
+}
+
 /// Keeps a name in backticks on one line.
 fn glue_names(words: &str, mut is_in_name: bool) -> String {
     let mut parts = Vec::new();
     for part in words.split('`') {
-        let is_name = is_in_name && part.len() <= LONGEST_NAME;
+        let is_name = is_in_name && part.len() <= MAX_NAME_LEN;
         parts.push(if is_name { glue(part) } else { part.to_owned() });
         is_in_name = !is_in_name;
     }
@@ -149,7 +156,7 @@ fn indent_of(line: &str) -> usize {
     line.len() - line.trim_start_matches(' ').len()
 }
 
-/// Wraps the paragraphs of a fixed text again that was written for a wider terminal.
+/// Rewraps static text that was written for a wider terminal.
 pub(super) fn reflow(text: &str, width: usize) -> String {
     /// A shorter line ends its paragraph.
     const FULL_LINE: usize = 80;
@@ -170,23 +177,25 @@ pub(super) fn reflow(text: &str, width: usize) -> String {
             let joined = format!("{:margin$}{}", "", lines.join(" "));
             wrapped.extend(wrap(&glue_names(&joined, false), margin, width));
         } else {
-            // An example: its first column is something to paste.
+            // This is an example, whose first column is meant to be pasted.
             let (indent, example) = first.split_at(indent_of(first));
-            let (command, rest) = example.split_at(example.find("  ").unwrap_or(example.len()));
-            let line = format!("{indent}{}{rest}", glue(command));
+            let (code, rest) = example.split_at(example.find("  ").unwrap_or(example.len()));
+            let is_command = matches!(code.split(' ').next(), Some("mqctl" | "kubectl" | "helm"));
+            let code = if is_command { glue_command(code) } else { glue(code) };
+            let line = format!("{indent}{code}{rest}");
             wrapped.extend(wrap(&line, indent.len() + 2, width));
         }
     }
-    wrapped.join("\n").replace(GLUE, " ")
+    wrapped.join("\n").replace([GLUE, SHELL_SPACE], " ")
 }
 
 fn is_prose(line: &str) -> bool {
     !line.is_empty() && indent_of(line) <= 2 && !line.trim_start().contains("  ")
 }
 
-/// A piece of a line that is never broken.
+/// A piece of a line that wraps as a unit. A whole command counts as one word.
 struct Word<'a> {
-    /// The number of spaces before it. Two or more begin a column.
+    /// The number of spaces before it. Two or more start a new column.
     gap: usize,
     text: &'a str,
 }
@@ -199,8 +208,10 @@ fn words(line: &str) -> Vec<Word<'_>> {
         let start = &rest[gap..];
         let word = start.split(' ').next().unwrap_or(start);
 
-        // The path of a field may break after an index: `spec.template.spec.containers[rabbitmq].`
-        let index_end = word.find("].").filter(|_| word.contains("spec."));
+        // A field path may break after an index: `spec.template.spec.containers[rabbitmq].`
+        // Inside a command or setting, though, a break would change what gets pasted.
+        let is_field_path = word.contains("spec.") && !word.contains([GLUE, SHELL_SPACE]);
+        let index_end = word.find("].").filter(|_| is_field_path);
         let (text, after) = start.split_at(index_end.map_or(word.len(), |at| at + 2));
         words.push(Word { gap, text });
         rest = after;
@@ -208,8 +219,8 @@ fn words(line: &str) -> Vec<Word<'_>> {
     words
 }
 
-/// Breaks a line between words. A column that does not fit begins a new line, and a comment stays a
-/// comment.
+/// Breaks a line between words. A column that doesn't fit starts a new line, and a wrapped comment
+/// gets a new `#`.
 fn wrap(line: &str, margin: usize, width: usize) -> Vec<String> {
     if display_width(line) <= width {
         return vec![line.to_owned()];
@@ -224,7 +235,7 @@ fn wrap(line: &str, margin: usize, width: usize) -> Vec<String> {
         let position = display_width(&current) + word.gap;
         let needed =
             if word.gap > 1 && position > margin { column_length(&words[index..]) } else { length };
-        // A long word moves to the left if it fits there.
+        // Outdent a long word if that makes it fit.
         let next_margin =
             width.checked_sub(comment.len() + length).map_or(margin, |room| room.min(margin));
 
@@ -237,7 +248,12 @@ fn wrap(line: &str, margin: usize, width: usize) -> Vec<String> {
             current.push_str(&" ".repeat(word.gap));
         }
 
-        current.push_str(word.text);
+        // A backslash doesn't continue a comment, so the shell would run the next line.
+        if length > width && comment.is_empty() {
+            lines.extend(continue_command(&mut current, word.text, margin + 2, width));
+        } else {
+            current.push_str(word.text);
+        }
         if word.text == "#" {
             comment = "# ";
         }
@@ -247,7 +263,39 @@ fn wrap(line: &str, margin: usize, width: usize) -> Vec<String> {
     lines
 }
 
-/// The length of the column that begins with the first word.
+/// Appends a command to `current`, breaking it with a backslash at a [`SHELL_SPACE`] as needed.
+/// Returns the completed lines, and leaves the last one in `current`.
+fn continue_command(
+    current: &mut String,
+    command: &str,
+    margin: usize,
+    width: usize,
+) -> Vec<String> {
+    let limit = width.saturating_sub(CONTINUATION.len());
+    let stay_together = |word: &&str, next: &&str| {
+        let is_flag_and_value = word.starts_with('-') && !next.starts_with('-');
+        let both_fit = margin + display_width(word) + display_width(next) < limit;
+        // `without_workflow_commands` would split a `::` at the start of a line into two arguments.
+        (is_flag_and_value && both_fit) || next.starts_with("::")
+    };
+
+    let words: Vec<&str> = command.split(SHELL_SPACE).collect();
+    let mut lines = Vec::new();
+    for (index, group) in words.chunk_by(stay_together).enumerate() {
+        let group = group.join(" ");
+        let length = display_width(&group);
+        if index > 0 && display_width(current) + 1 + length > limit {
+            lines.push(format!("{current}{CONTINUATION}"));
+            *current = " ".repeat(limit.checked_sub(length).unwrap_or(margin).min(margin));
+        } else if index > 0 {
+            current.push(' ');
+        }
+        current.push_str(&group);
+    }
+    lines
+}
+
+/// The width of the column that starts at the first word.
 fn column_length(words: &[Word<'_>]) -> usize {
     let others = words[1..].iter().take_while(|word| word.gap <= 1);
     display_width(words[0].text)
@@ -277,7 +325,8 @@ fn table_width(widths: &[usize]) -> usize {
     widths.iter().sum::<usize>() + NARROW_GAP * widths.len().saturating_sub(1)
 }
 
-/// The widths of the first `count` columns. The widest ones shrink, at most to their longest word.
+/// The widths of the first `count` columns. The widest ones shrink, but never below their longest
+/// word. That also keeps a command on one line, where other cells can't end up inside it.
 fn column_widths(rows: &[Vec<String>], count: usize, room: usize) -> Vec<usize> {
     let mut widths = vec![0; count];
     let mut least = vec![NARROWEST_COLUMN; count];
@@ -314,7 +363,69 @@ fn wrap_row(row: &[String], widths: &[usize], indent: usize) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::text::printable::without_workflow_commands;
     use crate::text::{Command, text};
+
+    fn at_width(width: usize, page: impl Into<Page>) -> String {
+        without_workflow_commands(&Layout { width, has_color: false }.render(&page.into()))
+    }
+
+    fn long_command() -> Command {
+        Command::new(["kubectl", "delete", "pod", "mq-0", "--namespace", "rabbitmq"])
+    }
+
+    #[test]
+    fn continues_a_long_command_unless_output_is_piped() {
+        let mut page = Page::new();
+        page.hint(long_command().comment("why"));
+        assert_eq!(page.to_string(), "hint: kubectl delete pod mq-0 --namespace rabbitmq   # why");
+        assert_eq!(
+            at_width(43, page),
+            "hint: kubectl delete pod mq-0 \\\n        --namespace rabbitmq   # why"
+        );
+    }
+
+    #[test]
+    fn continues_example_commands_but_not_settings() {
+        assert_eq!(
+            reflow("    mqctl install prodmq --dry-run", 26),
+            "    mqctl install prodmq \\\n        --dry-run"
+        );
+        let setting = "    resources: {limits: {memory: 2Gi}}";
+        assert_eq!(reflow(setting, 26), setting);
+    }
+
+    #[test]
+    fn never_continues_a_command_in_a_comment_or_between_table_cells() {
+        let whole = long_command().to_string();
+        assert!(at_width(30, text!["# or ", long_command()]).ends_with(&format!("# {whole}")));
+
+        let row = [text!["a"], text![long_command()], text!["b"], text!["c"]];
+        assert!(at_width(30, Table::new([&row, &row])).contains(&whole));
+    }
+
+    #[test]
+    fn hostile_names_cannot_change_a_continued_command() {
+        for name in [
+            "a b ' c d",
+            "a b \\",
+            "a # b \" c",
+            "a\n; reboot",
+            "a\u{f8fe}b\u{f8ff}c",
+            "spec.a[0].b c",
+            "::a::b",
+            "##[a] b",
+        ] {
+            let command = Command::new(["echo", name, "and", name, "--dry-run"]);
+            for width in 1..80 {
+                let shown = at_width(width, text![command.clone()]);
+                assert_eq!(shown.matches(&*shell::quote(name)).count(), 2, "{shown}");
+
+                let lines: Vec<&str> = shown.split(" \\\n").map(str::trim_start).collect();
+                assert_eq!(lines.join(" "), command.to_string());
+            }
+        }
+    }
 
     #[test]
     fn aligns_columns_without_trailing_spaces() {
@@ -329,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn wraps_words_but_no_command() {
+    fn keeps_a_command_that_fits_on_one_line() {
         let command = Command::new(["kubectl", "get", "pods"]);
         let page = Page::from(text!["run `", command, "` and then read all events"]);
 

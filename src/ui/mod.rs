@@ -1,5 +1,4 @@
-//! Writes to standard output and standard error, and shows prompts and progress bars. Does not
-//! depend on profiles, charts or plans.
+//! Terminal output, prompts and progress bars. Knows nothing about profiles, charts or plans.
 
 pub mod document;
 mod layout;

@@ -1,8 +1,8 @@
-//! Writes to stdout and stderr. Results go to stdout, and all other messages to stderr.
+//! Writes results to stdout and everything else to stderr.
 //!
-//! `printable` removes control characters from the texts, because most of them contain data from
-//! the cluster. On a screen, texts are also wrapped and coloured. Use the `verbatim` functions for
-//! scripts, files, logs and secrets.
+//! Most output contains data from the cluster, so `printable` strips control characters from it. In
+//! a terminal, it's also wrapped and colored. Use the `verbatim` functions for scripts, files, logs
+//! and secrets.
 
 use std::fmt::Display;
 use std::io::Write;
@@ -28,10 +28,10 @@ use crate::text::{Command, Style, Text, mqctl};
 static QUIET: AtomicBool = AtomicBool::new(false);
 static FORMAT: OnceLock<Format> = OnceLock::new();
 static HAS_RESULT: AtomicBool = AtomicBool::new(false);
-/// The first error of this run. Later ones come from cleaning up.
+/// This run's first error. Any later ones come from cleanup.
 static FIRST_ERROR: OnceLock<ErrorDocument> = OnceLock::new();
 
-/// The format of the result.
+/// The output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Format {
     Text,
@@ -39,7 +39,7 @@ pub enum Format {
     Yaml,
 }
 
-/// Why a command failed, if it has no other result.
+/// Why a command failed, if it produced no other result.
 #[derive(Clone, Serialize, JsonSchema)]
 #[serde(rename = "Error", rename_all = "camelCase")]
 pub(crate) struct ErrorDocument {
@@ -57,12 +57,12 @@ pub(crate) fn set_format(format: Format) {
     FORMAT.get_or_init(|| format);
 }
 
-/// Sets the `-q` flag, with which mqctl prints only errors and results.
+/// Sets `-q`, which limits output to errors and results.
 pub(crate) fn set_quiet(quiet: bool) {
     QUIET.store(quiet, Ordering::SeqCst);
 }
 
-/// Runs `work` as with `-q`, because it would only repeat its messages.
+/// Runs `work` as if `-q` were set, for work that would only repeat earlier messages.
 pub(crate) fn quietly<T>(work: impl FnOnce() -> T) -> T {
     let before = QUIET.swap(true, Ordering::SeqCst);
     let result = work();
@@ -70,8 +70,7 @@ pub(crate) fn quietly<T>(work: impl FnOnce() -> T) -> T {
     result
 }
 
-/// Prints the result to stdout. It is not an error if the reader has closed the pipe, as in
-/// `| head`.
+/// Prints the result to stdout. A closed pipe, as with `| head`, isn't an error.
 pub(crate) fn print_result(page: impl Into<Page>) {
     try_print_result(page);
 }
@@ -99,13 +98,13 @@ fn print_structured(json: &(impl Serialize + Display)) -> bool {
     print_verbatim(&format!("{json:#}"))
 }
 
-/// Prints the error for scripts, if the command has ended without another result.
+/// Prints the error as JSON or YAML, if the command exited without any other result.
 pub(crate) fn print_missing_result(exit_code: ExitCode) {
     if let Some(error) = FIRST_ERROR.get().cloned()
         && FORMAT.get().is_some_and(|format| *format != Format::Text)
         && !HAS_RESULT.load(Ordering::SeqCst)
     {
-        // Cleaning up may have changed the exit code since then.
+        // Cleanup may have changed the exit code since the error was recorded.
         print_json(ErrorDocument {
             exit_code: exit_code.code(),
             outcome: exit_code.to_string(),
@@ -114,65 +113,65 @@ pub(crate) fn print_missing_result(exit_code: ExitCode) {
     }
 }
 
-/// Prints a fixed text, such as an explanation, with its paragraphs fitted to the terminal.
+/// Prints static text, such as an explanation, rewrapped to fit the terminal.
 pub(crate) fn print_prose(text: &str, stream: Stream) {
     write_line(stream, &layout::reflow(text, stream.width().unwrap_or(usize::MAX)));
 }
 
-/// Prints a status message to stderr, but not with `-q`.
+/// Prints a status message to stderr, unless `-q` is set.
 pub(crate) fn print_status(page: impl Into<Page>) {
     if !QUIET.load(Ordering::SeqCst) {
         print_status_always(page);
     }
 }
 
-/// Prints a text that the user needs at a prompt to stderr, even with `-q`.
+/// Prints to stderr even with `-q`, for anything the user needs in order to answer a prompt.
 pub(crate) fn print_status_always(page: impl Into<Page>) {
     write_line(Stream::Stderr, &Stream::Stderr.format(&page.into()));
 }
 
-/// Prints `warning: …` to stderr, but not with `-q`.
+/// Prints `warning: …` to stderr, unless `-q` is set.
 pub(crate) fn print_warning(warning: impl Into<Text>) {
     let mut page = Page::new();
     page.warning(warning);
     print_status(page);
 }
 
-/// Prints `hint: …` to stderr, but not with `-q`.
+/// Prints `hint: …` to stderr, unless `-q` is set.
 pub(crate) fn print_hint(hint: impl Into<Text>) {
     let mut page = Page::new();
     page.hint(hint);
     print_status(page);
 }
 
-/// Names the next command below a result, if a person reads the result on a screen.
+/// Suggests a follow-up command, but only if the result went to a terminal.
 pub(crate) fn print_next_command(command: Command) {
     if Stream::Stdout.is_screen() {
         let mut page = Page::new();
-        page.labeled(Style::Label, "next:", command);
+        page.labeled(Style::Label, "Next:", command);
         print_status(page);
     }
 }
 
-/// Prints to stdout without wrapping and colours. Returns false if the reader has closed the pipe.
+/// Prints to stdout without wrapping or color. Returns false if the reader has closed the pipe.
 pub(crate) fn print_verbatim(text: &str) -> bool {
     write_line(Stream::Stdout, &printable(text))
 }
 
-/// Prints to stderr without wrapping and colours, even with `-q`.
+/// Prints to stderr without wrapping or color, even with `-q`.
 pub(crate) fn print_status_verbatim(text: &str) {
     write_line(Stream::Stderr, &printable(text));
 }
 
-/// Prints a line of `-v` or a workflow command to stderr without wrapping and colours, but not with
-/// `-q`.
+/// Prints `-v` output or a workflow command to stderr without wrapping or color, unless `-q` is
+/// set.
 pub(crate) fn print_trace(text: &str) {
     if !QUIET.load(Ordering::SeqCst) {
         print_status_verbatim(text);
     }
 }
 
-/// Prints an error and returns the exit code of the process.
+/// Prints an error, and returns the code to exit with.
 pub(crate) fn print_error(error: &anyhow::Error) -> ExitCode {
     let exit_code = error::kind_of(error).exit_code();
     FIRST_ERROR.get_or_init(|| ErrorDocument {
@@ -186,14 +185,14 @@ pub(crate) fn print_error(error: &anyhow::Error) -> ExitCode {
     exit_code
 }
 
-/// Prints a help page of clap, and returns the exit code.
+/// Prints clap's help or usage error, and returns the code to exit with.
 pub(crate) fn print_help(error: &clap::Error) -> ExitCode {
     error.print().ok();
     if error.use_stderr() { ExitCode::Usage } else { ExitCode::Success }
 }
 
-/// Reports a panic as a bug, with its place in the source, and returns the exit code. The panic
-/// message is left out, because it may contain a secret.
+/// Reports a panic as a bug, with its source location, and returns the code to exit with. The panic
+/// message is omitted because it may contain a secret.
 pub(crate) fn print_panic(location: Option<&Location<'_>>) -> ExitCode {
     write_panic(&mut anstream::stderr().lock(), location)
 }
@@ -204,10 +203,9 @@ fn write_panic(stream: &mut impl Write, location: Option<&Location<'_>>) -> Exit
         None => String::new(),
     };
     let version = mqctl!["version"].offline();
-    let hint =
-        format!("run the same command again, and report the bug with the output of `{version}`");
+    let hint = format!("try again, and please report the bug along with the output of `{version}`");
 
-    writeln!(stream, "error: a bug in mqctl{place}\nhint: {hint}").ok();
+    writeln!(stream, "error: you've hit a bug in mqctl{place}\nhint: {hint}").ok();
     ExitCode::InternalError
 }
 
@@ -220,7 +218,7 @@ pub(crate) fn error_page(error: &anyhow::Error) -> Page {
     labeled_error(Style::Bad, "error:", error)
 }
 
-/// Prints an error after which the command continues, with its hints.
+/// Prints a non-fatal error along with its hints.
 pub(crate) fn print_error_and_hints_as_warning(error: &anyhow::Error) {
     print_status(labeled_error(Style::Warning, "warning:", error));
 }
@@ -238,8 +236,7 @@ fn labeled_error(style: Style, label: &str, error: &anyhow::Error) -> Page {
     page
 }
 
-/// Prints an error after which the command continues. Unlike other warnings, it may have several
-/// lines.
+/// Prints a non-fatal error. Unlike other warnings, it may span several lines.
 pub(crate) fn print_error_as_warning(error: &anyhow::Error) {
     print_status(message_page(Style::Warning, "warning:", error));
 }
@@ -263,7 +260,7 @@ fn write_line(stream: Stream, text: &str) -> bool {
     }
 }
 
-/// Formats a number of bytes in a short form: `310Mi`, `6.1Gi`.
+/// Formats a size compactly: `310Mi`, `6.1Gi`.
 pub(crate) fn format_bytes(count: u64) -> String {
     const GI: u64 = 1 << 30;
     if count >= GI {
@@ -276,7 +273,7 @@ pub(crate) fn format_bytes(count: u64) -> String {
     format!("{}Mi", count >> 20)
 }
 
-/// Formats a number of seconds in a short form: `42 s`, `3m 5s`, `2h 4m`, `3d 1h`.
+/// Formats an age compactly: `42 s`, `3m 5s`, `2h 4m`, `3d 1h`.
 pub(crate) fn format_age(seconds: u64) -> String {
     match seconds {
         0..60 => format!("{seconds} s"),
@@ -286,8 +283,7 @@ pub(crate) fn format_age(seconds: u64) -> String {
     }
 }
 
-/// Formats a value on one line and shortens it to 32 characters. The JSON output contains the whole
-/// value.
+/// Formats a value on one line, truncated to 32 characters. The full value is in the JSON output.
 pub(crate) fn truncate(value: &Value) -> String {
     const WIDEST: usize = 32;
 
@@ -327,7 +323,11 @@ mod tests {
         assert_eq!(write_panic(&mut report, Some(location)).code(), 70);
 
         let report = String::from_utf8(report).unwrap();
-        let first = format!("error: a bug in mqctl at {}:{}\n", location.file(), location.line());
+        let first = format!(
+            "error: you've hit a bug in mqctl at {}:{}\n",
+            location.file(),
+            location.line()
+        );
         assert!(report.starts_with(&first) && report.ends_with("`mqctl version`\n"), "{report}");
     }
 

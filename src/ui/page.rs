@@ -1,5 +1,5 @@
-//! A page for people: lines, tables and differences. It knows its own structure, so a narrow
-//! terminal can wrap it, and no name from the cluster can begin a line of its own.
+//! A human-readable page of lines, tables and diffs. It keeps its structure, so it can be wrapped
+//! for a narrow terminal, and a name from the cluster can never inject a line.
 
 use std::fmt;
 use std::ops::Range;
@@ -8,8 +8,8 @@ use super::layout::Layout;
 use crate::text::printable::printable;
 use crate::text::{Style, Text, text};
 
-/// `Display` prints the page as a pipe gets it: without colours, wrapping and a line break at the
-/// end.
+/// `Display` prints the page as it appears when piped: no color, no wrapping and no trailing
+/// newline.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Page {
     pub(super) blocks: Vec<Block>,
@@ -21,12 +21,12 @@ pub(super) enum Block {
     Table(Table),
 }
 
-/// Rows in columns, which are aligned to the left by default.
+/// Columns are left-aligned by default.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Table {
     pub(super) rows: Vec<Vec<Text>>,
     pub(super) indent: usize,
-    /// The spaces between two columns.
+    /// The number of spaces between columns.
     pub(super) gap: usize,
 }
 
@@ -46,7 +46,7 @@ impl Table {
         Self { gap, ..self }
     }
 
-    /// For columns of numbers.
+    /// For numeric columns.
     #[must_use]
     pub fn align_right(mut self, columns: Range<usize>) -> Self {
         for column in columns {
@@ -72,7 +72,7 @@ impl Page {
         page
     }
 
-    /// If the line is wrapped, it continues two columns further to the right than it began.
+    /// Adds a line. If it wraps, continuation lines are indented by two more columns.
     pub fn line(&mut self, text: impl Into<Text>) {
         self.fact("", text);
     }
@@ -87,8 +87,8 @@ impl Page {
         self.line("");
     }
 
-    /// A line whose `body` continues below itself if it is wrapped. `head` is a label or columns,
-    /// with the spaces that follow them.
+    /// Adds a line whose `body` wraps with a hanging indent. `head` is a label or the leading
+    /// columns, including trailing spaces.
     pub fn fact(&mut self, head: impl Into<Text>, body: impl Into<Text>) {
         self.blocks.push(Block::Line { head: head.into(), body: body.into() });
     }
@@ -110,7 +110,7 @@ impl Page {
         self.blocks.push(Block::Table(table));
     }
 
-    /// The lines of a unified diff.
+    /// Adds a unified diff.
     pub fn diff(&mut self, diff: &str) {
         for line in printable(diff).split('\n') {
             self.line(match line.chars().next() {
@@ -140,7 +140,7 @@ impl Page {
         self.blocks.extend(other.into().blocks);
     }
 
-    /// Moves everything to the right. Empty lines stay empty.
+    /// Indents everything except empty lines.
     #[must_use]
     pub fn indent(mut self, columns: usize) -> Self {
         let spaces = " ".repeat(columns);
@@ -160,12 +160,13 @@ impl Page {
     }
 }
 
-/// Each line of the string becomes a line of the page, so names from outside must have passed
-/// `printable::one_line`.
+/// Each line of the string becomes a line of the page, so pass untrusted names through
+/// `printable::one_line` first.
 impl From<&str> for Page {
     fn from(lines: &str) -> Self {
         let mut page = Self::new();
-        // Only `printable` of the whole text can tell the `\r` of `\r\n` from a control character.
+        // Sanitize before splitting, or the `\r` in `\r\n` would look like a stray control
+        // character.
         page.lines(printable(lines).split('\n'));
         page
     }

@@ -1,5 +1,5 @@
-//! Shows the progress of a run; no other module uses indicatif. In a terminal, each pod has a
-//! progress bar. Elsewhere, each change of state is printed as a line.
+//! Progress reporting, and the only module that uses indicatif. In a terminal, each pod gets a
+//! progress bar. Otherwise each state change is printed as a line.
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -9,26 +9,32 @@ use std::time::{Duration, Instant};
 
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 
+use super::layout::Layout;
+use super::page::Page;
 use super::screen::Stream;
 use super::{output, spinner};
-use crate::text::printable::one_line;
-use crate::text::{Style, text};
+use crate::text::printable::{one_line, without_workflow_commands};
+use crate::text::{Style, Text, text};
 
-/// The columns that the mark and the time of a finished step take.
+/// The columns reserved for a finished step's check mark and duration.
 const MARK_AND_TIME: usize = 11;
-/// The columns of a finished step's title in a wide terminal.
+/// The width of a finished step's title in a wide terminal.
 const TITLE_WIDTH: usize = 60;
+
+const POD_TEMPLATE: &str = "  {prefix}   {bar:10.█░}  {elapsed:>3}  {msg}";
+/// The columns before the message in [`POD_TEMPLATE`], not counting the pod name.
+const POD_MARGIN: usize = 22;
 
 pub(crate) struct Progress {
     started: Instant,
-    /// The progress bars; `None` if mqctl runs non-interactively and prints lines instead.
+    /// `None` when mqctl is running non-interactively and prints lines instead.
     bars: Option<MultiProgress>,
     quiet: bool,
     pods: Mutex<BTreeMap<String, PodLine>>,
     spinner: Mutex<Option<ProgressBar>>,
     unreachable: AtomicBool,
-    /// Whether slow calls showed a spinner before. It is off during a run, which shows its own
-    /// progress.
+    /// Whether the spinner for slow calls was enabled. It's turned off during a run, which shows
+    /// its own progress.
     had_spinner: bool,
 }
 
@@ -39,7 +45,7 @@ struct PodLine {
 }
 
 impl Progress {
-    #[expect(clippy::disallowed_methods, reason = "door: elapsed time is shown")]
+    #[expect(clippy::disallowed_methods, reason = "I/O boundary: displays elapsed time")]
     pub(crate) fn new(has_bars: bool, quiet: bool) -> Self {
         Self {
             started: Instant::now(),
@@ -55,7 +61,7 @@ impl Progress {
     /// Shows a spinner until the step is finished.
     pub(crate) fn start_step(&self, title: &str) {
         let Some(bars) = &self.bars else { return };
-        // A step that has failed leaves its spinner behind.
+        // A failed step leaves its spinner behind.
         self.clear_spinner();
 
         let spinner = bars.add(ProgressBar::new_spinner().with_message(one_line(title)));
@@ -65,27 +71,23 @@ impl Progress {
         }
     }
 
-    /// Removes the spinner and prints that the step is finished.
+    /// Replaces the spinner with the step's result.
     pub(crate) fn finish_step(&self, title: &str, seconds: f64) {
         if !self.clear_spinner() {
             self.print_line(title);
             return;
         }
 
-        let width = Stream::Stderr.width().unwrap_or(usize::MAX);
-        let room = width.saturating_sub(MARK_AND_TIME).min(TITLE_WIDTH);
-        let took = format!("{seconds:.1} s");
-        let line = format!(" {:<room$} {took:>8}", one_line(title));
-        output::print_status(text![Style::Good.text("✓"), line]);
+        output::print_status(finished_line(title, seconds, terminal_width()));
     }
 
-    /// Returns whether a step had a spinner.
+    /// Returns whether there was a spinner to clear.
     fn clear_spinner(&self) -> bool {
         let spinner = self.spinner.lock().ok().and_then(|mut slot| slot.take());
         spinner.inspect(ProgressBar::finish_and_clear).is_some()
     }
 
-    /// Prints the text after the time since the start of the run.
+    /// Prints a line, prefixed with the time since the run started.
     fn print_line(&self, text: &str) {
         if !self.quiet {
             let elapsed = format!("{:.1}s", self.started.elapsed().as_secs_f64());
@@ -93,12 +95,12 @@ impl Progress {
         }
     }
 
-    /// Records whether the API server answers, and prints a message if this has changed.
-    pub(crate) fn set_server_reachable(&self, answers: bool) {
-        let was_unreachable = self.unreachable.swap(!answers, Ordering::SeqCst);
-        match (was_unreachable, answers) {
-            (true, true) => self.message("the API server answers again"),
-            (false, false) => self.message("the API server does not answer; mqctl keeps waiting"),
+    /// Records whether the API server is responding, and tells the user when that changes.
+    pub(crate) fn set_server_reachable(&self, is_reachable: bool) {
+        let was_unreachable = self.unreachable.swap(!is_reachable, Ordering::SeqCst);
+        match (was_unreachable, is_reachable) {
+            (true, true) => self.message("The API server is responding again"),
+            (false, false) => self.message("The API server isn't responding; still waiting"),
             _ => {}
         }
     }
@@ -110,14 +112,13 @@ impl Progress {
     /// Prints a message about the current step.
     pub(crate) fn message(&self, text: &str) {
         match &self.bars {
-            // `println` of indicatif leaves the line without a line break, so that the next message
-            // would continue on it.
+            // indicatif's `println` doesn't end the line, so the next message would run into it.
             Some(bars) => bars.suspend(|| output::print_status(one_line(text))),
             None => self.print_line(text),
         }
     }
 
-    /// Hides the spinners and bars while `work` prints or asks.
+    /// Hides the spinners and bars while `work` prints or prompts.
     pub(crate) fn suspend<T>(&self, work: impl FnOnce() -> T) -> T {
         match &self.bars {
             Some(bars) => bars.suspend(work),
@@ -125,8 +126,8 @@ impl Progress {
         }
     }
 
-    /// Shows the state of a pod and its progress in tenths. Without progress bars, a line is
-    /// printed only if the state changes.
+    /// Shows a pod's state and its progress in tenths. Without progress bars, a line is printed
+    /// only when the state changes.
     pub(crate) fn pod(&self, name: &str, state: &str, tenths: u64) {
         let Ok(mut pods) = self.pods.lock() else { return };
         let line = pods
@@ -135,14 +136,14 @@ impl Progress {
 
         if let Some(bar) = &line.bar {
             bar.set_position(tenths);
-            bar.set_message(one_line(state));
+            bar.set_message(pod_message(name, state, terminal_width()));
         } else if line.state != state {
             self.print_line(&format!("{name} {state}"));
         }
         state.clone_into(&mut line.state);
     }
 
-    /// Shows how many of `total` bytes were read and the time left, until the reader is dropped.
+    /// Shows the bytes read out of `total` and the time remaining, until the reader is dropped.
     pub(crate) fn reading<R: Read>(&self, reader: R, total: u64) -> impl Read + use<R> {
         let template = "  {bar:20}  {bytes} of {total_bytes}  {bytes_per_sec}  {eta} left";
         let bar = match (&self.bars, ProgressStyle::with_template(template)) {
@@ -154,14 +155,12 @@ impl Progress {
 
     fn new_bar(&self, name: &str) -> Option<ProgressBar> {
         let bars = self.bars.as_ref()?;
-        let style =
-            ProgressStyle::with_template("  {prefix}   {bar:10.█░}  {wide_msg}  {elapsed}").ok()?;
+        let style = ProgressStyle::with_template(POD_TEMPLATE).ok()?;
         let bar = bars.add(ProgressBar::new(10).with_style(style).with_prefix(name.to_owned()));
         bar.tick();
         Some(bar)
     }
 
-    /// Removes the progress bars of all pods.
     pub(crate) fn clear_pods(&self) {
         let Ok(mut pods) = self.pods.lock() else { return };
         for bar in std::mem::take(&mut *pods).into_values().filter_map(|line| line.bar) {
@@ -175,5 +174,52 @@ impl Drop for Progress {
         spinner::set_enabled(self.had_spinner);
         self.clear_pods();
         self.clear_spinner();
+    }
+}
+
+fn terminal_width() -> usize {
+    Stream::Stderr.width().unwrap_or(usize::MAX)
+}
+
+fn finished_line(title: &str, seconds: f64, width: usize) -> Text {
+    let line = text![Style::Good.text("✓"), " "];
+    if seconds < 1.0 {
+        return text![line, title];
+    }
+
+    let room = width.saturating_sub(MARK_AND_TIME).min(TITLE_WIDTH);
+    let took = output::format_age(Duration::from_secs_f64(seconds).as_secs()).replace(' ', "");
+    text![line, format!("{:<room$} {took:>8}", one_line(title))]
+}
+
+/// Wraps a pod's state instead of truncating it, because the cause of a problem usually comes last.
+fn pod_message(name: &str, state: &str, width: usize) -> String {
+    let mut page = Page::new();
+    page.fact(" ".repeat(name.len() + POD_MARGIN), state);
+    let wrapped = Layout { width, has_color: false }.render(&page);
+    without_workflow_commands(wrapped.trim_start())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shows_a_duration_only_from_one_second() {
+        let line = |seconds| finished_line("Restarted mq-0", seconds, 25).to_string();
+        assert_eq!(line(0.9), "✓ Restarted mq-0");
+        assert_eq!(line(1.0), "✓ Restarted mq-0       1s");
+        assert_eq!(line(12.4), "✓ Restarted mq-0      12s");
+        assert_eq!(line(112.0), "✓ Restarted mq-0    1m52s");
+    }
+
+    #[test]
+    fn wraps_a_long_pod_state() {
+        let start = "0/3 nodes are available: 1 node(s) had taints, 2";
+        let end = "Insufficient memory";
+        assert_eq!(
+            pod_message("prodmq-0", &format!("{start} {end}"), 80),
+            format!("{start}\n{:30}{end}", "")
+        );
     }
 }

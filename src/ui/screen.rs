@@ -1,4 +1,4 @@
-//! What the terminal behind an output stream can do: its size, colours, and drawing a page again.
+//! Terminal capabilities of an output stream: size, color support and redrawing.
 
 use std::io::{Write as _, stderr, stdout};
 
@@ -18,8 +18,8 @@ pub(crate) enum Stream {
 }
 
 impl Stream {
-    /// Returns columns and rows. A pipe has no size, and neither has the terminal of a program such
-    /// as `expect`.
+    /// Returns columns and rows. Pipes have no size, and neither do the pseudo-terminals of
+    /// programs like `expect`.
     fn size(self) -> Option<(usize, usize)> {
         let (width, height) = match self {
             Self::Stdout => terminal_size_of(stdout()),
@@ -32,7 +32,7 @@ impl Stream {
         self.size().map(|(width, _)| width)
     }
 
-    /// Returns whether the stream leads to a terminal that a person sees.
+    /// Whether the stream is a terminal that someone is looking at.
     pub(crate) fn is_screen(self) -> bool {
         self.size().is_some()
     }
@@ -53,18 +53,17 @@ impl Stream {
     }
 }
 
-/// Moves the content of the screen into the terminal's history, so that `redraw` overwrites
-/// nothing.
+/// Pushes the screen's contents into the scrollback, so that `redraw` doesn't overwrite them.
 pub(crate) fn scroll_away() {
     let height = Stream::Stdout.size().map_or(0, |(_, height)| height);
     write!(stdout(), "{}", "\n".repeat(height)).ok();
 }
 
-/// Replaces the content of the screen with a page and a footer. If the page is too long, its end is
-/// left out. Returns false if the terminal is gone.
+/// Replaces the screen's contents with a page and a footer, truncating the page if it's too long.
+/// Returns false if the terminal is gone.
 pub(crate) fn redraw(page: &Page, footer: &str) -> bool {
     const HOME_AND_ERASE: &str = "\x1b[H\x1b[J";
-    /// The note about lines that are left out, the footer, and the cursor.
+    /// For the truncation notice, the footer and the cursor.
     const RESERVED_ROWS: usize = 3;
 
     let Some((width, height)) = Stream::Stdout.size() else { return false };
@@ -84,13 +83,13 @@ pub(crate) fn redraw(page: &Page, footer: &str) -> bool {
     stdout().write_all(format!("{HOME_AND_ERASE}{visible}\n{footer}\n").as_bytes()).is_ok()
 }
 
-/// A page on standard error that stands in for a result, until it is dropped.
+/// A placeholder for a result, shown on stderr until it's dropped.
 pub(crate) struct InterimPage {
     rows: usize,
 }
 
 impl InterimPage {
-    /// Shows nothing unless the terminal can erase the page again.
+    /// Shows nothing unless the page can be erased later.
     pub(crate) fn show(page: &Page) -> Option<Self> {
         let (width, height) = Stream::Stderr.size().filter(|_| spinner::is_enabled())?;
         let text = Stream::Stderr.format(page);

@@ -1,4 +1,4 @@
-//! Shows a sign of life while helm or kubectl takes longer than half a second.
+//! Shows a spinner when helm or kubectl takes longer than half a second.
 
 use std::io::{Write as _, stderr};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,7 +11,7 @@ const FRAMES: &str = "⠋⠙⠹⠸⠼⠴⠦⠧⠇⠏";
 
 static ENABLED: AtomicBool = AtomicBool::new(false);
 static IS_DRAWN: Mutex<bool> = Mutex::new(false);
-/// Of several parallel calls, only the one that holds this lock draws.
+/// When calls run in parallel, only the one holding this lock draws.
 static TURN: Mutex<()> = Mutex::new(());
 
 /// Turns the spinner on or off, and returns whether it was on.
@@ -23,8 +23,8 @@ pub(super) fn is_enabled() -> bool {
     ENABLED.load(Ordering::SeqCst)
 }
 
-/// Shows the spinner as long as a program runs. `runs_after` waits until the program ends or has
-/// run for the given time. If the spinner is off, this function returns at once.
+/// Shows the spinner while a program is running. `runs_after` blocks until the program exits or has
+/// run for the given time. Returns immediately if the spinner is off.
 pub(crate) fn show_while(program: &str, runs_after: &dyn Fn(Duration) -> bool) {
     let mut elapsed = DELAY;
     let mut turn = None;
@@ -37,7 +37,7 @@ pub(crate) fn show_while(program: &str, runs_after: &dyn Fn(Duration) -> bool) {
         if turn.is_some() {
             let mut is_drawn = erase();
             *is_drawn =
-                write!(stderr(), "{frame} waiting for {program}, {} s", elapsed.as_secs()).is_ok();
+                write!(stderr(), "{frame} Waiting for {program} ({}s)", elapsed.as_secs()).is_ok();
         }
         elapsed += TICK;
     }
@@ -47,7 +47,7 @@ pub(crate) fn show_while(program: &str, runs_after: &dyn Fn(Duration) -> bool) {
     }
 }
 
-/// Erases the spinner. It stays away until the result is dropped.
+/// Erases the spinner, and keeps it hidden until the guard is dropped.
 pub(super) fn erase() -> MutexGuard<'static, bool> {
     let mut is_drawn = IS_DRAWN.lock().unwrap_or_else(PoisonError::into_inner);
     if std::mem::take(&mut *is_drawn) {

@@ -1,11 +1,10 @@
-//! End to end: real Helm 3 and Helm 4, real kubectl, real RabbitMQ and real clients, on a real
-//! cluster.
+//! End-to-end tests with real Helm 3 and 4, kubectl, RabbitMQ and clients, on a real cluster.
 //!
-//! The suite shows each mechanism once. Chart family, version of RabbitMQ, version of Helm and the
-//! operator vary from test to test, instead of repeating a test for each of them. The transcripts
-//! in `tests/it` have every refusal and every kill point.
+//! The suite exercises each mechanism once. Rather than repeating every test for each chart family,
+//! RabbitMQ version, Helm version and the operator, it varies them from test to test. The
+//! transcripts in `tests/it` cover every refusal and kill point.
 //!
-//! The arguments are those of any Rust test: `cargo test --test e2e -- drill::` runs one folder,
+//! It takes the usual Rust test arguments: `cargo test --test e2e -- drill::` runs one directory,
 //! and `--include-ignored` adds the long tests. `harness/environment.rs` lists the variables.
 
 #![allow(
@@ -14,7 +13,7 @@
     clippy::panic,
     clippy::print_stdout,
     clippy::unwrap_used,
-    reason = "a test may do what the product must not, and ends by a panic that says why"
+    reason = "tests are exempt from the production rules, and fail by panicking"
 )]
 
 mod applications;

@@ -165,7 +165,7 @@ a_read_cannot_fill_the_memory_test_() ->
     Heap = fun() -> hold(lists:seq(1, 3000000)) end,
     Binaries = fun() -> hold([ binary:copy(<<0>>, 1 bsl 20) || _ <- lists:seq(1, 40) ]) end,
     Children = fun() -> hold([ spawn(fun() -> hold(binary:copy(<<0>>, 10 bsl 20)) end) || _ <- lists:seq(1, 4) ]) end,
-    Failure = {failed, <<"stopped to protect the broker: the request needs more than 32Mi of its memory">>},
+    Failure = {failed, <<"stopped to protect the broker: the request needed more than 32Mi of memory">>},
     [ ?_assertEqual(Failure, limited(Work, #{})) || Work <- [Heap, Binaries, Children] ].
 
 
@@ -177,7 +177,7 @@ binaries_that_the_broker_had_before_do_not_count_test() ->
 a_read_ends_at_its_time_limit_with_all_its_processes_test() ->
     Test = self(),
     Work = fun() -> spawn(fun() -> Test ! {grandchild, spawn(timer, sleep, [infinity])} end), hold(ok) end,
-    ?assertMatch({failed, <<"stopped to protect the broker: the request takes", _/binary>>}, limited(Work, #{seconds => 0.5})),
+    ?assertMatch({failed, <<"stopped to protect the broker: the request took", _/binary>>}, limited(Work, #{seconds => 0.5})),
     receive
         {grandchild, Pid} -> ?assertNot(is_process_alive(Pid))
     end.
@@ -186,7 +186,7 @@ a_read_ends_at_its_time_limit_with_all_its_processes_test() ->
 a_read_ends_with_its_lifeline_and_no_call_begins_without_one_test() ->
     Cat = open_port({spawn, "cat"}, []),
     {os_pid, Lifeline} = erlang:port_info(Cat, os_pid),
-    Failure = {failed, <<"stopped because mqctl is no longer waiting for the answer">>},
+    Failure = {failed, <<"stopped because mqctl is no longer waiting for the response">>},
     ?assertEqual(Failure, limited(fun() -> hold(port_close(Cat)) end, #{lifeline => Lifeline})),
     ?assertEqual(Failure, limited(fun() -> changed end, #{lifeline => Lifeline, kind => change})).
 

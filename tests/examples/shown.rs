@@ -1,6 +1,5 @@
-//! The pages of the documentation: their commands, and the output that they show, compared with
-//! what a person at a terminal sees. For the fast tests, with stand-ins, and for those on a
-//! cluster.
+//! Extracts the commands from the docs, and compares the documented output with what a user sees in
+//! a terminal. Used by both the fast tests and the end-to-end tests.
 
 use std::path::Path;
 use std::process::Command;
@@ -10,18 +9,18 @@ use rexpect::process::WaitStatus;
 
 use crate::program;
 
-/// The context and the home that the pages show; namespace and release are the defaults.
+/// The context and home directory shown in the docs. The namespace and release are the defaults.
 pub(crate) const CONTEXT: &str = "dev";
 pub(crate) const HOME: &str = "/home/you";
 
-/// A line that stands for lines left out.
+/// Stands in for omitted lines.
 const LEFT_OUT: &str = "...";
 
-/// Lines and columns of the terminal: nothing scrolls away, and the bars are drawn for this width
-/// where none is told.
+/// The terminal's rows and columns. It's tall enough that nothing scrolls off, and has the default
+/// width for progress bars.
 const SCREEN: (u16, u16) = (2000, 80);
 
-/// A command and what the page shows of its output.
+/// A command and its documented output.
 pub(crate) struct Stop {
     pub(crate) command: String,
     pub(crate) shown: Vec<String>,
@@ -34,11 +33,11 @@ pub(crate) fn stops() -> Vec<Stop> {
     stops
 }
 
-/// A page for people, with commands in it.
+/// A documentation page that contains commands.
 pub(crate) struct Page(pub(crate) String);
 
 impl Page {
-    /// One of the repository.
+    /// `file` is relative to the repository root.
     pub(crate) fn read(file: &str) -> Self {
         let path = Path::new(program::REPOSITORY).join(file);
         Self(std::fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display())))
@@ -49,14 +48,14 @@ impl Page {
         Self(Self::read("docs/from-a-makefile.md").0 + &Self::read("docs/from-a-runbook.md").0)
     }
 
-    /// What is inside the fenced blocks of a language.
+    /// The contents of each fenced block in this language.
     pub(crate) fn blocks<'a>(&'a self, language: &'a str) -> impl Iterator<Item = &'a str> {
         let inside =
             self.0.split("\n```").skip(1).step_by(2).filter_map(|block| block.split_once('\n'));
         inside.filter(move |(word, _)| *word == language).map(|(_, text)| text)
     }
 
-    /// All of them, in order: the lines with a `$`, and what is below each.
+    /// Every line that starts with `$`, in order, along with the output below it.
     pub(crate) fn stops(&self) -> Vec<Stop> {
         let mut stops: Vec<Stop> = Vec::new();
         for line in self.blocks("console").flat_map(str::lines) {
@@ -73,15 +72,15 @@ impl Page {
 }
 
 impl Stop {
-    /// It is refused, as the page shows.
+    /// Whether the page shows the command being refused.
     pub(crate) fn is_refused(&self) -> bool {
         self.shown.iter().any(|line| line.starts_with("error: "))
     }
 
-    /// Runs a shell with the command to its end at a terminal: all that is on the screen then, and
-    /// the exit code.
-    pub(crate) fn at_terminal(&self, shell: Command, patience: Duration) -> (String, i32) {
-        let limit = u64::try_from(patience.as_millis()).ok();
+    /// Runs the command to completion in a terminal. Returns the final screen contents and the exit
+    /// code.
+    pub(crate) fn at_terminal(&self, shell: Command, max_wait: Duration) -> (String, i32) {
+        let limit = u64::try_from(max_wait.as_millis()).ok();
         let mut session = rexpect::session::spawn_command(shell, limit).unwrap();
         let read = session.exp_eof().unwrap_or_else(|error| panic!("`{}`: {error}", self.command));
         let mut terminal = vt100::Parser::new(SCREEN.0, SCREEN.1, 0);
@@ -94,8 +93,8 @@ impl Stop {
         }
     }
 
-    /// What is shown was seen: its lines together and in this order, and only where a `...` stands
-    /// there are others.
+    /// Checks that the documented lines appear consecutively and in order. Other lines are only
+    /// allowed where the page has `...`.
     #[track_caller]
     pub(crate) fn assert_shown(&self, seen: &str) {
         let steady = |lines: &mut dyn Iterator<Item = &str>| -> Vec<String> {
@@ -117,7 +116,7 @@ impl Stop {
     }
 }
 
-/// A line without the widths of its columns, and with a word for what differs from run to run.
+/// Collapses column padding, and substitutes placeholders for anything that varies between runs.
 fn steady(line: &str) -> String {
     let mut words: Vec<&str> = Vec::new();
     for word in line.split_whitespace() {
@@ -128,6 +127,10 @@ fn steady(line: &str) -> String {
             words.pop();
         }
         words.push(if is_time { "TIME" } else { word });
+    }
+    // A step shows its duration only if it took at least a second.
+    if matches!(words[..], ["✓", .., "TIME"]) {
+        words.pop();
     }
     words.join(" ")
 }

@@ -1,4 +1,4 @@
-//! The journal, which anyone who may write a ConfigMap can forge.
+//! The journal, which anyone who can write a ConfigMap can forge.
 
 use mqctl::kube::target::Target;
 use mqctl::live::journal::StoredJournal;

@@ -1,17 +1,16 @@
-//! Made-up input for everything that mqctl reads from outside: profiles, logs, backup manifests,
-//! and the JSON of kubectl, helm and brokers.
+//! Fuzzes everything that mqctl reads from outside: profiles, logs, backup manifests, and JSON from
+//! kubectl, Helm and the brokers. Build and run it with `tests/fuzz INPUTS`.
 //!
-//! `tests/fuzz INPUTS` builds and runs it. Each reader gets mutations of real texts: of their
-//! bytes, their lines and words, or their JSON values. Nothing may panic, take more than a second,
-//! or give an answer that contradicts itself. What does is written to a file, which belongs into
-//! `tests/fuzzing/corpus/READER`: all of those are read first.
+//! Each reader gets real samples with mutated bytes, lines, words or JSON values. It must not
+//! panic, take more than a second, or return an inconsistent result. A failing input is written to
+//! a file. Add that file to `tests/fuzzing/corpus/READER`, which is replayed first on every run.
 
 #![allow(
     clippy::disallowed_methods,
     clippy::panic,
     clippy::print_stdout,
     clippy::unwrap_used,
-    reason = "a test may do what the product must not, and ends by a panic that says why"
+    reason = "tests are exempt from the production rules, and fail by panicking"
 )]
 
 mod journal;
@@ -31,21 +30,21 @@ use readers::{READERS, Reader};
 
 const HERE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fuzzing");
 
-/// More than any real input takes, also on a machine with other work to do.
+/// Longer than any real input takes, even on a busy machine.
 const SLOW: Duration = Duration::from_secs(1);
 
-/// Inputs that a thread makes before it looks whether enough were made.
+/// How many inputs a thread generates before checking whether it's done.
 const BATCH: usize = 100;
 
 fn main() -> ExitCode {
     let argument = std::env::args().nth(1).unwrap_or_else(|| "30000".to_owned());
     let Ok(inputs) = argument.replace(['_', ','], "").parse::<usize>() else {
-        println!("`{argument}` is no number of inputs");
+        println!("`{argument}` is not a valid number of inputs");
         return ExitCode::from(64);
     };
     let seed = std::env::var("MQCTL_FUZZ_SEED").ok().and_then(|text| text.parse().ok());
     let seed = seed.unwrap_or_else(|| fastrand::u64(..));
-    println!("MQCTL_FUZZ_SEED={seed} makes the same inputs again");
+    println!("MQCTL_FUZZ_SEED={seed} reproduces these inputs");
     std::panic::set_hook(Box::new(|_| {}));
     let good = READERS
         .iter()
@@ -73,7 +72,8 @@ impl Run {
         Self { reader, inputs, seed, seeds: seeds(reader), made, accepted, broken, found }
     }
 
-    /// Reads the corpus, then what is made up; says how many, how fast, and what was found.
+    /// Runs the corpus, then the generated inputs, and reports the count, the speed and any
+    /// failures.
     fn passes(&self) -> bool {
         self.seeds.iter().for_each(|input| self.read(input));
         let begun = Instant::now();
@@ -86,7 +86,7 @@ impl Run {
         let (made, seconds) = (self.made.load(Ordering::SeqCst), begun.elapsed().as_secs_f64());
         let name = self.reader.name;
         let percent = self.accepted.load(Ordering::SeqCst) * 100 / (made + self.seeds.len()).max(1);
-        #[expect(clippy::cast_precision_loss, reason = "a figure for people")]
+        #[expect(clippy::cast_precision_loss, reason = "only used for display")]
         let speed = made as f64 / seconds.max(0.001);
         println!(
             "{name:<9} {made:>9} inputs in {seconds:>6.1} s on {threads} threads: {speed:>7.0}/s, {percent} % accepted"
@@ -95,7 +95,7 @@ impl Run {
     }
 
     fn work(&self, number: usize) {
-        // Each thread makes others, and the same ones in the next run with this seed.
+        // Each thread generates different inputs, reproducibly for a given seed.
         let number = u64::try_from(number).unwrap_or_default();
         let mut mutator =
             Mutator::new(self.seed.wrapping_add(number), &self.seeds, self.reader.words);
@@ -115,7 +115,7 @@ impl Run {
         let complaint = match read {
             Ok(accepted) => {
                 self.accepted.fetch_add(usize::from(accepted), Ordering::Relaxed);
-                // Twice, as a busy machine may take any thread its time once.
+                // Measure twice, because a busy machine can stall any thread once.
                 let slow = begun.elapsed() > SLOW && self.is_slow(input);
                 slow.then(|| format!("takes more than {} s", SLOW.as_secs()))
             }
@@ -137,9 +137,9 @@ impl Run {
     fn report(&self) -> bool {
         let found = self.found.lock().unwrap();
         for (number, (complaint, input)) in found.iter().enumerate() {
-            let folder = Path::new(HERE).join("../../target/fuzz-found");
-            std::fs::create_dir_all(&folder).unwrap();
-            let file = folder.join(format!("{}-{number}", self.reader.name));
+            let dir = Path::new(HERE).join("../../target/fuzz-found");
+            std::fs::create_dir_all(&dir).unwrap();
+            let file = dir.join(format!("{}-{number}", self.reader.name));
             std::fs::write(&file, input).unwrap();
             println!("  {complaint}\n    {}", file.display());
         }
@@ -152,11 +152,11 @@ fn words(panic: &(dyn std::any::Any + Send)) -> String {
     text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned())).unwrap_or_default()
 }
 
-/// The reader's own texts, and everything that once broke it.
+/// The reader's own samples, plus every input that ever broke it.
 fn seeds(reader: &Reader) -> Vec<Vec<u8>> {
-    let folder = Path::new(HERE).join("corpus").join(reader.name);
+    let dir = Path::new(HERE).join("corpus").join(reader.name);
     let mut files: Vec<PathBuf> =
-        std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+        std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
     files.sort();
     let corpus = files.iter().map(|file| std::fs::read(file).unwrap());
     reader.texts.iter().map(|text| text.as_bytes().to_vec()).chain(corpus).collect()

@@ -1,10 +1,10 @@
-//! Makes inputs out of others: a real text with a few changes gets further into a reader than noise
-//! does.
+//! Generates inputs by mutation. A real sample with a few changes gets further into a reader than
+//! noise does.
 
 use fastrand::Rng;
 use serde_json::{Value, json};
 
-/// Inputs beyond this are cut: what matters is found in small ones, and they are faster.
+/// Longer inputs are truncated. Small ones find the bugs that matter, and run faster.
 const LONGEST: usize = 4096;
 
 pub(crate) struct Mutator<'a> {
@@ -18,7 +18,7 @@ impl<'a> Mutator<'a> {
         Self { random: Rng::with_seed(seed), seeds, words }
     }
 
-    /// One seed, changed one to six times.
+    /// Returns a seed with one to six mutations.
     pub(crate) fn next(&mut self) -> Vec<u8> {
         let mut input = self.seed().to_vec();
         for _ in 0..self.random.usize(1..=6) {
@@ -41,12 +41,12 @@ impl<'a> Mutator<'a> {
         self.words[self.random.usize(..self.words.len())]
     }
 
-    /// A place, also the one behind the end.
+    /// A random index, possibly one past the end.
     fn place(&mut self, length: usize) -> usize {
         self.random.usize(..=length)
     }
 
-    /// Flips, inserts, cuts: also what is no UTF-8.
+    /// Flips, inserts or removes bytes, which may produce invalid UTF-8.
     fn bytes(&mut self, input: &mut Vec<u8>) {
         let at = self.place(input.len());
         match self.random.u8(..4) {
@@ -60,7 +60,7 @@ impl<'a> Mutator<'a> {
         }
     }
 
-    /// A word of the language somewhere, or in the place of what stands between two blanks.
+    /// Inserts one of the reader's keywords, or replaces a word with it.
     fn words(&mut self, input: &mut Vec<u8>) {
         let at = self.place(input.len());
         let blank = |byte: &u8| byte.is_ascii_whitespace();
@@ -70,7 +70,7 @@ impl<'a> Mutator<'a> {
         input.splice(at..end, word.bytes());
     }
 
-    /// A line twice, elsewhere, indented, gone, or from another text.
+    /// Duplicates, moves, indents or deletes a line, or splices one in from another sample.
     fn lines(&mut self, input: &mut Vec<u8>) {
         let mut lines: Vec<Vec<u8>> =
             input.split_inclusive(|&byte| byte == b'\n').map(<[u8]>::to_vec).collect();
@@ -94,7 +94,7 @@ impl<'a> Mutator<'a> {
         *input = lines.concat();
     }
 
-    /// Another value somewhere in a JSON text; other texts stay as they are.
+    /// Replaces a value somewhere in a JSON document. Other input is left alone.
     fn values(&mut self, input: &mut Vec<u8>) {
         let Ok(mut json) = serde_json::from_slice::<Value>(input) else { return };
         let mut left = self.random.usize(..count(&json));
@@ -113,7 +113,7 @@ impl<'a> Mutator<'a> {
     }
 }
 
-/// Itself and all values below.
+/// Counts this value and everything nested in it.
 fn count(value: &Value) -> usize {
     1 + match value {
         Value::Array(list) => list.iter().map(count).sum::<usize>(),
@@ -122,7 +122,7 @@ fn count(value: &Value) -> usize {
     }
 }
 
-/// The value with this number, in the order of `count`.
+/// Replaces the value at this index, in the order that `count` visits them.
 fn replace(value: &mut Value, left: &mut usize, other: Value) -> Option<Value> {
     if *left == 0 {
         *value = other;

@@ -1,4 +1,4 @@
-//! What is read, from which texts the made-up ones are made, and what must hold of every answer.
+//! The fuzz targets, their seed inputs and the invariants that every result must satisfy.
 
 use std::path::Path;
 
@@ -13,13 +13,13 @@ use crate::{journal, untrusted};
 
 pub(crate) struct Reader {
     pub(crate) name: &'static str,
-    /// Real texts.
+    /// Real samples.
     pub(crate) texts: &'static [&'static str],
-    /// Words of its language, and those that break readers.
+    /// The format's keywords, plus strings that tend to break parsers.
     pub(crate) words: &'static [&'static str],
-    /// Gets one input of so many.
+    /// The reader gets one out of this many inputs.
     pub(crate) share: usize,
-    /// Reads an input, panics where the answer contradicts itself, and says whether it was taken.
+    /// Parses an input and returns whether it was accepted. Panics if the result is inconsistent.
     pub(crate) read: fn(&[u8]) -> bool,
 }
 
@@ -148,7 +148,7 @@ fn read_profile(input: &[u8]) -> bool {
         }
         Err(error) => {
             let (shown, hint) = (error.to_string(), error.hint());
-            assert!(!error.mistakes.is_empty() && !hint.is_empty(), "refused for nothing");
+            assert!(!error.errors.is_empty() && !hint.is_empty(), "no reason or hint");
             let obeyed = shown.chars().find(|c| c.is_control() && *c != '\n');
             assert!(obeyed.is_none(), "a terminal would obey {obeyed:?}");
             false
@@ -186,8 +186,8 @@ const LOG_WORDS: [&str; 18] = [
     "Starting RabbitMQ ",
 ];
 
-/// As `logs` reads it, line by line with a restart in the middle, and as a wait reads it, all at
-/// once.
+/// Reads the log line by line with a restart in the middle, like `logs`, and in one piece, like a
+/// wait.
 fn read_log(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
     let view = LogFilter { level: None, json: input.len().is_multiple_of(2), secrets: Vec::new() };
@@ -244,7 +244,7 @@ const ANSWER_WORDS: [&str; 22] = [
     "[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[",
 ];
 
-/// As each of the readers of JSON would.
+/// Feeds the input to each of the JSON readers.
 fn read_answer(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
     let reply = |stdout: String| CommandOutput {

@@ -1,4 +1,4 @@
-//! The readers of what an attacker writes: the objects of a namespace, and a backup's manifest.
+//! Readers for attacker-controlled input: a namespace's objects and a backup's manifest.
 
 use std::path::{Component, Path};
 
@@ -31,13 +31,13 @@ pub(crate) const WORDS: [&str; 20] = [
     "\"replicas\"",
 ];
 
-/// Whether the name is safe as an argument, and in a script without quotes.
+/// Whether the name is safe both as an argument and unquoted in a script.
 fn is_plain(name: &str) -> bool {
     name.starts_with(|c: char| c.is_ascii_alphanumeric())
         && name.chars().all(|c| c.is_ascii_alphanumeric() || "-._@".contains(c))
 }
 
-/// Takes the objects for the answer to each read of a discovery.
+/// Uses the objects as the response to every read during discovery.
 pub(crate) fn read_workloads(input: &[u8]) -> bool {
     let reply = CommandOutput {
         code: Some(0),
@@ -81,8 +81,8 @@ pub(crate) fn read_manifest(input: &[u8]) -> bool {
     for copy in copies {
         assert!(is_plain(&text(&copy["pod"])) && is_plain(&text(&copy["node"])), "{copy}");
 
-        let stale = copy["staleFolders"].as_array().unwrap();
-        for path in stale.iter().chain([&copy["folder"], &copy["flagsFile"]]).map(text) {
+        let stale = copy["staleDirs"].as_array().unwrap();
+        for path in stale.iter().chain([&copy["dir"], &copy["flagsFile"]]).map(text) {
             let path = Path::new(&path);
             let leads_up = path.components().any(|part| part == Component::ParentDir);
             assert!(

@@ -1,22 +1,22 @@
-//! Runs the real binary with fake versions of helm and kubectl. All tests are one binary, which
-//! links only once.
+//! Runs the real binary against a fake helm and kubectl. All tests share one binary, so there's
+//! only one link step.
 #![allow(
     clippy::disallowed_methods,
-    reason = "tests are at their own doors: they make files and start the program"
+    reason = "tests do their own I/O: they create files and run the binary"
 )]
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::panic,
-    reason = "a test fails by panicking"
+    reason = "tests fail by panicking"
 )]
-#![allow(clippy::too_many_lines, reason = "an inline transcript is as long as its story")]
+#![allow(clippy::too_many_lines, reason = "inline snapshots can be long")]
 #![allow(
     clippy::needless_for_each,
-    reason = "a short list of names reads better in front of what is done with them"
+    reason = "`for_each` reads better than a loop for a short list of names"
 )]
-#![allow(clippy::print_stdout, reason = "figures are for those who run the tests with --nocapture")]
-#![allow(unreachable_pub, reason = "a test binary has no outside")]
+#![allow(clippy::print_stdout, reason = "measurements are shown with --nocapture")]
+#![allow(unreachable_pub, reason = "a test binary has no public API")]
 
 mod applications;
 mod backup;

@@ -106,7 +106,7 @@ fn call_function(
             cluster.start_all_brokers();
             ok
         }
-        "mqctl_cluster:await_dispensable"
+        "mqctl_cluster:await_safe_to_stop"
         | "mqctl_cluster:register_projections"
         | "mqctl_cluster:require_forgotten"
         | "mqctl_cluster:shrink_quorum_queues"
@@ -125,8 +125,8 @@ fn call_function(
     }))
 }
 
-/// The file `answer.POD`. The placeholders `COOKIE` and `LOGIN` stand for what follows from the
-/// broker's credentials.
+/// Reads `answer.POD`, filling in the `COOKIE` and `LOGIN` placeholders based on the broker's
+/// credentials.
 fn status(cluster: &Cluster, pod: &str, input: &Value) -> Result<Value, Reply> {
     if !cluster.has(&format!("pod.{pod}")) {
         return Err(Reply::failure(format!(
@@ -154,7 +154,8 @@ fn status(cluster: &Cluster, pod: &str, input: &Value) -> Result<Value, Reply> {
     Ok(status)
 }
 
-/// The file `traffic.POD`, or else no clients. The status of a broker has its habits too.
+/// Reads `traffic.POD`. Without that file, there are no clients, and the habits come from the
+/// broker's status.
 fn traffic(cluster: &Cluster, pod: &str) -> Value {
     cluster.json(&format!("traffic.{pod}")).unwrap_or_else(|| {
         let mut habits = json!({"settings": {}, "plugins": []});
@@ -168,8 +169,8 @@ fn traffic(cluster: &Cluster, pod: &str) -> Value {
     })
 }
 
-/// As base64: from the file `runs-with`, where a test has written what the brokers have, or else
-/// from the Secret.
+/// Returns a base64-encoded credential from the `runs-with` file if the test wrote one, and
+/// otherwise from the Secret.
 fn credential(cluster: &Cluster, key: &str) -> Option<String> {
     let of_brokers =
         cluster.json("runs-with").and_then(|file| file[key].as_str().map(str::to_owned));
@@ -182,7 +183,7 @@ fn credential(cluster: &Cluster, key: &str) -> Option<String> {
     })
 }
 
-/// Each pod has a broker that answers, and no queue lacks anything. There are 37 queues with 1204
+/// Every pod has a responsive broker, and all queues are healthy. There are 37 queues with 1204
 /// messages to count.
 fn queues(cluster: &Cluster, with_counts: bool) -> Value {
     let brokers: Vec<String> =
@@ -216,13 +217,13 @@ fn contents(cluster: &Cluster, release: &str) -> Value {
     json!({"brokers": brokers, "vhosts": ["/"], "groups": [group], "activity": []})
 }
 
-/// The new release of a migration exports what it has imported.
+/// A migration's new release exports whatever it imported.
 fn definitions(cluster: &Cluster, release: &str) -> Value {
     let file = if release == "prodmq-next" { "imported.json" } else { "definitions.json" };
     cluster.json(file).unwrap_or_else(|| json!({"users": [{"name": "user"}]}))
 }
 
-/// The files `RELEASE.STAGE` are the inventories after a stage.
+/// Each `RELEASE.STAGE` file holds the inventory after that stage.
 fn advance_migration(cluster: &Cluster, stage: &str) {
     for release in ["prodmq", "prodmq-next"] {
         if let Some(inventory) = cluster.text(&format!("{release}.{stage}")) {
@@ -231,7 +232,7 @@ fn advance_migration(cluster: &Cluster, stage: &str) {
     }
 }
 
-/// If the script writes the file of feature flags, the probe finds these from now on.
+/// If the script writes the feature flags file, the probe reports those flags from then on.
 pub(crate) fn write_feature_flags(cluster: &Cluster, pod: &str, script: &str) {
     let Some((flags, _)) =
         script.split_once("<<'FLAGS'").and_then(|(_, rest)| rest.split_once("FLAGS"))

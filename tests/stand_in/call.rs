@@ -1,4 +1,4 @@
-//! One start of the stand-in.
+//! One invocation of the stand-in.
 
 use std::fs;
 use std::io::{IsTerminal as _, Read as _};
@@ -8,11 +8,11 @@ use flate2::read::GzDecoder;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// Subcommands of helm, kubectl and git that change nothing.
+/// Read-only helm, kubectl and git subcommands.
 const READING_VERBS: [&str; 9] =
     ["list", "status", "history", "get", "logs", "version", "ls-files", "template", "show"];
 
-/// Functions in a broker that change nothing. Any other counts as a change.
+/// Read-only broker functions. Any other function counts as a change.
 const READING_FUNCTIONS: &[&str] = &[
     "mqctl_traffic:sample",
     "mqctl_backup:describe",
@@ -33,7 +33,7 @@ const READING_FUNCTIONS: &[&str] = &[
     "mqctl_definitions:export",
     "mqctl_migration:inventory",
     "mqctl_cluster:evidence",
-    "mqctl_cluster:await_dispensable",
+    "mqctl_cluster:await_safe_to_stop",
     "mqctl_cluster:require_forgotten",
 ];
 
@@ -41,7 +41,7 @@ const READING_FUNCTIONS: &[&str] = &[
 pub struct Call {
     pub program: String,
     pub args: Vec<String>,
-    /// For a function in a broker, only its input, as JSON.
+    /// For a broker function, this is just its input, as JSON.
     pub stdin: String,
 }
 
@@ -50,7 +50,7 @@ impl Call {
         let mut args = std::env::args();
         let program = args.next().unwrap().rsplit('/').next().unwrap().to_owned();
 
-        // A command from the documentation runs at a terminal, whose input never ends.
+        // Commands from the docs run in a terminal, where stdin never reaches EOF.
         let stdin = if std::io::stdin().is_terminal() { String::new() } else { read_input() };
 
         let mut call =
@@ -61,7 +61,7 @@ impl Call {
         call
     }
 
-    /// A link appears whole or not at all, and only under a number that is free.
+    /// Uses a hard link, which is atomic and fails if the number is already taken.
     pub(crate) fn record(&self, world: &Path) {
         let draft = world.join(format!("call-{}", std::process::id()));
         fs::write(&draft, serde_json::to_vec(self).unwrap()).unwrap();
@@ -75,8 +75,8 @@ impl Call {
         format!("{} {}", self.program, self.args.join(" "))
     }
 
-    /// Whether the pattern fits `PROGRAM ARGUMENTS`, or `PROGRAM ARGUMENTS < INPUT`. `*` stands for
-    /// any text.
+    /// Whether the pattern matches `PROGRAM ARGUMENTS` or `PROGRAM ARGUMENTS < INPUT`. `*` matches
+    /// anything.
     pub fn fits(&self, pattern: &str) -> bool {
         let pattern = wildmatch::WildMatch::new(pattern);
         pattern.matches(&self.line())
@@ -168,13 +168,13 @@ impl Call {
             || (self.fits("* json configmap/*-mqctl-journal") && self.words().len() == 5)
     }
 
-    /// Whether the call is a change of a plan.
+    /// Whether the call is one of a plan's changes.
     pub fn is_change(&self) -> bool {
         !self.is_read() && !self.is_lease_call() && !self.is_journal_call()
     }
 }
 
-/// After the last line of a script that calls a broker, mqctl leaves the input open.
+/// mqctl leaves stdin open after the last line of a script that calls a broker.
 fn read_input() -> String {
     let mut input = String::new();
     while !input.ends_with("\nwhile_mqctl_waits main\n") {
@@ -185,7 +185,8 @@ fn read_input() -> String {
     input
 }
 
-/// The input is the last Erlang binary of the script: gzip, in segments such as `16#1f8b:16`.
+/// The input is the script's last Erlang binary, gzipped and written as segments such as
+/// `16#1f8b:16`.
 fn unpack_input(script: &str) -> String {
     let (_, binary) = script.rsplit_once("<<").unwrap();
     let digits = binary.split(',').map(|segment| segment.split(['#', ':']).nth(1).unwrap());

@@ -1,4 +1,4 @@
-//! The objects and other files of the cluster.
+//! The cluster's objects and other files.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-/// An object of Kubernetes. Tests leave out whatever they do not need.
+/// A Kubernetes object. Tests omit whatever they don't need.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Object {
@@ -41,19 +41,19 @@ pub(crate) struct Metadata {
 }
 
 impl Object {
-    /// The items of a List, or the one object.
+    /// The items of a List, or the object itself.
     pub(crate) fn all_in(mut input: Value) -> Vec<Self> {
         let items = input.get_mut("items").map(Value::take);
         serde_json::from_value(items.unwrap_or_else(|| Value::Array(vec![input])))
             .unwrap_or_default()
     }
 
-    /// The name of its file, such as `pod.prodmq-0`.
+    /// Its file name, such as `pod.prodmq-0`.
     pub(crate) fn file(&self) -> String {
         format!("{}.{}", self.kind.to_lowercase(), self.metadata.name)
     }
 
-    /// With sorted keys, as tests write objects.
+    /// Sorts the keys, to match how tests write objects.
     pub(crate) fn json(&self) -> String {
         serde_json::to_value(self).unwrap().to_string()
     }
@@ -80,9 +80,9 @@ impl Cluster {
         file.write_all(text.as_bytes()).unwrap();
     }
 
-    /// The sorted names in a folder of the world that begin with this text.
-    pub(crate) fn files_in(&self, folder: &str, prefix: &str) -> Vec<String> {
-        let entries = fs::read_dir(self.world.join(folder)).into_iter().flatten();
+    /// The sorted file names in the world's `dir` directory that start with `prefix`.
+    pub(crate) fn files_in(&self, dir: &str, prefix: &str) -> Vec<String> {
+        let entries = fs::read_dir(self.world.join(dir)).into_iter().flatten();
         let mut names: Vec<String> =
             entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
         names.retain(|name| name.starts_with(prefix));
@@ -94,7 +94,7 @@ impl Cluster {
         self.files_in("cluster", prefix)
     }
 
-    /// The file as it is. Some tests write what is no object.
+    /// The raw file contents. Some tests write files that aren't objects.
     pub(crate) fn text(&self, file: &str) -> Option<String> {
         self.in_world(&format!("cluster/{file}"))
     }
@@ -138,14 +138,14 @@ impl Cluster {
         true
     }
 
-    /// Creates a pod as the chart has it.
+    /// Creates a pod as the chart defines it.
     pub(crate) fn create_pod(&self, file: &str) {
         if let Some(pod) = self.in_world(&format!("chart/{file}")) {
             self.write(file, &pod);
         }
     }
 
-    /// Makes all pods of the chart ready, and lets their brokers answer the probe.
+    /// Makes all of the chart's pods ready, with brokers that respond to the probe.
     pub(crate) fn start_all_brokers(&self) {
         let pods = self.files_in("chart", "pod.");
         for pod in &pods {

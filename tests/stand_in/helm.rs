@@ -1,11 +1,11 @@
-//! The subcommands of helm.
+//! The helm subcommands.
 
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
 use crate::{Call, Reply};
 
-/// The objects of the built-in chart, as their kind and what follows the name of the release.
+/// The built-in chart's objects, as a kind and the suffix after the release name.
 const OBJECTS: [(&str, &str); 7] = [
     ("NetworkPolicy", ""),
     ("PodDisruptionBudget", ""),
@@ -58,12 +58,12 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
     })
 }
 
-/// `-next` if the call is about the new release of a migration, whose files end so.
+/// Returns the file suffix `-next` if the call is about a migration's new release.
 fn second_release(call: &Call) -> &'static str {
     if call.fits("*prodmq-next*") { "-next" } else { "" }
 }
 
-/// Helm installs over no object that lacks the marks of this release.
+/// Helm won't install over an object that doesn't have this release's ownership metadata.
 fn refuse_foreign_objects(cluster: &Cluster) -> Option<Reply> {
     if cluster.has("release") {
         return None;
@@ -88,8 +88,8 @@ fn refuse_foreign_objects(cluster: &Cluster) -> Option<Reply> {
     )))
 }
 
-/// Copies the files of the chart. Its brokers run the version of the tag, and its claims get the
-/// size in the values.
+/// Copies the chart's files. The brokers run the version in the tag, and the claims get the size
+/// from the values.
 fn upgrade(cluster: &Cluster, call: &Call) -> Reply {
     let values = call.input();
     let is_number = |text: &&str| text.starts_with(|first: char| first.is_ascii_digit());
@@ -119,8 +119,8 @@ fn upgrade(cluster: &Cluster, call: &Call) -> Reply {
     Reply::default()
 }
 
-/// The first text under one of these keys, at any depth. Each family has its values in other
-/// places.
+/// The first string under any of these keys, at any depth, since each family lays out its values
+/// differently.
 fn find<'a>(values: &'a Value, keys: &[&str]) -> Option<&'a str> {
     values.as_object()?.iter().find_map(|(key, value)| match value {
         Value::String(text) if keys.contains(&key.as_str()) => Some(text.as_str()),

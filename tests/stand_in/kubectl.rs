@@ -1,4 +1,4 @@
-//! The subcommands of kubectl that read and write objects.
+//! The kubectl subcommands that read and write objects.
 
 use serde_json::{Value, json};
 
@@ -8,7 +8,7 @@ use crate::{Call, Reply, broker, lease, logs};
 const VERSION: &str =
     r#"{"clientVersion":{"gitVersion":"v1.34.0"},"serverVersion":{"gitVersion":"v1.34.1"}}"#;
 
-/// What `create --dry-run=client` makes of the operator's manifest.
+/// What `create --dry-run=client` prints for the operator's manifest.
 const OPERATOR: &str = r#"{"kind":"ClusterRoleBinding","metadata":{"name":"operator"},"roleRef":{"name":"operator-role"}}
 {"kind":"Deployment","metadata":{"name":"operator"},"spec":{"template":{"spec":{"containers":[{"image":"operator:2"}]}}}}
 "#;
@@ -45,7 +45,7 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
     })
 }
 
-/// Keeps the pod template of each StatefulSet before a call can change it, as the controller does.
+/// Saves each StatefulSet's pod template before a call can change it, as the controller does.
 pub(crate) fn keep_revisions(cluster: &Cluster) {
     for set in cluster.files("statefulset.").iter().filter_map(|file| cluster.object(file)) {
         let revision = json!({
@@ -62,7 +62,7 @@ fn revisions(cluster: &Cluster) -> Reply {
     Reply::success(format!(r#"{{"items":[{}]}}"#, revisions.trim_end().replace('\n', ",")))
 }
 
-/// Objects by name, or all of some kinds, always as a List.
+/// Gets objects by name or by kind, always as a List.
 fn get(cluster: &Cluster, call: &Call, words: &[&str]) -> Reply {
     let mut files = Vec::new();
     for word in words
@@ -96,7 +96,7 @@ fn get(cluster: &Cluster, call: &Call, words: &[&str]) -> Reply {
     ))
 }
 
-/// Objects of tests have no labels, so their names tell the two releases of a migration apart.
+/// Test objects have no labels, so a migration's two releases are told apart by name.
 fn is_selected(call: &Call, file: &str) -> bool {
     if call.fits("*mqctl/old-volume-of=*") {
         return file.contains("-old-");
@@ -110,7 +110,7 @@ fn is_selected(call: &Call, file: &str) -> bool {
     }
 }
 
-/// Prints what it has created, one object after the other. Every permission is granted.
+/// Prints each object that it creates. Every permission is granted.
 fn create(cluster: &Cluster, call: &Call) -> Reply {
     let mut reply = Reply::default();
     for mut object in Object::all_in(call.input()) {
@@ -168,7 +168,7 @@ fn start_stateful_set(cluster: &Cluster, mut set: Object) {
     }
 }
 
-/// Ends the conflicts that a test has arranged, or gives an object the marks of Helm.
+/// Clears the conflicts that a test set up, or adds Helm's ownership metadata to an object.
 fn take_over_for_helm(cluster: &Cluster, applied: &Object) {
     cluster.remove("conflicts");
     cluster.change(&applied.file(), |object| {
@@ -184,14 +184,14 @@ fn run_helper_pod(cluster: &Cluster, mut pod: Object) {
         broker::write_feature_flags(cluster, &format!("prodmq-{ordinal}"), script);
     }
 
-    // The trial pod of a restore has no claim, and only has to start.
+    // A restore's trial pod has no claim, and only has to start.
     let is_trial = pod.spec["volumes"][0]["emptyDir"].is_object();
     pod.status = json!({"phase": if is_trial { "Running" } else { "Succeeded" }});
     cluster.store(&pod);
 }
 
-/// The Service gets the address in the file `balancer` and the port in `nodeport`, where a test has
-/// written them.
+/// The Service gets its address from the `balancer` file and its port from `nodeport`, if the test
+/// wrote them.
 fn expose(cluster: &Cluster, mut service: Object) {
     if let Some(address) = cluster.in_world("balancer") {
         service.status = json!({"loadBalancer": {"ingress": [{"ip": address.trim()}]}});
@@ -204,7 +204,7 @@ fn expose(cluster: &Cluster, mut service: Object) {
     cluster.store(&service);
 }
 
-/// What `kubectl annotate` has written belongs to another field manager, and stays.
+/// Anything that `kubectl annotate` wrote belongs to another field manager, so it's preserved.
 fn apply_secret(cluster: &Cluster, mut secret: Object) {
     const ANNOTATED: [&str; 4] =
         ["mqctl/booted-tag", "mqctl/protected", "mqctl/password-copies", "mqctl/bindings"];
@@ -244,7 +244,7 @@ fn annotate(cluster: &Cluster, words: &[&str]) -> Reply {
 }
 
 fn label(cluster: &Cluster, object: &str, labels: &[&str]) -> Reply {
-    // Tests say themselves whether the operator is paused.
+    // Tests set the operator's paused state themselves.
     if !object.starts_with("rabbitmqclusters") {
         cluster.change(&object.replacen('/', ".", 1), |object| {
             for (key, value) in labels.iter().filter_map(|label| label.split_once('=')) {
@@ -282,10 +282,10 @@ fn patch(cluster: &Cluster, call: &Call, kind: &str, names: &[&str]) -> Reply {
     Reply::default()
 }
 
-/// The ordinal and the file of each pod of a StatefulSet, in the folder `cluster` or `chart`.
-pub(crate) fn pods_of(cluster: &Cluster, folder: &str, set: &str) -> Vec<(usize, String)> {
+/// The ordinal and file of each of a StatefulSet's pods, in the `cluster` or `chart` directory.
+pub(crate) fn pods_of(cluster: &Cluster, dir: &str, set: &str) -> Vec<(usize, String)> {
     let prefix = format!("pod.{set}-");
-    let files = cluster.files_in(folder, &prefix).into_iter();
+    let files = cluster.files_in(dir, &prefix).into_iter();
     files.filter_map(|file| Some((file[prefix.len()..].parse().ok()?, file))).collect()
 }
 
@@ -326,8 +326,8 @@ fn delete(cluster: &Cluster, words: &[&str]) -> Reply {
     Reply::default()
 }
 
-/// The StatefulSet creates the pod again, unless it wants none. A broker that does not run does not
-/// answer the probe.
+/// The StatefulSet recreates the pod unless it's scaled down. A broker that isn't running doesn't
+/// respond to the probe.
 fn replace_pod(cluster: &Cluster, pod: &str) {
     let mut sets =
         cluster.files("statefulset.").into_iter().filter_map(|file| cluster.object(&file));

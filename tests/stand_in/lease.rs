@@ -1,4 +1,4 @@
-//! The Lease and the journal, whose versions the API server compares.
+//! The Lease and the journal, whose resource versions the API server checks.
 
 use crate::cluster::{Cluster, Object};
 use crate::{Call, Reply};

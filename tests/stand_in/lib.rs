@@ -1,26 +1,26 @@
-//! A stand-in for helm and kubectl, for fast tests of mqctl's logic. It is no second Kubernetes:
-//! every controller has done its work by the next call.
+//! A stand-in for helm and kubectl, for fast tests of mqctl's logic. It doesn't simulate
+//! Kubernetes: every controller has finished its work by the next call.
 //!
-//! The program is started through a link in `WORLD/bin`, and keeps all its state in that world:
+//! The program is started through a link in `WORLD/bin`, and keeps all of its state in that world:
 //!
 //! | path | content |
 //! |---|---|
-//! | `calls/N` | each [`Call`], in the order of their start |
-//! | `rules/N` | a [`Rule`] that answers instead of the cluster; the first that fits counts |
-//! | `kill/before`, `kill/after` | a pattern, or the number of a change, at which the caller is killed |
-//! | `hold` | a pattern: calls that fit wait until the file is gone |
-//! | `cluster/KIND.NAME` | one object each |
+//! | `calls/N` | each [`Call`], in the order they started |
+//! | `rules/N` | a [`Rule`] that responds instead of the cluster; the first match wins |
+//! | `kill/before`, `kill/after` | the pattern or change number at which the caller is killed |
+//! | `hold` | a pattern; matching calls block until the file is removed |
+//! | `cluster/KIND.NAME` | one object per file |
 //! | `cluster/release` | what `helm list` prints |
-//! | `cluster/answer.POD`, `probe.POD`, `log.POD`, `previous.POD` | a broker's status, what the probe finds, its logs |
+//! | `cluster/answer.POD`, `probe.POD`, `log.POD`, `previous.POD` | a broker's status, probe output and logs |
 //! | `chart/` | what `helm upgrade` puts into the cluster |
-//! | `revisions` | the pod templates that the StatefulSets have had |
-//! | `unforeseen` | the calls that the stand-in does not know |
+//! | `revisions` | the StatefulSets' pod template history |
+//! | `unforeseen` | calls that the stand-in doesn't recognize |
 
 #![expect(
     clippy::disallowed_methods,
     clippy::unwrap_used,
     clippy::missing_panics_doc,
-    reason = "a part of the tests"
+    reason = "this is test code"
 )]
 
 mod broker;
@@ -63,19 +63,19 @@ impl Reply {
     }
 }
 
-/// What a test has arranged for the calls that fit a pattern.
+/// A canned response for calls that match a pattern.
 #[derive(Serialize, Deserialize)]
 pub struct Rule {
     /// See [`Call::fits`].
     pub pattern: String,
-    /// `None` lets the cluster answer, and only half of that answer arrives.
+    /// With `None`, the cluster responds as usual but the output is cut off halfway.
     pub reply: Option<Reply>,
-    /// How many more calls the rule applies to. `None` for all.
+    /// How many more calls the rule applies to, or `None` for no limit.
     pub times: Option<usize>,
 }
 
 pub fn run() -> ExitCode {
-    // Ctrl-C at the terminal is no reason to leave a change half made.
+    // Don't let Ctrl-C leave a change half done.
     SigSet::from(Signal::SIGINT).thread_block().unwrap();
 
     let call = Call::of_this_process();
@@ -86,7 +86,7 @@ pub fn run() -> ExitCode {
         std::thread::sleep(std::time::Duration::from_millis(50));
     }
 
-    // mqctl makes calls side by side.
+    // mqctl makes calls concurrently.
     let lock =
         lock(&world, if call.is_read() { FlockArg::LockShared } else { FlockArg::LockExclusive });
 
@@ -116,11 +116,11 @@ pub fn run() -> ExitCode {
     reply.code.into()
 }
 
-/// The folder above the `bin` in which the caller has found this program.
+/// The parent of the `bin` directory where the caller found this program.
 fn find_world(call: &Call) -> PathBuf {
     let started_as = PathBuf::from(std::env::args().next().unwrap());
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let links = std::env::split_paths(&path).map(|folder| folder.join(&call.program));
+    let links = std::env::split_paths(&path).map(|dir| dir.join(&call.program));
 
     let worlds = [started_as]
         .into_iter()
@@ -146,8 +146,8 @@ fn answer(cluster: &Cluster, call: &Call) -> Reply {
     })
 }
 
-fn lock(folder: &Path, kind: FlockArg) -> Flock<fs::File> {
-    Flock::lock(fs::File::open(folder).unwrap(), kind).unwrap()
+fn lock(dir: &Path, kind: FlockArg) -> Flock<fs::File> {
+    Flock::lock(fs::File::open(dir).unwrap(), kind).unwrap()
 }
 
 fn take_rule(world: &Path, call: &Call) -> Option<Rule> {
@@ -169,8 +169,8 @@ fn take_rule(world: &Path, call: &Call) -> Option<Rule> {
     None
 }
 
-/// Sends SIGKILL, so that nothing of mqctl runs on, as on a machine that loses power. A number in
-/// the file counts down the changes, and 0 is the next one.
+/// Sends SIGKILL so that mqctl can't clean up, as in a power failure. A number in the file counts
+/// down the changes, with 0 meaning the next one.
 fn kill_caller_if_arranged(file: &Path, call: &Call) {
     let Ok(text) = fs::read_to_string(file) else { return };
     let is_due = match text.trim().parse::<usize>() {
@@ -180,7 +180,7 @@ fn kill_caller_if_arranged(file: &Path, call: &Call) {
         Err(_) => call.fits(text.trim_end_matches('\n')),
     };
 
-    // Of several calls side by side, only one removes the file.
+    // Only one of several concurrent calls manages to remove the file.
     if is_due && fs::remove_file(file).is_ok() {
         kill(getppid(), Signal::SIGKILL).unwrap();
         std::process::exit(137);

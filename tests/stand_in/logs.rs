@@ -24,7 +24,7 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Reply {
     Reply::success(logs.collect::<String>())
 }
 
-/// A helper pod prints what the probe finds on the volume with its number.
+/// A helper pod prints what the probe finds on the volume with the same ordinal.
 fn of_helper_pods(cluster: &Cluster) -> Reply {
     let mut output = String::new();
     for file in cluster.files("pod.") {
@@ -40,8 +40,8 @@ fn of_helper_pods(cluster: &Cluster) -> Reply {
     Reply::success(output)
 }
 
-/// The first container of a pod has written `said.POD.1`, the next one `said.POD.2`. Each
-/// `--follow` reads one of them.
+/// A pod's first container logged `said.POD.1`, and the next one `said.POD.2`. Each `--follow`
+/// reads one of them.
 fn of_one_pod(cluster: &Cluster, call: &Call) -> Reply {
     let pod = call.words()[1];
     let Some(log) = cluster.text(&next_log(cluster, pod)) else {
@@ -59,8 +59,8 @@ fn next_log(cluster: &Cluster, pod: &str) -> String {
     format!("said.{pod}.{}", followed + 1)
 }
 
-/// The log of the last container does not end. The file `followers` has the processes that wait for
-/// it.
+/// The last container's log never ends. The `followers` file lists the processes that are waiting
+/// on it.
 pub(crate) fn stay_if_followed(world: &Path, call: &Call, reply: &Reply) {
     let cluster = Cluster::of(world);
     if !call.has("--follow") || reply.code != 0 {

@@ -1,4 +1,4 @@
-//! Plays helm or kubectl, whichever name it was started under.
+//! Acts as helm or kubectl, depending on the name it was invoked with.
 
 fn main() -> std::process::ExitCode {
     stand_in::run()

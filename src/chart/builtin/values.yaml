@@ -1,113 +1,135 @@
-# Values of mqctl's built-in RabbitMQ chart. values.schema.json refuses any key that is not here.
+# Default values for mqctl's built-in RabbitMQ chart. values.schema.json rejects
+# unknown keys.
 
 image:
-  # Any image laid out like the official one (Debian based: user and group 999).
+  # Any image with the same layout as the official one (Debian-based, with user
+  # and group 999).
   repository: rabbitmq
-  # 3.10 to 4.3. A change of minor version has conditions: let `mqctl upgrade` check them first.
+  # RabbitMQ 3.10 to 4.3. Moving to another minor version has prerequisites,
+  # which `mqctl upgrade` checks for you.
   tag: 4.3.6-management
   pullPolicy: IfNotPresent
-  # Names of Secrets, as "name" or {name: name}.
+  # Secret names, either as "name" or as {name: name}.
   pullSecrets: []
 
-# Number of nodes. 3, 5 or 7 keep a majority when one fails; 2 is no safer than 1.
-# A change of this alone restarts no running pod.
+# Number of brokers. With 3, 5 or 7, the cluster keeps its majority when one
+# fails; 2 is no safer than 1. Changing only this doesn't restart any pods.
 replicas: 3
 
 credentials:
-  # Required: a Secret of this namespace, made outside the release so that uninstall keeps it.
+  # Required. A Secret in the same namespace. Create it outside the release so
+  # that it survives an uninstall.
   existingSecret: ""
-  # Keys of that Secret. User and password are read at the first boot on blank volumes only.
+  # Keys in that Secret. The username and password are only read on the first
+  # boot, when the volumes are blank.
   usernameKey: username
   passwordKey: password
   erlangCookieKey: erlang-cookie
 
 storage:
-  # "" takes the cluster's default StorageClass. None of these can be changed on a living StatefulSet.
+  # Leave empty to use the default StorageClass. None of these settings can be
+  # changed on an existing StatefulSet.
   class: ""
   size: 8Gi
   accessModes: [ReadWriteOnce]
 
-# The DNS domain of the Kubernetes cluster; part of full node names, so never change it later.
+# The Kubernetes cluster's DNS domain. It's part of full node names, so don't
+# change it after installing.
 clusterDomain: cluster.local
-# Immutable. portable: without the namespace; full: with it. "" takes what existing volumes record, or else portable.
+# Whether RabbitMQ node names include the namespace (`full`) or not
+# (`portable`). Defaults to the choice recorded on existing volumes, or to
+# `portable` for new ones. Immutable.
 nodeNames: ""
 
 resources:
-  # Without `memory` here, the request equals the limit, so a busy broker isn't the first to be evicted.
+  # The memory request defaults to the limit, so a busy broker isn't first in
+  # line for eviction.
   requests:
     cpu: 100m
-  # The broker is told 80 % of the memory limit and blocks publishers at 60 % of that.
-  # The write-ahead log of quorum queues gets a sixteenth of the limit, at most 512 MiB.
-  # No CPU limit: a throttled node misses its neighbours' ticks.
+  # The broker sees 80% of the memory limit and blocks publishers at 60% of
+  # that. The quorum queue write-ahead log gets 1/16 of the limit, up to 512
+  # MiB. There is no CPU limit, because a throttled broker misses its peers'
+  # heartbeats.
   limits:
     memory: 1Gi
 
-# The broker blocks publishers below this much free space on the volume, e.g. 2GB.
-# "" takes an eighth of storage.size, at most 4 GiB.
+# The broker blocks publishers when free disk space drops below this, e.g. 2GB.
+# Defaults to 1/8 of storage.size, up to 4 GiB.
 diskFreeLimit: ""
 
-# The default plugins. Another list replaces them.
+# The default plugins. Setting this replaces the whole list.
 plugins:
   - rabbitmq_management
   - rabbitmq_prometheus
 
-# More plugins. The Service gets the ports of MQTT, STOMP, streams, Web MQTT and Web STOMP.
+# Additional plugins. Ports for MQTT, STOMP, streams, Web MQTT and Web STOMP are
+# added to the Service automatically.
 extraPlugins: []
 
 tls:
-  # A Secret with tls.crt and tls.key, mounted at /mqctl/tls. It adds TLS listeners for AMQP,
-  # management, MQTT, STOMP, their Web variants and streams. A renewed certificate needs no restart.
+  # A Secret with tls.crt and tls.key, mounted at /mqctl/tls. Enables TLS
+  # listeners for AMQP, management, MQTT, STOMP, Web MQTT, Web STOMP and
+  # streams. Renewed certificates are picked up without a restart.
   existingSecret: ""
-  # false closes the ports without TLS, except Prometheus, and management behind an Ingress or HTTPRoute.
+  # Set to false to close the non-TLS ports. The Prometheus port stays open, as
+  # does the management port if it's behind an Ingress or HTTPRoute.
   plainListeners: true
-  # Encrypts the traffic between brokers, and of the CLI tools. The Secret needs ca.crt, and the certificate
-  # the name RELEASE.NAMESPACE.svc. Stop all brokers before you change this: a rolling update splits the cluster.
+  # Encrypt traffic between brokers and from the CLI tools. The Secret must
+  # include ca.crt, and the certificate must cover RELEASE.NAMESPACE.svc. Stop
+  # all brokers before changing this: a rolling update would split the cluster.
   betweenNodes: false
 
-# More lines for rabbitmq.conf. They are read last and win over the chart's own.
+# Additional rabbitmq.conf lines. These override the chart's own settings.
 configuration: ""
 
-# The text of advanced.config (Erlang terms).
+# Contents of advanced.config (Erlang terms).
 advancedConfiguration: ""
 
-# More arguments for the broker's Erlang VM, e.g. "+S 2:2".
+# Additional arguments for the broker's Erlang VM, e.g. "+S 2:2".
 erlangArguments: ""
 
-# Of the StatefulSet itself; a change here restarts nothing. mqctl notes there what it installed.
+# StatefulSet annotations. Changing them doesn't restart any pods. mqctl uses
+# them to record what it installed.
 annotations: {}
 
 podAnnotations: {}
 podLabels: {}
 nodeSelector: {}
 tolerations: []
-# {} prefers a node of its own for each pod; anything else replaces that.
+# By default, pods prefer separate nodes. Setting this replaces that rule.
 affinity: {}
-# [] spreads the pods over zones where that is possible; anything else replaces that.
+# By default, pods are spread across zones where possible. Setting this replaces
+# that rule.
 topologySpreadConstraints: []
 priorityClassName: ""
 
-# The Service for clients: 5672 amqp, 15672 management, 15692 prometheus, and the ports of plugins and TLS.
+# The client Service. It exposes AMQP (5672), management (15672), Prometheus
+# (15692), and any plugin and TLS ports.
 service:
   type: ClusterIP
-  # PreferDualStack or RequireDualStack gives the Service an IPv4 and an IPv6 address.
+  # PreferDualStack or RequireDualStack gives the Service an IPv4 and an IPv6
+  # address.
   ipFamilyPolicy: ""
   annotations: {}
-  # More ports that the brokers listen on, as {name: mqtt, port: 1884}. An entry replaces the
-  # port of a plugin or of TLS that has the same name or number.
+  # Additional ports that the brokers listen on, e.g. {name: mqtt, port: 1884}.
+  # An entry replaces any plugin or TLS port with the same name or number.
   extraPorts: []
 
-# How long Kubernetes waits for a node to stop before it kills it. A broker that writes out much
-# data needs minutes; a kill costs it a long recovery.
+# How long Kubernetes waits for a broker to stop before killing it. A broker
+# with a lot of data to flush can take minutes, and killing it means a long
+# recovery on the next start.
 terminationGracePeriodSeconds: 600
 
-# A broker that is told to stop first waits until no queue needs it for its majority. It doesn't wait if
-# all other brokers are stopping too, if it hasn't booted, if the cluster has fewer than three members,
-# or if its pod was annotated with mqctl/stopping=true. By default, the wait can take four fifths of
-# the grace period, which leaves the rest for the stop. Set `limitSeconds` here to change that.
+# Before stopping, a broker waits until no queue needs it for a majority. It
+# skips the wait if all other brokers are stopping too, if it hasn't booted, if
+# the cluster has fewer than three members, or if its pod is annotated with
+# mqctl/stopping=true. By default, it waits for up to 80% of the grace period,
+# leaving the rest for shutdown. Set `limitSeconds` here to change that.
 preStop: {}
 
-# For clusters whose policies demand a liveness probe. It asks only whether the Erlang VM exists, so that it
-# never restarts a node that waits for others or recovers. Nothing else needs it: a broker that fails ends by itself.
+# Only needed if a cluster policy requires a liveness probe, since a failed
+# broker exits on its own. The probe just checks that the Erlang VM exists, so
+# it never restarts a broker that is recovering or waiting for its peers.
 livenessProbe:
   enabled: false
 
@@ -116,37 +138,45 @@ podDisruptionBudget:
   maxUnavailable: 1
 
 serviceAccount:
-  # The account has no rights and its token is never mounted.
+  # The account has no permissions, and its token is never mounted.
   annotations: {}
 
-# More environment variables for the broker, as in a pod. Those that the chart sets are refused.
+# Additional environment variables for the broker, in pod spec format. Variables
+# that the chart sets itself are rejected.
 extraEnv: []
 extraEnvFrom: []
 
-# As in a pod. The mounts are for the broker's container.
+# In pod spec format. The mounts apply to the broker container.
 extraVolumes: []
 extraVolumeMounts: []
 
-# As in a pod. Defaults: the broker's image and securityContext, and extraContainerResources.
+# In pod spec format. By default, these containers use the broker's image and
+# securityContext, and get their resources from extraContainerResources.
 initContainers: []
 sidecars: []
 extraContainerResources:
   requests: {cpu: 50m, memory: 64Mi}
   limits: {cpu: 500m, memory: 256Mi}
 
-# classic or quorum, for durable queues that clients declare without a type. "" takes initialQueueType.
+# The type (classic or quorum) for durable queues that clients declare without
+# one. Defaults to initialQueueType.
 defaultQueueType: ""
-# Immutable. "" takes what existing volumes record; for new volumes, defaultQueueType or else classic.
+# The default queue type that the volumes were created with. If empty, it's read
+# from existing volumes; new ones use defaultQueueType, or classic if that's
+# empty too. Immutable.
 initialQueueType: ""
 
-# For stream clients outside the cluster, each broker gets a Service and advertises its address.
+# For stream clients outside the cluster, each broker gets a Service and
+# advertises its address.
 stream:
-  # One entry for each broker: {host: mq-0.example.com, port: 5552, tlsPort: 5551, annotations: {}}.
+  # One entry per broker, e.g.
+  # {host: mq-0.example.com, port: 5552, tlsPort: 5551, annotations: {}}.
   brokers: []
   serviceType: LoadBalancer
   sourceRanges: []
 
-# Only brokers reach the ports between brokers. `clients` and `monitoring` are `from` lists; [] admits all.
+# Only brokers can reach the clustering ports. `clients` and `monitoring` are
+# NetworkPolicy `from` lists; an empty list allows all sources.
 networkPolicy:
   enabled: true
   clients: []
@@ -154,7 +184,8 @@ networkPolicy:
   extraPorts: []
   publicPorts: []
 
-# Both lead to the management page, and to Web MQTT and Web STOMP if these plugins are enabled.
+# Both ingress and httpRoute expose the management UI, plus Web MQTT and Web
+# STOMP if those plugins are enabled.
 ingress:
   enabled: false
   className: ""
@@ -193,11 +224,12 @@ dashboard:
   labels: {grafana_dashboard: "1"}
   annotations: {}
 
-# `assigned` leaves the id 999 out of podSecurityContext, so that the platform assigns the ids.
-# `fixed` keeps it. `auto` means `assigned` on OpenShift, and `fixed` elsewhere.
+# `assigned` omits ID 999 from podSecurityContext so that the platform can
+# assign IDs, and `fixed` keeps it. `auto` means `assigned` on OpenShift and
+# `fixed` elsewhere.
 userIds: auto
 
-# Of the pod. fsGroup makes new volumes writable to the broker's group.
+# fsGroup makes new volumes writable by the broker's group.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 999
@@ -207,7 +239,7 @@ podSecurityContext:
   seccompProfile:
     type: RuntimeDefault
 
-# Of both containers.
+# Applies to the broker and its init containers.
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
@@ -215,5 +247,6 @@ securityContext:
   capabilities:
     drop: [ALL]
 
-# Only for `chart: operator`: further fields of the RabbitmqCluster, such as {spec: {skipPostDeploySteps: true}}.
+# Additional RabbitmqCluster fields (`chart: operator` only), e.g.
+# {spec: {skipPostDeploySteps: true}}.
 rabbitmqCluster: {}

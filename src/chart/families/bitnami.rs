@@ -1,5 +1,5 @@
-//! The chart bitnami/rabbitmq, 7.0.0 to 16.0.16. The data on the volumes have the same layout in
-//! every version: 12.14.0 only changed the mount path in the container.
+//! The bitnami/rabbitmq chart, 7.0.0 to 16.0.16. The data layout on the volumes is the same in
+//! every version; 12.14.0 only changed the mount path.
 
 use serde_json::{Value, json};
 
@@ -14,15 +14,15 @@ use super::translation::Rule::{Configuration, EnvironmentFrom, Line, To};
 use super::translation::{Rows, TranslationSpec};
 use crate::chart::version::{ALL, NONE, VersionRange, before, between, from};
 
-/// The versions whose liveness probe fails until the broker has booted. In all other versions it
-/// only checks that the Erlang VM runs.
+/// The versions whose liveness probe fails until the broker has booted. In all others it only
+/// checks that the Erlang VM is running.
 const PROBE_NEEDS_BOOT: [VersionRange; 3] =
     [before(8, 6, 0), between((10, 1, 14), (10, 2, 1)), from(11, 14, 4)];
 
 /// The versions whose probes log in, and in which a custom probe takes precedence over the default.
 const REPLACEABLE_LOGIN: VersionRange = from(11, 14, 4);
 
-/// The versions whose probes log in with a shell command that contains the password without quotes.
+/// The versions whose probes log in using a shell command that leaves the password unquoted.
 const PROBE_LOGS_IN: [VersionRange; 3] =
     [before(7, 4, 4), between((10, 1, 14), (10, 2, 1)), from(11, 14, 4)];
 
@@ -34,7 +34,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
     name: "bitnami",
     known: between((7, 0, 0), (17, 0, 0)),
     newest_checked: "16.0.16",
-    older: "have the keys of `stable`",
+    older: "use the `stable` keys",
 
     repositories: &[
         repository(from(7, 0, 0), "bitnami"),
@@ -74,8 +74,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         key(ALL, &["auth", "username"], ProfileField::Username),
         key(ALL, &["auth", "existingPasswordSecret"], ProfileField::Secret),
         key(ALL, &["auth", "existingErlangSecret"], ProfileField::Secret),
-        // From 15.2.0 on, the chart fails to render with an image of another vendor unless this
-        // value is set.
+        // Since 15.2.0, the chart refuses to render with a third-party image unless this is set.
         key(
             from(15, 2, 0),
             &["global", "security", "allowInsecureImages"],
@@ -121,7 +120,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
             path: &["customReadinessProbe"],
             value: OverrideValue::Mapping(readiness_probe),
             unless: Some(&["readinessProbe"]),
-            why: "the default probe logs in, so no pod is ready after a password change",
+            why: "the default probe logs in, so all pods become unready after a password change",
         },
         liveness_delay(PROBE_NEEDS_BOOT[0]),
         liveness_delay(PROBE_NEEDS_BOOT[1]),
@@ -134,7 +133,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
             path: &["resources"],
             value: OverrideValue::Mapping(preset_with_more_memory),
             unless: Some(&["resourcesPreset"]),
-            why: "the default preset limits a broker to 384Mi of memory, and throttles its CPU",
+            why: "the default preset limits a broker to 384Mi of memory and throttles its CPU",
         },
     ],
     reserved: &[
@@ -143,7 +142,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         reserved(from(12, 7, 0), &["auth", "existingSecretPasswordKey"], OWN_SECRET),
         reserved(from(12, 8, 0), &["auth", "existingSecretErlangKey"], OWN_SECRET),
         reserved(ALL, &["persistence", "existingClaim"], OWN_VOLUMES),
-        reserved(from(10, 0, 0), &["image", "digest"], "write it into `image.tag`: TAG@sha256:…"),
+        reserved(from(10, 0, 0), &["image", "digest"], "put it in `image.tag` as TAG@sha256:…"),
         reserved(from(8, 29, 0), &["persistence", "mountPath"], NEEDS_DEFAULT),
         reserved(from(9, 0, 0), &["namespaceOverride"], "use `namespace`"),
         reserved(from(11, 2, 0), &["servicenameOverride"], NEEDS_DEFAULT),
@@ -256,7 +255,7 @@ fn defaults(volume: &str) -> Value {
     })
 }
 
-/// Only asks the Erlang VM, so it also spares a broker that waits for its peers.
+/// Only pings the Erlang VM, so it doesn't kill a broker that is waiting for its peers.
 fn liveness_probe() -> Value {
     json!({
         "exec": {"command": ["rabbitmq-diagnostics", "-q", "ping"]},
@@ -289,8 +288,8 @@ const fn unquoted_password(versions: VersionRange) -> PasswordRule {
     PasswordRule {
         versions,
         fits: is_shell_safe,
-        why: "the chart's probes pass it to a shell without quotes; \
-              it must not contain blanks or any of * ? [ ] \\",
+        why: "the chart's probes pass it to a shell unquoted; it cannot contain whitespace or \
+             any of * ? [ ] \\",
     }
 }
 
@@ -298,9 +297,9 @@ const fn is_shell_safe(c: char) -> bool {
     !c.is_whitespace() && !matches!(c, '*' | '?' | '[' | ']' | '\\')
 }
 
-/// The default preset `micro` with the memory of the built-in chart. As there, the CPU has no
-/// limit, because a throttled broker misses the ticks of its peers.
-/// Source: bitnami/rabbitmq 16.0.16, `charts/common/templates/_resources.tpl`.
+/// The default `micro` preset with the built-in chart's memory settings. Like the built-in chart,
+/// it sets no CPU limit, because a throttled broker misses net ticks from its peers. Source:
+/// bitnami/rabbitmq 16.0.16, `charts/common/templates/_resources.tpl`.
 fn preset_with_more_memory() -> Value {
     json!({
         "requests": {"cpu": "250m", "memory": "512Mi", "ephemeral-storage": "50Mi"},

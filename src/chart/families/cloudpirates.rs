@@ -1,5 +1,5 @@
-//! The chart rabbitmq of `CloudPirates`, 0.3.0 to 0.21.18, for the official image. Before 1.0 keys
-//! may change with a minor version. The chart does not restart the pods when its Secret or its
+//! The `CloudPirates` rabbitmq chart, 0.3.0 to 0.21.18, which runs the official image. Until 1.0,
+//! keys may change in any minor version. The chart doesn't restart pods when its Secret or
 //! configuration changes.
 
 use serde_json::{Value, json};
@@ -15,15 +15,14 @@ use super::translation::Rule::{Configuration, Environment, Line, Ports, To};
 use super::translation::{Rows, TranslationSpec};
 use crate::chart::version::{ALL, NONE, VersionRange, before, between, from};
 
-/// The versions whose keys were checked. A later version may support keys that none of these
-/// versions reads.
+/// The versions whose keys were verified. Later ones may add support for keys that these ignore.
 const CHECKED: VersionRange = before(0, 22, 0);
 
 pub(super) const TABLE: FamilySpec = FamilySpec {
     name: "cloudpirates",
     known: between((0, 3, 0), (1, 0, 0)),
     newest_checked: "0.21.18",
-    older: "lack keys that mqctl sets",
+    older: "are missing keys that mqctl sets",
 
     repositories: &[repository(ALL, "cloudpirates")],
     has_short_reference: true,
@@ -60,13 +59,13 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         plugin_format: PluginFormat::List,
         configuration: &["config", "extraConfiguration"],
         tls_secret: Err(
-            "a volume and its mount for the Secret; set the listeners in `configuration`",
+            "a volume and volume mount for the Secret; set the listeners in `configuration`",
         ),
         runs_official_image: true,
     },
 
     passwords: &[],
-    force_boot: ForceBoot::Useless("has no value for a force boot"),
+    force_boot: ForceBoot::Useless("has no force boot setting"),
     publishes_unready: ALL,
     parallel: from(0, 15, 11),
     writes_cookie_once: false,
@@ -83,7 +82,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
             path: &["peerDiscoveryK8sPlugin", "enabled"],
             value: OverrideValue::On,
             unless: None,
-            why: "without it, the brokers form no cluster",
+            why: "without it, the brokers won't form a cluster",
         },
         DefaultOverride {
             versions: from(0, 9, 0),
@@ -91,7 +90,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
             path: &["serviceAccount", "automountServiceAccountToken"],
             value: OverrideValue::On,
             unless: None,
-            why: "brokers before 4.1 need the token to ask the API server for their peers",
+            why: "before 4.1, brokers need the token to discover peers through the API server",
         },
         DefaultOverride {
             versions: ALL,
@@ -104,7 +103,11 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         },
     ],
     reserved: &[
-        reserved(ALL, &["auth", "enabled"], "mqctl needs password and cookie; delete this key"),
+        reserved(
+            ALL,
+            &["auth", "enabled"],
+            "mqctl needs a password and an Erlang cookie; delete this key",
+        ),
         reserved(ALL, &["auth", "password"], NO_SECRET),
         reserved(ALL, &["auth", "erlangCookie"], NO_SECRET),
         reserved(ALL, &["auth", "existingPasswordKey"], OWN_SECRET),

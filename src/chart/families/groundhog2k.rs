@@ -1,6 +1,6 @@
-//! The chart rabbitmq of groundhog2k, 1.0.0 to 2.3.6, for the official image. It creates no Secret,
-//! and without `storage.requestedSize` no volumes either. It writes the Erlang cookie to a volume
-//! once and never changes it there.
+//! The groundhog2k rabbitmq chart, 1.0.0 to 2.3.6, which runs the official image. It doesn't create
+//! a Secret, and only creates volumes if `storage.requestedSize` is set. It writes the Erlang
+//! cookie to the volume once and never updates it.
 
 use serde_json::{Value, json};
 
@@ -18,7 +18,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
     name: "groundhog2k",
     known: between((1, 0, 0), (3, 0, 0)),
     newest_checked: "2.3.6",
-    older: "read no Secret and store the password in a ConfigMap",
+    older: "cannot read a Secret and store the password in a ConfigMap",
 
     repositories: &[repository(ALL, "groundhog2k")],
     has_short_reference: true,
@@ -63,7 +63,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
 
     passwords: &[],
     force_boot: ForceBoot::Useless(
-        "forces a boot by a postStart hook, which runs too late and kills the pod if it fails",
+        "force-boots from a postStart hook, which runs too late and kills the pod if it fails",
     ),
     publishes_unready: ALL,
     parallel: NONE,
@@ -81,18 +81,17 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
             path: &["k8sPeerDiscoveryPlugin", "enabled"],
             value: OverrideValue::On,
             unless: None,
-            why: "without it, the brokers form no cluster",
+            why: "without it, the brokers won't form a cluster",
         },
-        // 750 s, as for the other families. The liveness and readiness probes begin only after this
-        // probe has succeeded.
+        // 750 s, like the other families. The liveness and readiness probes don't start until this
+        // one succeeds.
         DefaultOverride {
             versions: ALL,
             brokers: ALL,
             path: &["startupProbe", "failureThreshold"],
             value: OverrideValue::Number(75),
             unless: None,
-            why: "a broker may wait 300 s for its peers, \
-                  but the default probe kills it after that time",
+            why: "a broker may wait 300 s for its peers, which is all the default probe allows",
         },
         DefaultOverride {
             versions: ALL,
@@ -100,8 +99,8 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
             path: &["terminationGracePeriodSeconds"],
             value: OverrideValue::Number(120),
             unless: None,
-            why: "a stopping broker waits until other brokers have copies of its queues; \
-                  the default is 50 s",
+            why: "a stopping broker waits for its queues to be replicated, and the default is \
+                 only 50 s",
         },
     ],
     reserved: &[

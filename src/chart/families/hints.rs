@@ -1,46 +1,45 @@
-//! The part of a family's table that names values for hints: mqctl does not set them, but tells
-//! the user to.
+//! The values that hints refer to. mqctl doesn't set these, but tells the user to.
 
 use super::table::Path;
 use super::{BUILTIN, ChartFamily};
 use crate::chart::version::{NONE, VersionRange};
 
-/// The values whose names differ from chart to chart. A field is `None` if mqctl knows no such
-/// value.
+/// Values whose names differ from chart to chart. A field is `None` if the chart has no known
+/// equivalent.
 #[derive(Debug)]
 pub(crate) struct HintValues {
-    /// The security context that decides the user and the group of the broker's container.
+    /// The security context that sets the broker container's user and group.
     pub(crate) user: Path,
     pub(crate) pod_security_context: Path,
     pub(crate) container_security_context: Option<Path>,
     pub(crate) cluster_domain: Path,
     pub(crate) pull_policy: Path,
-    /// The list of the Secrets for registries.
+    /// The list of image pull secrets.
     pub(crate) pull_secrets: Path,
-    /// Whether an entry of that list is `{name: NAME}` instead of the name alone.
+    /// Whether that list's entries are `{name: NAME}` rather than plain names.
     pub(crate) has_pull_secret_objects: bool,
-    /// The key of the list of environment variables, if they can take their value from a Secret.
+    /// The key for extra environment variables, if they can be sourced from a Secret.
     pub(crate) variables: Option<&'static str>,
-    /// The versions in which `service.ports.amqp` sets the port for clients.
+    /// The versions in which `service.ports.amqp` sets the client port.
     pub(crate) amqp_service_port: VersionRange,
     /// Whether `service.extraPorts` adds ports to the Service.
     pub(crate) has_extra_ports: bool,
     pub(crate) fixes: LintFixes,
 }
 
-/// The values that fix the warnings of `diagnosis::lint`, as YAML for the braces of `values: {…}`.
-/// `#` stands for the number that a rule computes.
+/// The values that fix `diagnosis::lint` warnings, as YAML to put inside `values: {…}`. `#` is a
+/// placeholder for a number that the rule computes.
 #[derive(Debug)]
 pub(crate) struct LintFixes {
     /// Creates all pods at the same time.
     pub(crate) parallel: Option<&'static str>,
-    /// Gives a change to one pod after the other.
+    /// Rolls out changes one pod at a time.
     pub(crate) rolling_update: Option<&'static str>,
     pub(crate) volume: Option<&'static str>,
     pub(crate) peer_discovery: Option<&'static str>,
     /// In seconds.
     pub(crate) liveness_delay: Option<&'static str>,
-    /// The failure threshold of the startup probe.
+    /// The startup probe's failure threshold.
     pub(crate) startup_failures: Option<&'static str>,
     pub(crate) retain_when_deleted: Option<&'static str>,
     pub(crate) retain_when_scaled: Option<&'static str>,
@@ -48,14 +47,14 @@ pub(crate) struct LintFixes {
     pub(crate) grace_period: Option<&'static str>,
     pub(crate) disruption_budget: Option<&'static str>,
     pub(crate) memory_limit: Option<&'static str>,
-    /// Names a certificate that the chart does not generate.
+    /// Uses an existing certificate instead of a generated one.
     pub(crate) certificate: Option<&'static str>,
-    /// Takes the ports for epmd and the Erlang distribution off the Service for clients.
+    /// Removes the epmd and Erlang distribution ports from the client Service.
     pub(crate) internal_ports: Option<&'static str>,
     /// Lets the brokers list their peers through the Kubernetes API.
     pub(crate) discovery_role: Option<&'static str>,
     pub(crate) no_force_boot: Option<&'static str>,
-    /// Leaves the limit of open files as the node sets it.
+    /// Keeps the node's open file limit.
     pub(crate) no_ulimit: Option<&'static str>,
     /// Replaces the probe with one that only connects to a port.
     pub(crate) port_for_liveness: Option<&'static str>,
@@ -96,7 +95,7 @@ pub(crate) const BUILTIN_HINTS: HintValues = HintValues {
 };
 
 impl HintValues {
-    /// Looks a family up by its name, which may be `builtin`. `None` for an unknown chart.
+    /// Looks up a family by name, including `builtin`. `None` for an unknown chart.
     pub(crate) fn of_family(name: &str) -> Option<&'static Self> {
         if name == BUILTIN {
             return Some(&BUILTIN_HINTS);

@@ -1,6 +1,5 @@
-//! The known families of external charts. All facts about a family are in its own file, as a
-//! [`FamilySpec`]. A new family needs such a file, and a variant of [`ChartFamily`] that points to
-//! it.
+//! The known families of external charts. Each is described by a [`FamilySpec`] in its own file. To
+//! add a family, write such a file and add a [`ChartFamily`] variant that points to it.
 
 use serde_json::{Value, json};
 use strum::VariantArray;
@@ -24,7 +23,7 @@ mod cloudpirates;
 mod groundhog2k;
 mod stable;
 
-/// The name of the family of the charts inside mqctl.
+/// The family name of the embedded charts.
 pub(crate) const BUILTIN: &str = "builtin";
 
 /// A family of charts with the same values keys and object names. Messages list the families in
@@ -58,12 +57,12 @@ impl ChartFamily {
         Self::ALL.into_iter().find(|family| family.as_str() == name)
     }
 
-    /// The words that stand for `WORD/rabbitmq` as `chart.ref`.
+    /// The names that `chart.ref` accepts as shorthand for `NAME/rabbitmq`.
     pub(crate) fn short_references() -> impl Iterator<Item = &'static str> {
         Self::ALL.into_iter().filter(|family| family.table().has_short_reference).map(Self::as_str)
     }
 
-    /// Detects the family of the chart `rabbitmq` in a repository, without reading the chart.
+    /// Detects the family of a repository's `rabbitmq` chart without reading the chart.
     pub(crate) fn detect_from_repository(repository: &str, version: Version) -> Option<Self> {
         Self::ALL.into_iter().find(|family| {
             let mut rows = family.table().repositories.iter();
@@ -73,7 +72,7 @@ impl ChartFamily {
 
     /// Returns the `chart.ref` under which this version of the family's chart is published.
     pub fn public_reference(self, version: &str) -> &'static str {
-        // Bitnami's registry begins in the middle of version 11.
+        // Bitnami's OCI registry only goes back to the middle of version 11.
         let is_old = Version::parse(version).is_some_and(|it| it < Version::first_of(12));
         match self {
             Self::Stable => "stable/rabbitmq",
@@ -84,7 +83,7 @@ impl ChartFamily {
         }
     }
 
-    /// Returns the URL of the Helm repository that has the name of the family.
+    /// Returns the URL of the Helm repository that the family is named after.
     pub(crate) fn repository_url(self) -> Option<&'static str> {
         match self {
             Self::Stable => Some("https://charts.helm.sh/stable"),
@@ -94,13 +93,13 @@ impl ChartFamily {
         }
     }
 
-    /// Detects the family from the values of a release, if the chart itself is not available.
+    /// Detects the family from a release's values, for when the chart itself isn't available.
     pub(crate) fn detect_from_values(values: &Value) -> Option<Self> {
         Self::detect_from_chart(&Value::Null, values)
     }
 
-    /// Detects the family from the chart's default values, which contain keys that no other family
-    /// has. Returns nothing if Chart.yaml names the publisher of another family instead.
+    /// Detects the family from distinctive keys in the chart's default values. Returns `None` if
+    /// Chart.yaml points to a different family's publisher.
     pub(crate) fn detect_from_chart(chart_yaml: &Value, values: &Value) -> Option<Self> {
         let detected = Self::ALL.into_iter().find(|family| {
             family.table().identifying_keys.iter().all(|path| find(values, path).is_some())
@@ -113,7 +112,7 @@ impl ChartFamily {
         (!names_another_publisher).then_some(detected)
     }
 
-    /// The values that select another repository for the image, such as `docker.io/library/rabbitmq`.
+    /// The values that select a different image repository, such as `docker.io/library/rabbitmq`.
     pub(crate) fn image_values(self, repository: &str) -> Value {
         let (registry, path) = match repository.split_once('/') {
             Some((host, path)) if host.contains(['.', ':']) => (host, path),
@@ -137,13 +136,13 @@ impl ChartFamily {
         format!("{}{}", chart_yaml["home"], chart_yaml["sources"]).contains(self.table().origin)
     }
 
-    /// Says why the family's table does not fit a chart of this version. `declared` means that the
-    /// profile names the family: then versions that are later than the table are accepted.
+    /// Explains why the family's table doesn't cover this chart version. If the profile has
+    /// `declared` the family, versions newer than the table are accepted.
     pub(crate) fn unsupported_version(self, version: &str, declared: bool) -> Option<String> {
         let FamilySpec { name, known, older, .. } = self.table();
         let Some(number) = Version::parse(version) else {
             return Some(format!(
-                "`{}` is not a version, so mqctl cannot tell which keys the chart has",
+                "`{}` is not a valid version, so mqctl cannot tell which keys the chart uses",
                 sanitize(version)
             ));
         };
@@ -155,7 +154,7 @@ impl ChartFamily {
         } else {
             return None;
         };
-        Some(format!("mqctl knows {known} of `{name}`, and this chart is {version}: {advice}"))
+        Some(format!("mqctl supports `{name}` {known}, but this chart is {version}; {advice}"))
     }
 }
 
@@ -200,7 +199,7 @@ mod tests {
         assert_eq!(
             detect("https://git.example/mq"),
             Some(ChartFamily::Bitnami),
-            "a fork that says nothing"
+            "a fork with no known publisher"
         );
         assert_eq!(
             detect("https://github.com/CloudPirates-io/helm-charts/tree/main/charts/rabbitmq"),
@@ -214,13 +213,13 @@ mod tests {
         assert_eq!(refused(ChartFamily::Bitnami, "16.0.16"), None);
         assert_eq!(
             refused(ChartFamily::Bitnami, "6.28.1").unwrap(),
-            "mqctl knows 7.0.0 to 16 of `bitnami`, and this chart is 6.28.1: \
-             older versions have the keys of `stable`"
+            "mqctl supports `bitnami` 7.0.0 to 16.x, but this chart is 6.28.1; older versions \
+             use the `stable` keys"
         );
         assert_eq!(
             refused(ChartFamily::CloudPirates, "1.0.0").unwrap(),
-            "mqctl knows 0.3.0 and later of `cloudpirates`, and this chart is 1.0.0: \
-             if its keys are the same, add `dialect: cloudpirates`"
+            "mqctl supports `cloudpirates` 0.3.0 to 0.x, but this chart is 1.0.0; if its \
+             keys are the same, add `dialect: cloudpirates`"
         );
         assert_eq!(ChartFamily::CloudPirates.unsupported_version("1.0.0", true), None);
         assert!(
@@ -229,6 +228,6 @@ mod tests {
                 .unwrap()
                 .ends_with("store the password in a ConfigMap")
         );
-        assert!(refused(ChartFamily::Stable, "six").unwrap().contains("is not a version"));
+        assert!(refused(ChartFamily::Stable, "six").unwrap().contains("is not a valid version"));
     }
 }

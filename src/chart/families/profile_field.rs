@@ -1,6 +1,6 @@
-//! The fields of a profile that mqctl passes to a chart as values.
+//! The profile fields that mqctl passes to a chart as values.
 
-/// The content of a chart's value that mqctl sets from the profile.
+/// What mqctl puts in a chart value that it sets from the profile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProfileField {
     Registry,
@@ -15,12 +15,12 @@ pub enum ProfileField {
     Secret,
     /// A key in mqctl's own Secret.
     SecretKey(&'static str),
-    /// Permits an image of another vendor, because the profile names the image.
+    /// Allows a third-party image, since the profile chooses the image.
     AllowAnyImage,
 }
 
 impl ProfileField {
-    /// The field of the profile that the value comes from.
+    /// The profile field that the value comes from.
     pub(crate) const fn field(self) -> &'static str {
         match self {
             Self::Registry
@@ -36,7 +36,7 @@ impl ProfileField {
         }
     }
 
-    /// What the value is made from, or nothing if it is the content of a field itself.
+    /// What the value is derived from, or `None` if it's copied straight from a field.
     pub(crate) const fn derived_from(self) -> Option<&'static str> {
         match self {
             Self::Registry | Self::AllowAnyImage => Some("image.repository"),

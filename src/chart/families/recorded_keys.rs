@@ -1,6 +1,6 @@
-//! Compares mqctl's own tables with `tests/charts/dialect-rows`, whose lines were checked with
-//! Helm. The charts must read each key that mqctl sets, reserves or recommends. mqctl must refuse
-//! each key that they ignore.
+//! Checks the family tables against `tests/charts/dialect-rows`, which was verified with Helm. The
+//! charts must read every key that mqctl sets, reserves or recommends, and mqctl must reject every
+//! key that they ignore.
 
 use super::ChartFamily;
 use super::table::{ForceBoot, Path};
@@ -9,8 +9,8 @@ use crate::chart::version::{ALL, Version, VersionRange};
 
 const LINES: &str = include_str!("../../../tests/charts/dialect-rows");
 
-/// The topics of `dialect-rows`. Each family has a line for each topic, with a key that it reads or
-/// one that it ignores.
+/// The topics in `dialect-rows`. Every family needs a line per topic, with a key that it either
+/// reads or ignores.
 const TOPICS: [&str; 41] = [
     "replicas",
     "clustering",
@@ -72,7 +72,7 @@ impl Row {
         let is_read = match words.first()?.as_str() {
             "row" | "refuses" => true,
             "unread" => false,
-            other => panic!("`{other}` begins no line: {line}"),
+            other => panic!("unknown row type `{other}`: {line}"),
         };
 
         let (family, version) = words[2].split_once('@').unwrap_or((&words[2], ""));
@@ -89,7 +89,7 @@ impl Row {
         Some(Self { is_read, topic: words[1].clone(), family, version, keys })
     }
 
-    /// Whether one of the row's keys is this path or lies below it.
+    /// Whether any of the row's keys is at or under this path.
     fn has_key(&self, path: &[impl AsRef<str>]) -> bool {
         self.keys.iter().any(|key| {
             key.len() >= path.len() && key.iter().zip(path).all(|(own, step)| own == step.as_ref())
@@ -102,7 +102,7 @@ fn rows() -> Vec<Row> {
     lines.filter_map(Row::parse).collect()
 }
 
-/// The version of a line that names none.
+/// The version to assume for a line that doesn't specify one.
 pub(crate) fn newest(family: ChartFamily) -> &'static str {
     family.table().newest_checked
 }
@@ -112,7 +112,7 @@ pub(crate) fn is_read(family: ChartFamily, path: &[String]) -> bool {
     rows().iter().any(|row| row.is_read && row.family == family && row.has_key(path))
 }
 
-/// The values of a family that mqctl sets, overrides or reserves, each with its versions.
+/// The values that mqctl sets, overrides or reserves for a family, with their version ranges.
 fn used_keys(family: ChartFamily) -> Vec<(VersionRange, Path)> {
     let table = family.table();
 
@@ -146,7 +146,7 @@ fn all_used_keys_have_an_effect() {
 fn rejects_all_keys_that_a_chart_ignores() {
     for row in rows().iter().filter(|row| !row.is_read) {
         let refused = row.family.table().refused(row.version).any(|(path, _)| row.has_key(path));
-        assert!(refused, "{row:?} is taken");
+        assert!(refused, "{row:?} was accepted");
     }
 }
 
@@ -160,7 +160,7 @@ fn rejected_keys_were_recorded_as_ignored() {
             let seen = |row: &Row| !row.is_read && row.has_key(ignored.path);
             assert!(
                 rows.iter().filter(applies).any(seen),
-                "{family:?}: no row shows that {:?} is unread",
+                "{family:?}: no row shows that {:?} is ignored",
                 ignored.path
             );
 
@@ -177,7 +177,7 @@ fn rejected_keys_were_recorded_as_ignored() {
 fn keys_with_an_effect_are_rejected_only_for_other_reasons() {
     for row in rows().iter().filter(|row| row.is_read) {
         let ignored = row.family.table().ignored(row.version).any(|path| row.has_key(path));
-        assert!(!ignored, "{row:?} has an effect, and is refused as if it had none");
+        assert!(!ignored, "{row:?} has an effect, but is rejected as ignored");
     }
 }
 
@@ -188,7 +188,7 @@ fn each_family_has_a_line_for_each_row() {
         for family in ChartFamily::ALL {
             assert!(
                 rows.iter().any(|row| row.topic == topic && row.family == family),
-                "{family:?} has no line `{topic}`"
+                "{family:?} has no line for `{topic}`"
             );
         }
     }

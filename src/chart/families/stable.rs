@@ -1,6 +1,6 @@
-//! The charts stable/rabbitmq 6 (last 6.18.2) and bitnami/rabbitmq 6 (last 6.28.1), which are one
-//! family. Their headless Service publishes only ready pods, so that brokers that wait for each
-//! other cannot connect. A recovery makes it publish all pods.
+//! The stable/rabbitmq 6 (up to 6.18.2) and bitnami/rabbitmq 6 (up to 6.28.1) charts, which form
+//! one family. Their headless Service only publishes ready pods, so brokers that are waiting for
+//! each other can't connect. Recovery makes it publish all pods.
 
 use serde_json::{Value, json};
 
@@ -19,7 +19,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
     name: "stable",
     known: between((6, 0, 0), (7, 0, 0)),
     newest_checked: "6.18.2",
-    older: "are not known",
+    older: "are not supported",
 
     repositories: &[
         repository(ALL, "stable"),
@@ -66,8 +66,8 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
     passwords: &[PasswordRule {
         versions: ALL,
         fits: is_url_safe,
-        why: "the chart puts it into a URL and a sed script without escaping; \
-              use letters, digits and -._~",
+        why: "the chart puts it unescaped in a URL and a sed script; use only letters, digits \
+             and -._~",
     }],
     force_boot: ForceBoot::Key(&["forceBoot", "enabled"]),
     publishes_unready: NONE,
@@ -129,7 +129,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         pull_policy: &["image", "pullPolicy"],
         pull_secrets: &["image", "pullSecrets"],
         has_pull_secret_objects: false,
-        // `rabbitmq.env` accepts only text.
+        // `rabbitmq.env` only accepts literal strings.
         variables: None,
         amqp_service_port: NONE,
         has_extra_ports: false,
@@ -142,7 +142,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
             startup_failures: None,
             retain_when_deleted: None,
             retain_when_scaled: None,
-            // The grace period is fixed.
+            // The grace period is hard-coded.
             grace_period: None,
             // Its PodDisruptionBudget uses an API that Kubernetes 1.25 removed.
             disruption_budget: None,

@@ -1,5 +1,4 @@
-//! The format of the table that describes a chart family. Rows that do not apply to all versions
-//! have a range of versions.
+//! The table that describes a chart family. Version-specific rows carry a version range.
 
 use std::fmt;
 
@@ -10,97 +9,97 @@ use super::translation::TranslationSpec;
 use super::{BUILTIN, ChartFamily, ProfileField};
 use crate::chart::version::{Version, VersionRange};
 
-/// An [`IgnoredValue`] has no value to use instead.
+/// Marks an [`IgnoredValue`] that has no replacement.
 pub(crate) const NOTHING: &str = "";
 
 /// Why the profile's values must not contain a secret.
 pub(crate) const NO_SECRET: &str = "a profile must not contain secrets; use `credentials`";
-/// Why the profile must not name an existing volume claim.
+/// Why the profile can't use an existing volume claim.
 pub(crate) const OWN_VOLUMES: &str = "each broker needs its own volume; delete this key";
 /// Why paths and names must keep the chart's defaults.
 pub(crate) const NEEDS_DEFAULT: &str = "mqctl relies on the chart's default; delete this key";
-/// Why the names of the keys in the Secret must keep the chart's defaults.
-pub(crate) const OWN_SECRET: &str = "mqctl's Secret has the chart's default keys; delete this key";
+/// Why the Secret's key names must keep the chart's defaults.
+pub(crate) const OWN_SECRET: &str =
+    "mqctl's Secret uses the chart's default key names; delete this key";
 
 /// The initial delay for a liveness probe that fails until the broker has booted.
 ///
-/// With this delay Kubernetes does not restart a booting broker before 750 s. A broker waits 300 s
-/// for its peers and then exits by itself, and RabbitMQ 3.10 was seen to do so after 716 s. If a
-/// broker hangs later, the probe finds it as soon as before.
+/// This gives a booting broker 750 s before Kubernetes restarts it. A broker waits 300 s for its
+/// peers and then exits on its own, though RabbitMQ 3.10 has been seen to take 716 s. The probe
+/// still catches later hangs just as quickly.
 pub(crate) const LIVENESS_DELAY: OverrideValue = OverrideValue::Number(LIVENESS_DELAY_SECONDS);
-/// The initial delay of the liveness probe, in seconds.
 pub(crate) const LIVENESS_DELAY_SECONDS: u32 = 600;
 
-/// The path of a value, one key for each level.
+/// The path to a value, one key per level.
 pub(crate) type Path = &'static [&'static str];
 
-/// All that mqctl knows about a chart family.
+/// Everything mqctl knows about a chart family.
 #[derive(Debug)]
 pub(crate) struct FamilySpec {
     /// The value of `chart.dialect` in a profile.
     pub(crate) name: &'static str,
     /// The versions that the table covers.
     pub(crate) known: VersionRange,
-    /// The source of all facts without a range of versions. The test chart that imitates the family
-    /// has this version too.
+    /// The version that all unversioned facts were taken from. The family's imitation test chart
+    /// uses the same version.
     pub(crate) newest_checked: &'static str,
-    /// Why older versions are refused: the end of a sentence that begins with "older versions".
+    /// Why older versions are rejected. Completes the sentence "older versions …".
     pub(crate) older: &'static str,
 
-    /// The repositories whose chart `rabbitmq` belongs to the family.
+    /// The repositories whose `rabbitmq` chart belongs to the family.
     pub(crate) repositories: &'static [Repository],
-    /// Whether the name alone, as `chart.ref`, stands for `NAME/rabbitmq`.
+    /// Whether `chart.ref` accepts the bare name as shorthand for `NAME/rabbitmq`.
     pub(crate) has_short_reference: bool,
-    /// Keys that identify the family: only its default values contain all of them.
+    /// No other family's default values contain all of these keys.
     pub(crate) identifying_keys: &'static [Path],
-    /// A text that `home` or `sources` in the family's Chart.yaml contain.
+    /// A substring of `home` or `sources` in the family's Chart.yaml.
     pub(crate) origin: &'static str,
 
-    /// The label with the chart's name.
+    /// The label that holds the chart name.
     pub(crate) name_label: &'static str,
-    /// The label with the release's name.
+    /// The label that holds the release name.
     pub(crate) release_label: &'static str,
-    /// The ending of the headless Service's name, after the StatefulSet's name.
+    /// The suffix that turns the StatefulSet name into the headless Service name.
     pub(crate) headless: &'static str,
     /// The name of the volume claim template.
     pub(crate) claim: &'static str,
     /// Never empty.
     pub(crate) volume_paths: &'static [VolumePaths],
-    /// The id of the user that the broker runs as.
+    /// The UID that the broker runs as.
     pub(crate) user: u32,
 
     pub(crate) mapped: &'static [ValueMapping],
     pub(crate) shortcuts: ShortcutValues,
 
-    /// The characters that a password may contain, if the chart does not accept all.
+    /// Restrictions on the characters in a password, if any.
     pub(crate) passwords: &'static [PasswordRule],
     pub(crate) force_boot: ForceBoot,
-    /// The versions whose headless Service also publishes pods that are not ready. Brokers that
-    /// wait for each other need this to connect.
+    /// The versions whose headless Service also publishes unready pods. Brokers that are waiting
+    /// for each other need this to connect.
     pub(crate) publishes_unready: VersionRange,
     /// The versions that create all pods at once by default.
     pub(crate) parallel: VersionRange,
-    /// Whether the chart writes the Erlang cookie to a volume only once. A new cookie in the Secret
-    /// then reaches no broker.
+    /// Whether the chart writes the Erlang cookie to the volume only once, so brokers never pick up
+    /// a new cookie from the Secret.
     pub(crate) writes_cookie_once: bool,
-    /// The versions that may generate a new password and Erlang cookie at each upgrade, unless the
-    /// values name both.
+    /// The versions that may regenerate the password and Erlang cookie on every upgrade, unless the
+    /// values set both.
     pub(crate) regenerates_secrets: VersionRange,
-    /// The versions in which a stopping broker waits until no queue loses its majority.
+    /// The versions in which a broker delays shutdown until no queue would lose its majority.
     pub(crate) waits_for_quorum: VersionRange,
-    /// Whether the chart writes `listeners.tcp.default`. Port 5672 then stays open beside other
-    /// listeners.
+    /// Whether the chart sets `listeners.tcp.default`, which keeps port 5672 open alongside any
+    /// other listeners.
     pub(crate) sets_default_listener: bool,
-    /// The value that makes the chart set up a certificate and the Service's port for TLS.
+    /// The value that makes the chart set up a certificate and the Service's TLS port.
     pub(crate) tls_switch: Option<Path>,
-    /// The value that can name the first user in a chart that also reads the name from a Secret, as
-    /// mqctl does. The second part is the user that the chart creates if neither contains a name.
+    /// For charts where mqctl passes the username in a Secret: the value that sets it directly, and
+    /// the user that the chart creates if neither is set.
     pub(crate) other_user: Option<(Path, &'static str)>,
 
     pub(crate) overrides: &'static [DefaultOverride],
     pub(crate) reserved: &'static [ReservedValue],
-    /// The defaults, if not empty, of the mapped and the reserved values. They stand in for a
-    /// values.yaml that mqctl has not read. The argument is the mount path of the volume.
+    /// The non-empty defaults of the mapped and reserved values, used when mqctl hasn't read
+    /// values.yaml. Takes the volume's mount path.
     pub(crate) defaults: fn(&str) -> Value,
     pub(crate) ignored: &'static [IgnoredValue],
 
@@ -115,7 +114,7 @@ impl FamilySpec {
         rows.map(|row| (row.path, row.field))
     }
 
-    /// A version without a row gets the paths of the last row.
+    /// Falls back to the last row if none matches the version.
     pub(crate) fn paths(&self, version: Version) -> &VolumePaths {
         let matching = self.volume_paths.iter().find(|paths| paths.versions.contains(version));
         matching.unwrap_or(&self.volume_paths[self.volume_paths.len() - 1])
@@ -126,7 +125,7 @@ impl FamilySpec {
         self.ignored.iter().filter(move |row| row.versions.contains(version)).map(|row| row.path)
     }
 
-    /// The paths that `values:` of the profile must not contain, each with the reason.
+    /// The paths that aren't allowed in the profile's `values:`, and why.
     pub(crate) fn refused(&self, version: Version) -> impl Iterator<Item = (Path, String)> {
         let reserved = self.reserved.iter().filter(move |row| row.versions.contains(version));
         let ignored = self.ignored.iter().filter(move |row| row.versions.contains(version));
@@ -137,17 +136,16 @@ impl FamilySpec {
     }
 }
 
-/// The part of a reference before `/rabbitmq`: the usual name of a Helm repository, or the last
-/// folder in a registry.
+/// The part of a reference before `/rabbitmq`: a Helm repository's conventional name, or the last
+/// path segment in a registry.
 #[derive(Debug)]
 pub(crate) struct Repository {
-    /// Only the major version of a chart is compared with this range.
+    /// Only the chart's major version is checked against this range.
     pub(crate) versions: VersionRange,
     pub(crate) name: &'static str,
 }
 
-/// The path at which the broker's container mounts its volume, and the folder that contains the
-/// data folders of the brokers.
+/// Where the broker container mounts its volume, and the parent of the brokers' data directories.
 #[derive(Debug)]
 pub(crate) struct VolumePaths {
     pub(crate) versions: VersionRange,
@@ -163,23 +161,23 @@ pub(crate) struct ValueMapping {
     pub(crate) field: ProfileField,
 }
 
-/// The values of a chart for the fields `resources`, `plugins`, `configuration`, `tls` and
-/// `version` of a profile.
+/// The chart values behind the profile's `resources`, `plugins`, `configuration`, `tls` and
+/// `version` fields.
 #[derive(Debug)]
 pub(crate) struct ShortcutValues {
     pub(crate) resources: Path,
-    /// The value for plugins in addition to those that the chart needs.
+    /// The value for extra plugins, on top of the ones the chart needs.
     pub(crate) plugins: Path,
     pub(crate) plugin_format: PluginFormat,
     pub(crate) configuration: Path,
-    /// The value for the name of the Secret, or what the user has to write under `values:` instead.
+    /// The value for the Secret name, or what the user has to put under `values:` instead.
     pub(crate) tls_secret: Result<Path, &'static str>,
     /// mqctl derives a tag from `version` only for the official image.
     pub(crate) runs_official_image: bool,
 }
 
 impl ShortcutValues {
-    /// Looks a family up by its name, which may be `builtin`. `None` for an unknown chart.
+    /// Looks up a family by name, including `builtin`. `None` for an unknown chart.
     pub(crate) fn of_family(name: &str) -> Option<&'static Self> {
         if name == BUILTIN {
             return Some(&BUILTIN_SHORTCUTS);
@@ -191,7 +189,7 @@ impl ShortcutValues {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum PluginFormat {
     List,
-    /// Names with blanks between them. The chart's default is this plugin.
+    /// Space-separated names. `default` is the plugin that the chart enables by default.
     Text {
         default: &'static str,
     },
@@ -206,7 +204,7 @@ pub(crate) const BUILTIN_SHORTCUTS: ShortcutValues = ShortcutValues {
     runs_official_image: true,
 };
 
-/// A limit for passwords in a chart that does not quote them.
+/// A restriction on passwords, for charts that don't quote them.
 #[derive(Debug)]
 pub(crate) struct PasswordRule {
     pub(crate) versions: VersionRange,
@@ -215,23 +213,21 @@ pub(crate) struct PasswordRule {
     pub(crate) why: &'static str,
 }
 
-/// Whether the chart can force the boot of the brokers.
+/// Whether the chart can force-boot brokers.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ForceBoot {
-    /// The value that forces the boot at every start of a broker with data, as long as it is set.
+    /// While this value is set, a broker with existing data is force-booted on every start.
     Key(Path),
-    /// Why the chart has no value that helps: the end of a sentence that begins with the family's
-    /// name.
+    /// Why the chart has no usable value. Completes the sentence "the `NAME` chart …".
     Useless(&'static str),
 }
 
-/// A default that causes trouble, and the value that mqctl sets instead, unless the profile sets
-/// its own.
+/// A problematic default and the value that mqctl uses instead, unless the profile sets its own.
 #[derive(Debug)]
 pub(crate) struct DefaultOverride {
     pub(crate) versions: VersionRange,
-    /// The versions of RabbitMQ that need the override. It also applies if the image's tag does not
-    /// show the version.
+    /// The RabbitMQ versions that need the override. It also applies if the image tag doesn't
+    /// reveal the version.
     pub(crate) brokers: VersionRange,
     pub(crate) path: Path,
     pub(crate) value: OverrideValue,
@@ -265,7 +261,7 @@ pub(crate) struct ReservedValue {
     pub(crate) why: &'static str,
 }
 
-/// A value of other versions or families that these versions accept but ignore.
+/// A value from another version or family that these versions silently ignore.
 #[derive(Debug)]
 pub(crate) struct IgnoredValue {
     pub(crate) versions: VersionRange,
@@ -277,13 +273,13 @@ pub(crate) struct IgnoredValue {
 impl fmt::Display for IgnoredValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.instead {
-            NOTHING => f.write_str("this chart ignores this key and has no other one for it"),
+            NOTHING => f.write_str("this chart ignores this key and has no equivalent"),
             key => write!(f, "this chart ignores this key; use `{key}`"),
         }
     }
 }
 
-// The following functions let a row of a table fit on one line.
+// These constructors keep each table row on one line.
 
 pub(crate) const fn repository(versions: VersionRange, name: &'static str) -> Repository {
     Repository { versions, name }

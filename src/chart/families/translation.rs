@@ -1,18 +1,17 @@
-//! The part of a family's table from which `mqctl migrate` learns what the values of the
-//! family mean for the built-in chart.
+//! Tells `mqctl migrate` how a family's values map to the built-in chart.
 
 #[derive(Debug)]
 pub(crate) struct TranslationSpec {
-    /// The values that the family does not share with others.
+    /// The values specific to this family.
     pub(crate) rows: Rows,
-    /// Whether `metrics.enabled` adds the annotations by which Prometheus finds the pods.
+    /// Whether `metrics.enabled` adds Prometheus scrape annotations to the pods.
     pub(crate) annotates_for_prometheus: bool,
-    /// Whether `networkPolicy.allowExternal: false` counts without `networkPolicy.enabled`.
+    /// Whether `networkPolicy.allowExternal: false` applies even without `networkPolicy.enabled`.
     pub(crate) assumes_network_policy: bool,
 }
 
-/// Paths of values, with dots between the keys. They are translated in this order, so a later line
-/// of rabbitmq.conf replaces an earlier one.
+/// Dotted value paths. They're translated in order, so a later rabbitmq.conf line overrides an
+/// earlier one.
 pub(crate) type Rows = &'static [(&'static str, Rule)];
 
 /// What a value contains.
@@ -20,16 +19,16 @@ pub(crate) type Rows = &'static [(&'static str, Rule)];
 pub(crate) enum Rule {
     /// The built-in chart has the same value at this path.
     To(&'static str),
-    /// The value of this key of rabbitmq.conf.
+    /// The value of this rabbitmq.conf key.
     Line(&'static str),
     /// Lines of rabbitmq.conf.
     Configuration,
     /// Environment variables, as a list or as a mapping.
     Environment,
-    /// One or more names of objects with environment variables. Contains the key in `envFrom`.
+    /// The names of one or more objects that hold environment variables. Carries the `envFrom` key.
     EnvironmentFrom(&'static str),
-    /// A list of objects, each with its `mountPath`. Contains the kind of the volume.
+    /// A list of objects, each with a `mountPath`. Carries the volume type.
     Mounts(&'static str),
-    /// More ports of the Service.
+    /// Extra Service ports.
     Ports,
 }

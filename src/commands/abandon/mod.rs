@@ -22,24 +22,23 @@ use crate::system::secret::SecretStore;
 
 mod planner;
 
-/// Give up an interrupted command, and leave the release in working order
+/// Back out of an interrupted command
 ///
-/// Use this if you don't want to finish what a killed or failed command has begun. mqctl starts the
-/// brokers that it has stopped, restores a deleted StatefulSet, rolls back an interrupted Helm
-/// operation, returns to the old password or Erlang cookie, and brings back the cluster from before
-/// a restore. The plan shows which of these are needed. If another command has to follow, such as
-/// `mqctl install`, mqctl prints it.
+/// Use this when a command failed or was killed and you don't want to finish it. As needed, mqctl
+/// starts the brokers it stopped, restores a deleted StatefulSet, rolls back Helm, reverts a
+/// password or Erlang cookie change, or undoes a restore. It tells you if you need to run anything
+/// afterward.
 ///
-/// This also takes the lock away from an mqctl process that hangs, and replaces a damaged journal.
-/// A process that was killed doesn't need that: the next command takes over its lock, at once on
-/// the same computer, or after 45 seconds on another one.
+/// This also breaks the lock of a hung mqctl process and replaces a damaged journal. A killed
+/// process's lock clears on its own: immediately on the same machine, or after 45 seconds
+/// elsewhere.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   mqctl abandon prodmq --dry-run     show what would be undone
   mqctl abandon prodmq               show the plan and ask")]
 pub struct AbandonArgs {
-    /// Name of a profile, or of a release in the cluster
+    /// Profile or release name
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
 }
@@ -69,7 +68,7 @@ pub(crate) fn run(args: &AbandonArgs, context: &Context) -> Result<ExitCode> {
         live = observe(context, &release)?;
     }
 
-    // The end of a restore counts as an installation.
+    // The last phase of a restore is recorded as an installation.
     let is_restoring = match live.operation() {
         Some(OperationKind::Restore) => true,
         Some(OperationKind::Install) => live.journal.replaced.is_some(),
@@ -110,13 +109,13 @@ fn replace_journal(context: &Context, live: &Live, problem: &Problem) -> Result<
     }
 }
 
-/// Abandons the operations that need no special knowledge to be undone.
+/// Abandons any operation that has no undo logic of its own.
 fn undo(context: &Context, mut live: Live) -> Result<ExitCode> {
     let release = live.release().clone();
     let needed = [&ABANDON_PERMISSIONS[..], &LEASE_PERMISSIONS].concat();
     require_permissions_in(&needed, &live, &release.target)?;
 
-    // If Helm cannot use a record, the commands that clear the release make it worse.
+    // If Helm can't use a release record, trying to clear the pending release makes things worse.
     if live.release.get().is_some_and(HelmRelease::pending) {
         helm_records::require_usable(&context.tools, &release)?;
     }
@@ -129,7 +128,7 @@ fn undo(context: &Context, mut live: Live) -> Result<ExitCode> {
         return context.run_plan(&Plan { command: "abandon", ..plan });
     }
 
-    // A restore that has ended with missing messages can still be undone.
+    // A restore that finished with missing messages can still be undone.
     if plan.steps.is_empty()
         && live.journal.replaced.is_some()
         && let Some(exit_code) = restore::abandon::run(context, &release)?
@@ -138,7 +137,8 @@ fn undo(context: &Context, mut live: Live) -> Result<ExitCode> {
     }
     require_permissions_for(plan.ops(), &live, &release.target)?;
 
-    // A login needs the password. The other steps must work even if the profile's is wrong.
+    // Only the login test needs the password. The other steps must work even if the profile has the
+    // wrong one.
     let mut secrets = live.secret.take().unwrap_or_default();
     if !live.secret_annotations.exists && planner::restarts_brokers(&live) {
         secrets = live::credentials::local(context, &release.profile)?.secrets;
@@ -146,7 +146,7 @@ fn undo(context: &Context, mut live: Live) -> Result<ExitCode> {
     context.run_plan_with_secrets(&plan, &mut secrets)
 }
 
-/// A deploy with fewer brokers may have stopped one within its pod. Only the brokers can tell.
+/// A scale-down may have stopped a broker while leaving its pod running. Only the brokers can tell.
 fn ask_brokers(context: &Context, live: &Live) -> Result<Vec<(String, BrokerStatus)>> {
     if !live.operation().is_some_and(|kind| kind.deploys()) {
         return Ok(Vec::new());

@@ -1,10 +1,10 @@
-//! Plans to remove the lock of another mqctl process, and to undo what it has left half done.
+//! Plans for breaking another mqctl process's lock and undoing its unfinished work.
 
 use std::time::Duration;
 
 use crate::context::operation::OperationKind;
 use crate::engine::lease::WaitForHolderToStop;
-use crate::engine::{Condition, LeaseRequest, Plan, Step};
+use crate::engine::{Condition, LeaseRequest, Plan, Step, Verb};
 use crate::error::Failure;
 use crate::helm::HelmRelease;
 use crate::live::Live;
@@ -22,37 +22,37 @@ use crate::text::{Text, mqctl, text};
 pub(super) fn stop_holder(live: &Live, now: jiff::Timestamp) -> Plan {
     let mut steps = Vec::from_iter(remove_lock(live));
     if !live.lease.as_ref().is_some_and(|lease| lease.is_stale(now)) {
-        let step = Step::reads("let the other process stop", "it notices within 20 seconds");
-        steps.push(step.action(WaitForHolderToStop).done("the other process has had time to stop"));
+        let step =
+            Step::reads(Verb::WAIT_FOR, "the other process to stop", "takes up to 20 seconds");
+        steps.push(step.action(WaitForHolderToStop).listed());
     }
 
-    // The holder keeps changing the release until then.
+    // No baseline: the holder may keep changing the release until it stops.
     let request = LeaseRequest { baseline: Baseline::default(), ..take_over(live) };
     Plan {
-        summary: "remove the lock; a second plan then undoes the operation".to_owned(),
+        summary: "Remove the lock, then undo the operation in a second plan".to_owned(),
         lease: Some(request),
         ..Plan::new("abandon", live.release(), live, steps)
     }
 }
 
-/// Plans to start over with an empty journal. Whatever the old one knew is lost, so this needs the
-/// release name.
+/// Plans to start over with an empty journal. The old one's contents are lost, so the user must
+/// confirm with the release name.
 pub(super) fn replace_journal(live: &Live, problem: &Problem) -> Plan {
     let Release { profile, target, names } = live.release();
     let show = target.kubectl(&["get", "configmap", &names.journal, "--output", "yaml"]);
 
     let mut steps = Vec::from_iter(remove_lock(live));
     steps.push(
-        Step::destroys("replace the journal", format!("it {problem}"))
-            .effects(["the history is lost, and an interrupted operation can no longer be resumed"])
-            .done("journal replaced"),
+        Step::destroys(Verb::REPLACE, "the journal", format!("it {problem}"))
+            .effects(["The history will be lost, and an interrupted operation can't be resumed"]),
     );
 
     let journal = live.stored_journal.with_content(Journal::default());
     Plan {
-        summary: "start a new journal".to_owned(),
-        warnings: vec![text!["to keep a copy of the old one, first run: ", show]],
-        next_steps: vec![text!["The journal is new. Next: ", mqctl!["doctor", profile.name]]],
+        summary: "Start a new journal".to_owned(),
+        warnings: vec![text!["to keep a copy of the old journal, first run: ", show]],
+        next_steps: vec![text!["Next: ", mqctl!["doctor", profile.name]]],
         lease: Some(LeaseRequest { journal, ..take_over(live) }),
         ..Plan::new("abandon", live.release(), live, steps)
     }
@@ -73,7 +73,7 @@ pub(super) fn undo(
         repairs.extend(restore_stateful_set(live));
         repairs.extend(bring_back_stopped_brokers(live, statuses));
 
-        // If the brokers can't start, `next_steps` leads to the command that says why.
+        // If the brokers can't start, `next_steps` suggests a command that explains why.
         match restarts_brokers(live).then(|| stop::start(live, timeout)) {
             Some(Ok(start)) => repairs.extend(start.steps),
             _ if live.operation().is_some() => repairs.extend(start::withdraw_announcement(live)),
@@ -88,14 +88,14 @@ pub(super) fn undo(
     steps.extend(repairs);
     let unfinished = live.unfinished(&live.release().profile);
     if unfinished.is_some() {
-        let step = Step::changes("end the operation", "in the journal; its other changes stay");
-        steps.push(step.done("operation ended"));
+        // Not `internal`: this may be the only step, and its detail matters to the user.
+        steps.push(Step::changes(Verb::END, "the operation", "its other changes stay in place"));
     }
 
     let plan = Plan {
         summary: match unfinished {
-            Some(operation) => format!("undo what is half done: {}", operation.description),
-            None => "remove the lock".to_owned(),
+            Some(operation) => format!("Undo unfinished work: {}", operation.description),
+            None => "Remove the lock".to_owned(),
         },
         warnings: Vec::from_iter(running_helm_warning(live)),
         no_change_message: "nothing to abandon: no command was interrupted".into(),
@@ -107,34 +107,33 @@ pub(super) fn undo(
     Ok(plan.abandoning())
 }
 
-/// mqctl takes over the Lease, even from a running process, and releases it at the end. No other
-/// process can acquire it in between.
+/// Takes over the Lease, even from a running process, and holds it until the plan finishes so that
+/// no other process can slip in.
 fn take_over(live: &Live) -> LeaseRequest {
     LeaseRequest { from: live.lease.clone(), ..LeaseRequest::on(live.release(), live) }
 }
 
 fn remove_lock(live: &Live) -> Option<Step> {
     let lease = live.lease.as_ref()?;
-    let title = format!("Lease {}", live.names().lease);
-
-    let mut step = Step::changes(&title, format!("held by {lease}"));
+    let object = format!("Lease {}", live.names().lease);
+    let mut step = Step::changes(Verb::REMOVE, object, format!("held by {lease}"));
     if lease.is_expired {
-        step.detail += "; that process has ended";
+        step.detail += "; that process has exited";
     } else {
-        let warning =
-            "the process that holds the lock may still run; it stops after its current step";
+        let warning = "the process holding the lock may still be running; it will stop after its \
+             current step";
         step.warnings.push(warning.into());
     }
-    Some(step.done(format!("{title} removed")))
+    Some(step)
 }
 
-/// mqctl can't see processes on other computers.
+/// Leaves the check to the user, because mqctl can't see processes on other machines.
 fn running_helm_warning(live: &Live) -> Option<Text> {
     let pending = live.release.get().filter(|release| release.pending())?;
     let is_holder_dead = live.lease.as_ref().is_some_and(|lease| lease.is_expired);
 
     let warning =
-        format!("make sure that no Helm process is running: the release is `{}`", pending.status);
+        format!("the release is `{}`, so make sure Helm isn't still running", pending.status);
     (!is_holder_dead).then(|| warning.into())
 }
 
@@ -142,28 +141,27 @@ fn is_being_uninstalled(live: &Live) -> bool {
     live.release.get().is_some_and(HelmRelease::needs_uninstall)
 }
 
-/// Whether the operation has stopped brokers by scaling the StatefulSet down. A start hasn't, and
-/// abandoning it must not finish it.
+/// Whether the operation stopped brokers by scaling down the StatefulSet. An interrupted `start`
+/// looks the same, but abandoning it must not finish it.
 pub(super) fn restarts_brokers(live: &Live) -> bool {
     let is_scaled_down = live.stateful_set.as_ref().is_some_and(|set| set.replicas < live.size());
     is_scaled_down && live.operation().is_some_and(|kind| kind != OperationKind::Start)
 }
 
-/// Restores the StatefulSet that an interrupted upgrade has deleted in order to recreate it.
+/// Restores the StatefulSet that an interrupted upgrade deleted in order to recreate it.
 fn restore_stateful_set(live: &Live) -> Option<Step> {
     live.journal.saved_stateful_set.as_ref()?;
-    let title = format!("StatefulSet {}", live.names().stateful_set);
-
     let Some(saved) = live.awaits_stateful_set() else {
-        let step = Step::changes(format!("drop the saved copy of {title}"), "");
-        return Some(statefulset::drop_saved_copy(live, step).done("saved copy dropped"));
+        let step = Step::changes(Verb::REMOVE, "the saved StatefulSet copy", "").internal();
+        return Some(statefulset::drop_saved_copy(live, step));
     };
-    let step = Step::changes(&title, "restored as it was before the upgrade; pods keep running");
-    Some(statefulset::restore(live, step, &saved).done(format!("{title} restored")))
+    let object = format!("StatefulSet {}", live.names().stateful_set);
+    let step = Step::changes(Verb::RESTORE, object, "as before the upgrade; pods keep running");
+    Some(statefulset::restore(live, step, &saved))
 }
 
-/// A broker that leaves the cluster is first stopped within its pod, and then forgotten. If its pod
-/// is still there, only a new one can bring it back.
+/// A departing broker is first stopped inside its pod, then forgotten by the cluster. If that pod
+/// still exists, replacing it is the only way to bring the broker back.
 fn bring_back_stopped_brokers(live: &Live, statuses: &[(String, BrokerStatus)]) -> Vec<Step> {
     let target = live.target();
     let Some((peer_pod, peer)) = statuses.iter().find(|(_, it)| it.running == Some(true)) else {
@@ -177,14 +175,14 @@ fn bring_back_stopped_brokers(live: &Live, statuses: &[(String, BrokerStatus)]) 
 
     let mut steps = Vec::new();
     for (pod, _) in stopped {
-        let title = format!("restart {pod}");
         let is_member = members.iter().any(|member| pod_of(member) == *pod);
         let mut step = if is_member {
-            Step::changes(title, "its broker was stopped")
+            Step::changes(Verb::RESTART, pod, "its broker was stopped")
         } else {
             // With its old data, the broker would still believe that it's a member.
-            let detail = "the cluster has forgotten it, so it joins as a new broker";
-            Step::changes(title, detail).run(membership::leave(&peer.node, &[]).op(target, pod))
+            let detail = "it was removed from the cluster, so it will join as a new broker";
+            Step::changes(Verb::RESTART, pod, detail)
+                .run(membership::leave(&peer.node, &[]).op(target, pod))
         };
 
         let pods = vec![pod.clone()];
@@ -193,19 +191,19 @@ fn bring_back_stopped_brokers(live: &Live, statuses: &[(String, BrokerStatus)]) 
             let join = membership::join(&peer.node).op(target, pod);
             step = step.wait(Condition::Booted(pods.clone())).repeat(join);
         }
-        steps.push(step.wait(Condition::Ready(pods)).done(format!("{pod} is back")));
+        steps.push(step.wait(Condition::Ready(pods)));
     }
 
     if !steps.is_empty() {
         let place =
             membership::place_members(live.size(), Placement::AllQueues).op(target, peer_pod);
-        let detail = "quorum queues and streams get one on each broker";
-        steps.push(Step::changes("add queue members", detail).repeat(place).done("members added"));
+        let detail = "one per broker for each quorum queue and stream";
+        steps.push(Step::changes(Verb::ADD, "queue members", detail).repeat(place));
     }
     steps
 }
 
-/// Names the one command that makes the release whole, if this plan doesn't.
+/// Explains what's left over, and suggests the one command that gets the release working again.
 fn next_steps(live: &Live) -> Vec<Text> {
     let profile = &live.release().profile;
     let name = &profile.name;
@@ -227,24 +225,27 @@ fn next_steps(live: &Live) -> Vec<Text> {
         Some(brokers) if operation.is_some() => mqctl!["scale", name, brokers],
         _ => mqctl!["status", name],
     };
-    let mut lines = vec![text!["Abandoned. Next: ", next]];
+    let mut lines = vec![Text::from("Abandoned the interrupted command.")];
 
     if let Some(file) = live.journal.rebuild().and_then(|rebuild| rebuild.backup.as_ref()) {
-        lines.push(format!("The definitions of the old cluster are in {file}").into());
+        lines.push(format!("The old cluster's definitions are saved in {file}").into());
     }
     match operation {
         Some(OperationKind::Migrate) => lines.push(text![
-            "Shovels that exist keep moving messages. To finish the migration: ",
+            "Existing shovels will keep moving messages. To finish the migration, run: ",
             mqctl!["migrate", name]
         ]),
         Some(OperationKind::StartWithNewCookie) => {
-            lines.push("The old Erlang cookie was already gone, so the new one stays.".into());
+            lines.push(
+                "The old Erlang cookie was already gone, so the new one remains in use.".into(),
+            );
         }
         Some(_) if live.journal.unfinished_changes().next().is_some() => lines.push(text![
-            "If the profile still has the change, this shows its old values: ",
+            "The profile may still contain the change. To see the old values, run: ",
             mqctl!["history", name]
         ]),
         _ => {}
     }
+    lines.push(text!["Next: ", next]);
     lines
 }

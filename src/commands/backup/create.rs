@@ -15,29 +15,28 @@ use crate::operations::backup::create::{
 use crate::text::{mqctl, text};
 use crate::ui::output;
 
-/// Copy the volume of each broker while it is stopped
+/// Back up every broker's volume
 ///
-/// Stops one broker at a time, so that quorum queues and streams keep serving. While a broker is
-/// being copied, its classic queues are unavailable. They lose their transient messages, as in any
-/// restart.
+/// Stops and copies one broker at a time, so quorum queues and streams stay available. That
+/// broker's classic queues are unavailable in the meantime and lose their transient messages, as in
+/// any restart. The release must be healthy, apart from disk or memory alarms.
 ///
-/// Refuses a release that isn't healthy, unless its only problem is a disk or memory alarm. Whatever
-/// --keep says, the last verified backup stays, and so does the last one from before a loss of data.
-///
-/// If the backup fails, mqctl starts the brokers again. If mqctl is killed, the same command does
-/// that first.
+/// If the backup fails, mqctl starts the brokers again. If mqctl is killed, rerun the command and
+/// it will start them first.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  mqctl backup create prodmq --repository backups     store it in a folder
-  mqctl backup create prodmq --cold                   copy one exact moment")]
+  mqctl backup create prodmq --repository backups     back up to a directory
+  mqctl backup create prodmq --cold                   take a point-in-time copy")]
 pub struct CreateArgs {
     #[command(flatten)]
     pub place: RepositoryArgs,
-    /// Stop all brokers together, to copy one exact moment
+    /// Stop all brokers together for a point-in-time copy
     #[arg(long)]
     pub cold: bool,
     /// Keep only this many backups (default: `backup.keep`, or all)
+    ///
+    /// The last verified backup is always kept, and so is the last one taken before a data loss.
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     pub keep: Option<u32>,
 }
@@ -48,7 +47,7 @@ pub(super) fn run(args: &CreateArgs, context: &Context) -> Result<ExitCode> {
     context.require_kubectl()?;
     let mut live = observe(context, &release)?;
 
-    // This comes before the repository, whose problems must not keep a broker stopped.
+    // Do this before opening the repository, so that a repository error can't leave a broker down.
     let is_interrupted = live.journal.operation_kind() == Some(OperationKind::Backup);
     if is_interrupted && context.globals.dry_run {
         return context.run_plan(&start_again(context, &live));
@@ -78,7 +77,7 @@ pub(super) fn run(args: &CreateArgs, context: &Context) -> Result<ExitCode> {
         let has_started = context.clean_up(|| abandon(context, &release));
         if !has_started {
             output::print_warning(text![
-                "a broker may still be stopped; start it: ",
+                "a broker may still be stopped; to start it, run: ",
                 mqctl!["abandon", release.profile.name]
             ]);
         }

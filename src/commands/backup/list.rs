@@ -19,14 +19,14 @@ use crate::ui::document::Document;
 use crate::ui::output::{self, format_bytes};
 use crate::ui::page::{Page, Table};
 
-/// List the backups of a release
+/// List a release's backups
 ///
-/// Reads only the repository, so the release need not exist. Exit code 1 means that a backup cannot
-/// be read.
+/// Only reads the repository, so it works even if the release is gone. Exits with 1 if a backup is
+/// unreadable.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Example:
-  mqctl backup list prodmq --repository backups     show those in a folder")]
+  mqctl backup list prodmq --repository backups     list backups in a directory")]
 pub struct BackupListArgs {
     #[command(flatten)]
     pub place: RepositoryArgs,
@@ -52,11 +52,11 @@ struct Summary {
     messages: u64,
     cold: bool,
     verified: Option<Timestamp>,
-    /// Why retention never deletes it.
+    /// Why this backup is exempt from pruning.
     kept: Option<String>,
 }
 
-/// `backups` are in the order of the list, the newest first.
+/// `backups` must be sorted newest first.
 fn summarize(backups: &[Backup]) -> Vec<Summary> {
     let entries: Vec<Entry> = backups.iter().map(|backup| backup.entry.clone()).collect();
 

@@ -1,8 +1,8 @@
-//! `mqctl backup …`: copies of the brokers' files, with their messages.
+//! `mqctl backup …`: file-level backups that include messages.
 //!
-//! tar reads the files of a stopped broker, and a folder or restic stores them. The brokers are
-//! copied from the highest ordinal down, so the first pod always has the newest data, and a restore
-//! gets the right order by scaling the StatefulSet up.
+//! A stopped broker's files are archived with tar and stored in a directory or with restic. Brokers
+//! are copied from the highest ordinal down, so the first pod always has the newest data, and a
+//! restore gets the right boot order just by scaling up the StatefulSet.
 
 use std::path;
 
@@ -24,10 +24,10 @@ pub(crate) mod list;
 pub(crate) mod restore;
 pub(crate) mod verify;
 
-/// Back up and restore the brokers with their messages
+/// Back up and restore a cluster, including its messages
 ///
-/// A backup is a copy of each broker's files. It's stored in a directory or a restic repository.
-/// restic reads its password and the keys of S3 from its usual environment variables.
+/// A backup is a copy of each broker's files, stored in a directory or a restic repository. restic
+/// reads its password and S3 keys from its usual environment variables.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -50,10 +50,10 @@ pub enum BackupCommand {
 // A doc comment would replace the help of the commands that flatten these arguments.
 #[derive(Debug, Args)]
 pub struct RepositoryArgs {
-    /// Name of a profile, or of a release in the cluster
+    /// Profile or release name
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Use this folder or restic repository (default: `backup.repository`)
+    /// Directory or restic repository to use (default: `backup.repository`)
     #[arg(long, value_name = "LOCATION")]
     pub repository: Option<String>,
 }
@@ -79,37 +79,39 @@ impl BackupArgs {
 
 impl RepositoryArgs {
     /// # Errors
-    /// Neither the flag nor the profile names a repository, or restic is missing.
+    /// Neither the flag nor the profile specifies a repository, or restic isn't installed.
     fn open(&self, context: &Context, release: &Release) -> Result<Repository> {
         let location = match (&self.repository, &release.profile.backup.repository) {
-            // clap would quote the value, which may contain a password.
+            // Parsed here because clap's error would echo the value, which may contain a password.
             (Some(flag), _) => flag.parse().map_err(|expected| {
                 Failure::new(ErrorKind::Usage, format!("--repository: {expected}"))
             })?,
             (None, Some(location)) => location.clone(),
             (None, None) => {
                 let setting = Text::setting("backup: {repository: ../backups}");
-                return Err(Failure::new(ErrorKind::Usage, "no repository for backups given")
-                    .hint("pass --repository with a folder, or with s3:HOST/BUCKET")
-                    .hint(setting.comment("or this in the profile"))
+                return Err(Failure::new(ErrorKind::Usage, "no backup repository specified")
+                    .hint("pass --repository with a directory or s3:HOST/BUCKET")
+                    .hint(setting.comment("or add this to the profile"))
                     .into());
             }
         };
 
         match location {
-            Location::Folder(folder) => Ok(Repository::folder(context, path::absolute(folder)?)),
+            Location::Directory(dir) => Ok(Repository::dir(context, path::absolute(dir)?)),
             Location::Restic(repository) => Repository::restic(context, repository),
         }
     }
 
-    /// The NAME, if it is no profile. The release may then exist only in the repository.
+    /// Returns NAME if there's no such profile, in which case the release may exist only in the
+    /// repository.
     fn without_profile(&self, context: &Context) -> Option<&str> {
         let name = self.name.as_deref().filter(|_| context.globals.profile.is_none())?;
         let is_missing = profile::find(name, None, &context.search_path()).is_err();
         (is_missing && !name.contains('/')).then_some(name)
     }
 
-    /// For the commands that need no running release. Without a profile, it has only its name.
+    /// Loads the release for commands that don't need it to be running. Without a profile, only its
+    /// name is known.
     fn load(&self, context: &Context) -> Result<Release> {
         let Some(name) = self.without_profile(context) else {
             return discovery::load(context, self.name.as_deref());
@@ -124,7 +126,7 @@ impl RepositoryArgs {
         context.release(profile)
     }
 
-    /// The flag for hints.
+    /// The `--repository` arguments to repeat in suggested commands.
     pub(crate) fn flag(&self) -> Vec<&str> {
         self.repository.iter().flat_map(|location| ["--repository", location]).collect()
     }

@@ -18,13 +18,14 @@ use crate::profile::Release;
 use crate::text::{mqctl, text};
 use crate::ui::output;
 
-/// Boot a backup in a scratch namespace, and count its messages
+/// Test that a backup can be restored
 ///
-/// The copy has a new Erlang cookie, no DNS, no plugin and no port for clients. So it can neither
-/// join the live cluster nor take messages from it. mqctl deletes the namespace afterwards.
+/// Boots the backup in a temporary namespace, counts its messages and deletes the namespace. Exits
+/// with 3 if messages are missing. If the backup uses a different image than the release, you must
+/// confirm with the release name.
 ///
-/// If the backup names another image than the release has, mqctl asks for the release name.
-/// Exit code 3 means that messages are missing.
+/// The test cluster gets a new Erlang cookie and has no DNS, plugins or client ports, so it can't
+/// join the live cluster or take messages from it.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Example:
@@ -56,8 +57,10 @@ pub(super) fn run(args: &VerifyArgs, context: &Context) -> Result<ExitCode> {
     let pull_secrets = fetch_pull_secrets(context, &live, &backup)?;
     let is_familiar = image::is_familiar(context, &live, &backup.manifest)?;
     let plan = Plan {
-        summary: format!("verify {}: {}", backup.entry.id, backup.manifest.summary()),
-        next_steps: vec![format!("backup {} boots, and has its messages.", backup.entry.id).into()],
+        summary: format!("Verify {}: {}", backup.entry.id, backup.manifest.summary()),
+        next_steps: vec![
+            format!("Backup {} boots and contains the expected messages.", backup.entry.id).into(),
+        ],
         ..plan_of(steps(&release, &backup, pull_secrets, is_familiar))
     };
 
@@ -65,7 +68,10 @@ pub(super) fn run(args: &VerifyArgs, context: &Context) -> Result<ExitCode> {
     let has_ended = matches!(exit_code, ExitCode::Success | ExitCode::PartialFailure);
     if !has_ended && !context.clean_up(|| Ok(clean_up.clone())) {
         let abandon = mqctl!["abandon", live.profile.name];
-        output::print_warning(text!["the copy may still exist; delete it: ", abandon]);
+        output::print_warning(text![
+            "the test cluster may still exist; to delete it, run: ",
+            abandon
+        ]);
     }
     Ok(exit_code)
 }

@@ -1,4 +1,4 @@
-//! Checks the profile, its secrets file and its sources of secrets without a cluster.
+//! Offline checks for a profile, its secrets file and its secret sources.
 
 use std::path::{Path, PathBuf};
 
@@ -23,8 +23,8 @@ use crate::ui::output;
 use crate::ui::page::{Page, Table};
 use crate::ui::prompt::Interactivity;
 
-/// The mistakes in the files of a profile, as one error.
-pub(super) fn find_mistakes(path: &Path, args: &CheckArgs, context: &Context) -> Option<Failure> {
+/// Combines all problems in the profile's files into one error.
+pub(super) fn find_errors(path: &Path, args: &CheckArgs, context: &Context) -> Option<Failure> {
     ProfileCheck::new(path.to_owned(), args, context).failure()
 }
 
@@ -49,16 +49,16 @@ pub(super) fn run(args: &CheckArgs, context: &Context) -> Result<ExitCode> {
     }
 }
 
-/// The results for the profile and the files that belong to it.
+/// The results for the profile and its related files.
 struct ProfileCheck {
     path: PathBuf,
     profile: Result<Profile, LoadError>,
     secrets_path: PathBuf,
     secrets: Result<SecretStore>,
     sources: Vec<SourceCheck>,
-    /// The path and the content of the definitions file, if the profile names one.
+    /// The definitions file's path and contents, if the profile specifies one.
     definitions: Option<(PathBuf, Result<CheckedDefinitions, Failure>)>,
-    /// Whether Git tracks the secrets file. `None` without Git or without a repository.
+    /// Whether Git tracks the secrets file. `None` without Git or outside a repository.
     is_tracked: Option<bool>,
 }
 
@@ -104,7 +104,7 @@ impl ProfileCheck {
         let problems = self.problems();
         let kind = match (problems.len(), &self.profile) {
             (0, _) => return None,
-            // An unreachable chart repository is no mistake of the profile.
+            // An unreachable chart repository doesn't make the profile invalid.
             (1, Err(LoadError::ChartLookup(_))) => ErrorKind::Unreachable,
             _ => ErrorKind::InvalidProfile,
         };
@@ -115,7 +115,7 @@ impl ProfileCheck {
         Some(failure)
     }
 
-    /// Those of the secrets file come first, because only the first hints are shown.
+    /// Problems with the secrets file come first, because only the first two hints are shown.
     fn problems(&self) -> Vec<Problem> {
         let mut problems = Vec::new();
         if let Err(error) = &self.secrets {
@@ -205,17 +205,17 @@ impl ProfileCheck {
     }
 
     fn document(&self) -> ProfileCheckDocument<'_> {
-        let mistakes = match &self.profile {
-            Err(LoadError::Invalid(error)) => error.mistakes.iter().map(Mistake::from).collect(),
+        let errors = match &self.profile {
+            Err(LoadError::Invalid(error)) => error.errors.iter().map(ProfileError::from).collect(),
             Err(LoadError::ChartLookup(error)) => {
-                vec![Mistake { position: None, path: "chart.ref", message: error.to_string() }]
+                vec![ProfileError { position: None, path: "chart.ref", message: error.to_string() }]
             }
             _ => Vec::new(),
         };
         let definitions = self.definitions.as_ref().map(|(path, checked)| DefinitionsFileCheck {
             path,
-            holds: checked.as_ref().ok().map(CheckedDefinitions::summary),
-            mistakes: checked.iter().flat_map(|it| &it.mistakes).map(Mistake::from).collect(),
+            contents: checked.as_ref().ok().map(CheckedDefinitions::summary),
+            errors: checked.iter().flat_map(|it| &it.errors).map(ProfileError::from).collect(),
             message: self.definitions_problem().map(|problem| problem.message),
         });
         let sources = self.sources.iter().map(|check| CheckedSource {
@@ -228,13 +228,13 @@ impl ProfileCheck {
         ProfileCheckDocument {
             ok: self.failure().is_none(),
             path: &self.path,
-            mistakes,
+            errors,
             warnings: self.warnings(),
             definitions,
             sources: sources.collect(),
             secrets_file: SecretsFileCheck {
                 path: &self.secrets_path,
-                holds: self.stored_secrets().into_iter().map(SecretKind::key).collect(),
+                contents: self.stored_secrets().into_iter().map(SecretKind::key).collect(),
                 message: self.secrets.as_ref().err().map(|error| format!("{error:#}")),
                 tracked: self.is_tracked,
             },
@@ -255,7 +255,7 @@ fn source_error(check: &SourceCheck) -> Option<String> {
 pub(crate) struct ProfileCheckDocument<'a> {
     ok: bool,
     path: &'a Path,
-    mistakes: Vec<Mistake<'a>>,
+    errors: Vec<ProfileError<'a>>,
     warnings: Vec<String>,
     definitions: Option<DefinitionsFileCheck<'a>>,
     sources: Vec<CheckedSource<'a>>,
@@ -267,9 +267,9 @@ impl Document for ProfileCheckDocument<'_> {}
 #[derive(Serialize, JsonSchema)]
 struct DefinitionsFileCheck<'a> {
     path: &'a Path,
-    /// A summary of the content.
-    holds: Option<String>,
-    mistakes: Vec<Mistake<'a>>,
+    /// A summary of the contents.
+    contents: Option<String>,
+    errors: Vec<ProfileError<'a>>,
     message: Option<String>,
 }
 
@@ -286,15 +286,15 @@ struct CheckedSource<'a> {
 struct SecretsFileCheck<'a> {
     path: &'a Path,
     /// The names of the stored secrets.
-    holds: Vec<&'static str>,
+    contents: Vec<&'static str>,
     message: Option<String>,
     /// Whether Git tracks the file. `None` without Git or outside a repository.
     tracked: Option<bool>,
 }
 
 #[derive(Serialize, JsonSchema)]
-struct Mistake<'a> {
-    /// Absent if the mistake is not in the file.
+struct ProfileError<'a> {
+    /// Absent if the error has no location in the file.
     #[serde(flatten)]
     position: Option<LineAndColumn>,
     path: &'a str,
@@ -307,7 +307,7 @@ struct LineAndColumn {
     column: Option<usize>,
 }
 
-impl<'a> From<&'a Diagnostic> for Mistake<'a> {
+impl<'a> From<&'a Diagnostic> for ProfileError<'a> {
     fn from(mistake: &'a Diagnostic) -> Self {
         let (line, column) = mistake.position.unzip();
         let position = Some(LineAndColumn { line, column });

@@ -1,4 +1,5 @@
-//! `mqctl check [NAME]`: runs the checks of `init` and `install`, and continues after a failed one.
+//! `mqctl check [NAME]`: runs the `init` and `install` preflight checks without stopping at the
+//! first failure.
 
 use anyhow::Result;
 use clap::Args;
@@ -11,6 +12,7 @@ use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::kube::{kubectl, permissions};
 use crate::live::Live;
+use crate::live::credentials::binding_secret::BindingSecret;
 use crate::live::install_options::{self, InstallOptions};
 use crate::live::observe::permissions::{
     EXPOSE_PERMISSIONS, INSTALL_PERMISSIONS, LEASE_PERMISSIONS, install_permissions,
@@ -33,18 +35,13 @@ mod production;
 
 /// Check the profile, tools, permissions and storage
 ///
-/// Reports all mistakes of the profile and its definitions file, with line and field. Only its
-/// owner may read a plain secrets file, and Git must not track it. Sources of secrets must return
-/// usable values; mqctl runs only commands that you have approved.
+/// Finds problems before you install, without changing anything. Validates the profile, its
+/// definitions and its secrets, tries the chart in a server-side dry run, and looks for missing
+/// Secrets, ConfigMaps and namespaces. Secret commands run only if you've approved them. Free
+/// capacity and image pulls aren't checked. Without a profile, the default settings are used.
 ///
-/// The API server then checks the objects of the chart in a dry run, which changes nothing. The
-/// Secrets, ConfigMaps and other objects that the pods refer to must exist. Without a profile,
-/// mqctl checks the default settings. It does not check free capacity or image pulls.
-///
-/// It also lists what the profile lacks for production. That doesn't affect the exit code.
-///
-/// Exit code 0 means passed, 1 failed, 65 an invalid profile, and 69 that not everything could be
-/// checked.
+/// Exits with 1 if a check fails, 65 if the profile is invalid, or 69 if something couldn't be
+/// checked. Production recommendations don't affect the exit code.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   mqctl check -n shop              check the namespace `shop`
@@ -54,10 +51,10 @@ pub struct CheckArgs {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Do not read the cluster; check only the profile and its files
+    /// Check only the profile and its files, without contacting the cluster
     #[arg(long)]
     pub offline: bool,
-    /// Do not read the secret sources: variables, files and commands
+    /// Don't read secret sources (variables, files and commands)
     #[arg(long)]
     pub no_sources: bool,
 }
@@ -76,7 +73,7 @@ pub(crate) fn run(args: &CheckArgs, context: &Context) -> Result<ExitCode> {
     } else {
         if profile_count > 1 {
             output::print_status(text![
-                "several profiles exist; to check one: ",
+                "Found several profiles. To check one, run: ",
                 mqctl!["check", "NAME"]
             ]);
         }
@@ -84,8 +81,7 @@ pub(crate) fn run(args: &CheckArgs, context: &Context) -> Result<ExitCode> {
         context.release(draft::default_profile()?)?
     };
 
-    if has_profile && let Some(failure) = files::find_mistakes(&release.profile.path, args, context)
-    {
+    if has_profile && let Some(failure) = files::find_errors(&release.profile.path, args, context) {
         return Err(failure.into());
     }
 
@@ -110,7 +106,7 @@ pub(crate) fn run(args: &CheckArgs, context: &Context) -> Result<ExitCode> {
     Ok(report.exit_code())
 }
 
-/// Returns the outcomes, and the objects of the profile if the checks got as far as rendering them.
+/// Returns the outcomes, plus the rendered objects if the checks got that far.
 fn run_checks(context: &Context, release: &Release) -> Result<(Checks, Vec<Value>)> {
     if let Err(error) = context.require_tools() {
         return Ok((without_cluster(CheckOutcome::from_error(Failed, &error)), Vec::new()));
@@ -123,7 +119,7 @@ fn run_checks(context: &Context, release: &Release) -> Result<(Checks, Vec<Value
 
     let query = StateQuery::new(release, &[]);
     let (namespace, state) = match Live::observe(&context.tools, &query) {
-        Ok(state) => (check_namespace(release, &state), state.into_state()),
+        Ok(state) => (check_namespace(context, release, &state), state.into_state()),
         Err(error) if error::error_code_of(&error) == Some(ErrorCode::Operator) => {
             let checks = vec![
                 ("tools", check_tools(&options)),
@@ -173,22 +169,31 @@ fn check_tools(options: &InstallOptions) -> CheckOutcome {
         Some(versions) => CheckOutcome::new(Passed, versions),
         None => CheckOutcome::new(
             Unknown,
-            "`kubectl version` did not report the versions of kubectl and Kubernetes",
+            "`kubectl version` did not report the client and server versions",
         ),
     }
 }
 
-fn check_namespace(release: &Release, state: &ClusterState) -> CheckOutcome {
+fn check_namespace(context: &Context, release: &Release, state: &ClusterState) -> CheckOutcome {
     if let Err(error) = observe::require_can_change(state, &release.target) {
         return CheckOutcome::from_error(Failed, &error);
+    }
+
+    // `install` creates only the release's namespace, so those for bindings must already exist.
+    for binding in release.profile.users.iter().filter_map(|user| user.binding.as_ref()) {
+        let secret = match BindingSecret::fetch(&context.tools, &release.target, binding) {
+            Ok(secret) => secret,
+            Err(error) => return CheckOutcome::from_error(Unknown, &error),
+        };
+        if let Err(error) = secret.require_namespace(&context.tools) {
+            return CheckOutcome::from_error(Failed, &error);
+        }
     }
 
     let name = &release.target.namespace;
     match state.namespace {
         Existence::Present(()) => CheckOutcome::new(Passed, format!("`{name}` exists")),
-        Existence::Missing => {
-            CheckOutcome::new(Passed, format!("the installation creates `{name}`"))
-        }
+        Existence::Missing => CheckOutcome::new(Passed, format!("`{name}` will be created")),
         Existence::Unknown => {
             CheckOutcome::new(Unknown, format!("no permission to read namespace `{name}`"))
         }
@@ -220,11 +225,11 @@ fn check_permissions(
 
     let total = needed.len();
     if permissions::count_allowed(&reply) == total {
-        let message = format!("you have all {total} permissions for an installation");
+        let message = format!("you have all {total} permissions needed to install");
         return Ok(CheckOutcome::new(Passed, message));
     }
     if reply.success() {
-        return Ok(CheckOutcome::new(Unknown, "the answer of the API server is incomplete"));
+        return Ok(CheckOutcome::new(Unknown, "the API server's response was incomplete"));
     }
     let reason = kubectl::last_error_line(&reply);
     Ok(CheckOutcome::new(Unknown, format!("the access review failed: {reason}")))
@@ -259,7 +264,7 @@ fn check_admission(
     if state.release.is_present() || state.stateful_set.is_some() {
         return Ok(CheckOutcome::new(
             Skipped,
-            format!("`{}` is installed already", release.name()),
+            format!("`{}` is already installed", release.name()),
         ));
     }
 
@@ -281,7 +286,7 @@ fn check_admission(
         let reason = kubectl::last_error_line(&reply);
         return Ok(CheckOutcome::new(Unknown, format!("the dry run{place} failed: {reason}")));
     }
-    Ok(CheckOutcome::new(Passed, format!("a dry run{place} accepts all objects")))
+    Ok(CheckOutcome::new(Passed, format!("all objects passed a dry run{place}")))
 }
 
 fn check_references(context: &Context, release: &Release, rendered: &ObjectSource) -> CheckOutcome {
@@ -303,6 +308,6 @@ fn check_references(context: &Context, release: &Release, rendered: &ObjectSourc
     }
     match report.warning() {
         Some(warning) => CheckOutcome::new(Unknown, warning),
-        None => CheckOutcome::new(Passed, "no object that the pods refer to is missing"),
+        None => CheckOutcome::new(Passed, "everything the pods refer to is available"),
     }
 }

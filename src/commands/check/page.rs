@@ -1,4 +1,4 @@
-//! The page of `mqctl check`: one line for each check, and the verdict last.
+//! The output of `mqctl check`: one line per check, followed by the verdict.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -8,11 +8,12 @@ use super::production::Gap;
 use crate::error;
 use crate::error::exit_code::ExitCode;
 use crate::kube::target::Target;
+use crate::system::units::count;
 use crate::text::{Style, Text, mqctl, text};
 use crate::ui::document::Document;
 use crate::ui::page::Page;
 
-// The widths of the columns, with the spaces that follow them.
+// Column widths, including the trailing gap.
 const NAME_WIDTH: usize = 14;
 const STATUS_WIDTH: usize = 10;
 
@@ -21,7 +22,7 @@ pub(super) type Checks = Vec<(&'static str, CheckOutcome)>;
 
 pub(super) struct CheckReport<'a> {
     pub(super) target: &'a Target,
-    /// `None` if mqctl has checked the default settings.
+    /// `None` if the default settings were checked.
     pub(super) profile: Option<&'a str>,
     pub(super) checks: Checks,
     pub(super) production_gaps: Vec<Gap>,
@@ -36,7 +37,7 @@ pub(crate) struct CheckDocument<'a> {
     /// `None` if the default settings were checked.
     profile: Option<&'a str>,
     checks: Vec<NamedCheck<'a>>,
-    /// They don't affect the verdict.
+    /// Recommendations that don't affect the verdict.
     production_gaps: &'a [Gap],
     verdict: Status,
 }
@@ -53,7 +54,7 @@ struct NamedCheck<'a> {
 #[derive(Serialize, JsonSchema)]
 pub(super) struct CheckOutcome {
     status: Status,
-    /// The refusal of a policy may have several lines.
+    /// May span several lines if an admission policy rejected an object.
     message: String,
     hints: Vec<Text>,
 }
@@ -101,7 +102,7 @@ impl CheckReport<'_> {
         }
 
         page.blank();
-        page.line(self.last_line());
+        page.lines(self.closing_lines());
         page
     }
 
@@ -132,25 +133,32 @@ impl CheckReport<'_> {
         self.checks.iter().map(|(_, outcome)| outcome.status).max().unwrap_or(Status::Unknown)
     }
 
-    fn last_line(&self) -> Text {
+    fn closing_lines(&self) -> Vec<Text> {
         let verdict = self.verdict();
         let worst = self.names_with(verdict).join(", ");
-        // A check is skipped only if the release is installed already.
+        // A check is only skipped if the release is already installed.
         let is_installed = !self.names_with(Status::Skipped).is_empty();
 
         match verdict {
-            Status::Failed if is_installed => {
-                text![verdict.styled(), " · fix before you upgrade: ", worst]
+            Status::Failed => {
+                let command = if is_installed { "upgrade" } else { "install" };
+                vec![text![Style::Bad.text(format!("Fix before you {command}:")), " ", worst]]
             }
-            Status::Failed => text![verdict.styled(), " · fix before you install: ", worst],
-            Status::Unknown => text![verdict.styled(), " · could not check: ", worst],
+            Status::Unknown => vec![text![Style::Warning.text("Could not check:"), " ", worst]],
             Status::Skipped | Status::Passed => {
                 let next = match self.profile {
                     None => mqctl!["init"],
                     Some(name) if is_installed => mqctl!["plan", name],
                     Some(name) => mqctl!["install", name],
                 };
-                text![Status::Passed.styled(), " · next: ", next]
+                let summary = match self.production_gaps.len() {
+                    0 => Style::Good.text("All checks passed."),
+                    open => text![
+                        Style::Good.text("All checks passed"),
+                        format!(", with {} to address before production.", count(open, "item"))
+                    ],
+                };
+                vec![summary, text!["Next: ", next]]
             }
         }
     }

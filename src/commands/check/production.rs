@@ -1,5 +1,7 @@
-//! Finds what separates a profile from one that is ready for production.
+//! Production readiness checks for a profile.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
@@ -10,24 +12,25 @@ use crate::live::references;
 use crate::profile::default_queue_type::DefaultQueueType;
 use crate::profile::{Profile, Release};
 use crate::system::units::parse_bytes;
-use crate::system::yaml;
+use crate::system::{conf, yaml};
 use crate::text::Text;
 
 /// Source: RabbitMQ documentation, Production Deployment Guidelines, "Minimum Hardware
 /// Requirements".
 const RECOMMENDED_MEMORY: &str = "4Gi";
 const AMQPS_PORT: u64 = 5671;
+const TOTAL_MEMORY: &str = "total_memory_available_override_value";
 
 /// Something that is fine for a trial, but not for production.
 #[derive(Serialize, JsonSchema)]
 #[serde(rename = "ProductionGap")]
 pub(super) struct Gap {
     pub(super) message: String,
-    /// Usually a line for the profile.
+    /// Usually a line to add to the profile.
     pub(super) fix: Text,
 }
 
-/// Returns the gaps, the most serious first. `objects` are those that the profile renders.
+/// Returns the gaps, most serious first. `objects` is the profile's rendered chart.
 pub(super) fn gaps(release: &Release, objects: &[Value]) -> Vec<Gap> {
     let profile = &release.profile;
     let risks = lint::of_profile(release, objects).into_iter();
@@ -35,6 +38,7 @@ pub(super) fn gaps(release: &Release, objects: &[Value]) -> Vec<Gap> {
     let mut gaps: Vec<Gap> = risks.map(|risk| Gap { message: risk.title, fix: risk.fix }).collect();
     gaps.extend(replication(profile));
     gaps.extend(memory(release, objects));
+    gaps.extend(unseen_memory_limit(release, objects));
     gaps.extend(tls(profile, objects));
     gaps.extend(safeguards(release));
     gaps
@@ -50,7 +54,7 @@ fn replication(profile: &Profile) -> Vec<Gap> {
         gaps.push(gap("with a single broker, every restart is an outage", "replicas: 3"));
     }
 
-    // The profile can't choose the type for other charts.
+    // The profile can only set the default queue type for the built-in chart.
     if profile.chart == ChartRef::Builtin
         && profile.default_queue_type() != Some(DefaultQueueType::Quorum)
     {
@@ -68,17 +72,17 @@ fn memory(release: &Release, objects: &[Value]) -> Option<Gap> {
     let is_enough = limit.and_then(parse_bytes) >= parse_bytes(RECOMMENDED_MEMORY);
     let size = limit.filter(|_| is_enough).unwrap_or(RECOMMENDED_MEMORY);
 
-    // Without a request, Kubernetes reserves the limit.
+    // If no request is set, Kubernetes defaults it to the limit.
     let request = resources.request("memory").or(limit);
     let is_reserved = request.and_then(parse_bytes) >= limit.and_then(parse_bytes);
 
     let message = match limit {
-        None => "without a memory limit, a broker can use up the memory of its node".to_owned(),
+        None => "without a memory limit, a broker can exhaust its node's memory".to_owned(),
         Some(limit) if !is_enough => {
             format!("each broker has {limit} of memory, but RabbitMQ recommends at least {size}")
         }
         Some(_) if !is_reserved => {
-            "the memory request is below the limit, so a busy broker is evicted early".to_owned()
+            "the memory request is below the limit, so a busy broker risks eviction".to_owned()
         }
         Some(_) => return None,
     };
@@ -92,6 +96,48 @@ fn memory(release: &Release, objects: &[Value]) -> Option<Gap> {
     Some(gap(message, &setting))
 }
 
+/// RabbitMQ may size its memory alarm from the node's RAM, and most external charts don't pass it
+/// the container's limit by default.
+fn unseen_memory_limit(release: &Release, objects: &[Value]) -> Option<Gap> {
+    release.profile.chart.external()?;
+    let set = references::rendered_set(release, objects)?;
+    let limit = set.template.spec.container(&release.names.container)?.resources.limit("memory")?;
+    let bytes = parse_bytes(limit)?;
+
+    let files: Vec<String> = objects.iter().flat_map(conf_files).collect();
+    let configuration = files.join("\n");
+    let last = |key: &str| conf::settings(&configuration).filter(|line| line.key == key).last();
+    let fits = last("vm_memory_high_watermark.absolute")
+        .or_else(|| last(TOTAL_MEMORY))
+        .is_some_and(|line| parse_bytes(line.value.trim_end_matches('B')) <= Some(bytes));
+    if fits {
+        return None;
+    }
+
+    // The CLI tools and the page cache need the rest of the container's memory.
+    let message = format!(
+        "RabbitMQ doesn't know about the {limit} limit, so it may be killed before it blocks \
+         publishers; keep this setting at 80% of the limit"
+    );
+    Some(gap(message, &format!("configuration: {TOTAL_MEMORY} = {}", bytes / 10 * 8)))
+}
+
+/// The contents of the `.conf` files in a `ConfigMap` or Secret.
+fn conf_files(object: &Value) -> Vec<String> {
+    let entries = object["data"].as_object().into_iter().flatten();
+    entries
+        .filter(|(name, _)| name.rsplit('.').next() == Some("conf"))
+        .filter_map(|(_, content)| {
+            let content = content.as_str()?;
+            if object["kind"] == "Secret" {
+                String::from_utf8(STANDARD.decode(content.trim()).ok()?).ok()
+            } else {
+                Some(content.to_owned())
+            }
+        })
+        .collect()
+}
+
 fn tls(profile: &Profile, objects: &[Value]) -> Option<Gap> {
     let message = "clients send their passwords and messages without TLS";
     if profile.chart == ChartRef::Builtin {
@@ -103,16 +149,16 @@ fn tls(profile: &Profile, objects: &[Value]) -> Option<Gap> {
     if ports.any(|port| port["port"] == AMQPS_PORT) {
         return None;
     }
-    Some(Gap { message: message.into(), fix: "turn on the chart's TLS under `values`".into() })
+    Some(Gap { message: message.into(), fix: "enable TLS in the chart's `values`".into() })
 }
 
-/// The gaps that turn a mistake into a loss.
+/// The gaps that let a simple mistake turn into data loss.
 fn safeguards(release: &Release) -> Vec<Gap> {
     let Release { profile, target, .. } = release;
     let mut gaps = Vec::new();
 
     if profile.backup.repository.is_none() {
-        gaps.push(gap("backups have nowhere to go", "backup: {repository: ../backups}"));
+        gaps.push(gap("no backup repository is configured", "backup: {repository: ../backups}"));
     }
     if !profile.protected {
         gaps.push(gap("a script can delete the data without asking anyone", "protected: true"));
@@ -125,7 +171,7 @@ fn safeguards(release: &Release) -> Vec<Gap> {
     let has_tag = profile.has_version || !profile.text.fields()["image"]["tag"].is_null();
     if !has_tag {
         let version = profile.image.tag.trim_end_matches("-management");
-        let message = "a newer mqctl may have a newer default version of RabbitMQ";
+        let message = "the RabbitMQ version isn't pinned, so updating mqctl may change it";
         gaps.push(gap(message, &format!("version: {version}")));
     }
     gaps

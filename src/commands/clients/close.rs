@@ -7,7 +7,7 @@ use anyhow::Result;
 use clap::{ArgGroup, Args};
 
 use crate::context::Context;
-use crate::engine::{Plan, Step};
+use crate::engine::{Plan, Step, Verb};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::applications::Applications;
@@ -23,33 +23,33 @@ use crate::system::units::{count, named};
 use crate::text::printable::one_line;
 use crate::text::{Text, mqctl, text};
 
-/// The plan lists this many applications, and as many queues for each effect.
-const MOST_LINES: usize = 10;
+/// The plan lists at most this many applications, and this many queues per effect.
+const MAX_LINES: usize = 10;
 
-/// Close the connections of a pod or a user
+/// Disconnect a pod, user or IP address
 ///
-/// RabbitMQ delivers their unacknowledged messages again, and deletes their exclusive queues. The
-/// plan names both. Most clients connect again at once.
+/// RabbitMQ redelivers the clients' unacknowledged messages and deletes their exclusive queues. The
+/// plan lists both. Most clients reconnect immediately.
 ///
-/// With several flags, a connection must match all of them. This command cuts off clients, so it
-/// needs the name of the release: at the prompt, or with --confirm.
+/// If you combine flags, a connection must match all of them. Because this disconnects clients, you
+/// must type the release name or pass --confirm.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("clients").required(true).multiple(true))]
 #[command(after_help = "\
 Examples:
-  mqctl clients close prodmq --pod shop/mailer-0     free its messages
+  mqctl clients close prodmq --pod shop/mailer-0     requeue a pod's messages
   mqctl clients close prodmq --user report           disconnect one user")]
 pub struct CloseArgs {
-    /// Name of a profile, or of a release in the cluster
+    /// Profile or release name
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Select this pod (repeatable; default: all)
+    /// Match connections from this pod (repeatable; default: all)
     #[arg(long, value_name = "[NAMESPACE/]POD", group = "clients")]
     pub pod: Vec<String>,
-    /// Select this user (default: all)
+    /// Match connections by this user (default: all)
     #[arg(long, value_name = "USER", group = "clients")]
     pub user: Option<String>,
-    /// Select this address, for a client that is no pod (repeatable; default: all)
+    /// Match this IP, for clients that aren't pods (repeatable; default: all)
     #[arg(long, value_name = "IP", group = "clients")]
     pub address: Vec<String>,
 }
@@ -96,7 +96,7 @@ fn select<'a>(
         let mut matching = applications.pods(&clients);
         matching.retain(|pod| pod == wanted || pod.ends_with(&format!("/{wanted}")));
         if matching.len() > 1 {
-            return Err(refusal(format!("several pods have this name: {}", matching.join(", "))));
+            return Err(refusal(format!("the pod name is ambiguous: {}", matching.join(", "))));
         }
         if matching.is_empty() && args.pod.len() > 1 {
             return Err(refusal(format!("no connection matches `{}`", one_line(wanted))));
@@ -113,7 +113,7 @@ fn select<'a>(
         let wanted = [&args.pod, &args.address, args.user.as_slice()].concat();
         let mut message = format!("no connection matches `{}`", named(&wanted));
         if !args.pod.is_empty() && !addresses.is_complete {
-            message += ", and mqctl cannot list the pods of all namespaces";
+            message += ", and mqctl cannot list pods in all namespaces";
         }
         return Err(refusal(message));
     }
@@ -130,16 +130,16 @@ fn plan(
     let connections = traffic.sum(clients, |client| client.connections);
 
     let cut_off = applications.describe(clients.iter().copied());
-    let mut effects = shortened(cut_off.iter().map(|client| text!["cuts off ", client]).collect());
+    let mut effects =
+        shortened(cut_off.iter().map(|client| text!["Will disconnect ", client]).collect());
     let (losses, redeliveries) = effects_on_messages(traffic, clients);
     let deletes_nothing = losses.is_empty();
     effects.extend(losses.into_iter().chain(redeliveries));
 
-    let mut step = Step::destroys("close connections", count(connections, "connection"))
-        .effects(effects)
-        .done("connections closed");
+    let mut step = Step::destroys(Verb::CLOSE, "connections", count(connections, "connection"))
+        .effects(effects);
     if deletes_nothing {
-        step = step.because("this cuts off clients");
+        step = step.because("this disconnects clients");
     }
 
     let close = connections::close(clients, "closed by `mqctl clients close`");
@@ -148,19 +148,19 @@ fn plan(
     }
 
     let silent = applications.failed.iter().map(|failed| {
-        format!("`{}` failed, so the connections to that broker stay open", failed.read).into()
+        format!("`{}` failed, so connections to that broker will stay open", failed.read).into()
     });
     let list = mqctl!["clients", "list", release.profile.name];
     Plan {
         warnings: silent.collect(),
-        next_steps: vec![text!["the clients may connect again.   ", list]],
-        // No object changes, and a client must be closed during an upgrade too.
+        next_steps: vec!["The clients may reconnect.".into(), text!["Next: ", list]],
+        // No lock: this changes no Kubernetes objects, and it has to work during an upgrade.
         lease: None,
         ..Plan::new("clients close", release, state, vec![step])
     }
 }
 
-/// Returns the lines about lost messages, and those about redelivered ones.
+/// Returns the plan lines for lost messages and for redelivered messages, in that order.
 fn effects_on_messages(traffic: &Traffic, clients: &[&ClientId]) -> (Vec<Text>, Vec<Text>) {
     let is_closed =
         |client: &Option<ClientId>| client.as_ref().is_some_and(|id| clients.contains(&id));
@@ -176,12 +176,13 @@ fn effects_on_messages(traffic: &Traffic, clients: &[&ClientId]) -> (Vec<Text>, 
 
         if is_closed(&queue.owner) || (queue.auto_delete && loses_all_consumers) {
             let messages = Text::volatile(count(queue.messages(), "message"));
-            losses.push(text![format!("deletes the temporary queue {name} with "), messages]);
+            losses
+                .push(text![format!("Will delete the temporary queue {name} and its "), messages]);
         } else if held > 0 || consumers > 0 {
             let messages = Text::volatile(count(held, "message"));
-            let mut line = text!["gives ", messages, format!(" back to {name}")];
+            let mut line = text!["Will return ", messages, format!(" to {name}")];
             if queue.kind == QueueType::Quorum {
-                line.push("; that counts against its delivery limit");
+                line.push(", which counts toward its delivery limit");
             }
             redeliveries.push(line);
         }
@@ -190,15 +191,15 @@ fn effects_on_messages(traffic: &Traffic, clients: &[&ClientId]) -> (Vec<Text>, 
     let uncommitted = traffic.sum(clients, |client| client.uncommitted);
     if uncommitted > 0 {
         let messages = Text::volatile(count(uncommitted, "message"));
-        losses.insert(0, text!["discards ", messages, " in open transactions"]);
+        losses.insert(0, text!["Will discard ", messages, " in open transactions"]);
     }
     (shortened(losses), shortened(redeliveries))
 }
 
 fn shortened(mut lines: Vec<Text>) -> Vec<Text> {
-    if lines.len() > MOST_LINES {
-        let others = lines.drain(MOST_LINES..).count();
-        lines.push(format!("and the same for {others} more").into());
+    if lines.len() > MAX_LINES {
+        let others = lines.drain(MAX_LINES..).count();
+        lines.push(format!("The same goes for {others} more").into());
     }
     lines
 }

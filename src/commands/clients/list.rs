@@ -25,26 +25,26 @@ use crate::system::units::{count, format_number, format_rate, named};
 use crate::ui::document::Document;
 use crate::ui::page::{Page, Table};
 
-/// Fewer idle connections or channels are no note, because each publisher that waits has one.
+/// Below this, idle connections and channels aren't reported, since every quiet publisher has one.
 const NOTABLE_IDLE: usize = 10;
 
-/// List the connections by application
+/// List connections by application
 ///
-/// Groups the connections of all protocols by workload and user. `in/s` counts what an application
-/// publishes, and `out/s` what it receives. An idle connection has no consumer, and has passed no
-/// message during the sample.
+/// Groups connections by workload and user, across all protocols. `in/s` is the application's
+/// publish rate, and `out/s` is its delivery rate. A connection is idle if it has no consumers and
+/// carried no messages during the sample.
 ///
-/// Exit code 69 means that a broker did not answer, so the list is incomplete.
+/// Exits with 69 if the list is incomplete because a broker didn't respond.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  mqctl clients list prodmq            one row for each workload
-  mqctl clients list prodmq --pods     one row for each pod")]
+  mqctl clients list prodmq            one row per workload
+  mqctl clients list prodmq --pods     one row per pod")]
 pub struct ClientsListArgs {
-    /// Name of a profile, or of a release in the cluster
+    /// Profile or release name
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Show one row for each pod
+    /// Show one row per pod
     #[arg(long)]
     pub pods: bool,
     #[command(flatten)]
@@ -101,7 +101,7 @@ fn measured(args: &ClientsListArgs, applications: &Applications, rate: f64) -> O
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ClientList<'a> {
     target: &'a Target,
-    /// One entry for each address and user.
+    /// One entry per address and user.
     clients: Vec<ListedClient<'a>>,
     failed_reads: &'a [FailedRead],
 }

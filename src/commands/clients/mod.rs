@@ -9,14 +9,14 @@ use crate::error::exit_code::ExitCode;
 pub(crate) mod close;
 pub(crate) mod list;
 
-/// List the connected applications, or close their connections
+/// List or disconnect client applications
 ///
-/// mqctl finds the pod and the workload behind the address of each connection. It needs no profile,
-/// no open port and no management plugin.
+/// Traces each connection back to its pod and workload. You don't need a profile, an open port or
+/// the management plugin.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  mqctl clients list prodmq                   show who is connected
+  mqctl clients list prodmq                    show who is connected
   mqctl clients close prodmq --user report     disconnect one user")]
 pub struct ClientsArgs {
     #[command(subcommand)]

@@ -1,4 +1,4 @@
-//! Gives clients on this computer the certificate of the authority that has signed the brokers'.
+//! Gives local clients the CA certificate they need to verify the brokers.
 
 use std::path::PathBuf;
 
@@ -13,8 +13,8 @@ use crate::profile::Release;
 use crate::system::atomic_file::{self, Readers};
 use crate::system::digest;
 
-/// Saves `ca.crt` in mqctl's cache, and returns its path. Returns `None` if the pod has no Secret
-/// with a certificate and its authority that the user may read.
+/// Saves `ca.crt` in mqctl's cache and returns its path, or `None` if the pod has no readable
+/// Secret containing both a certificate and its CA.
 pub(super) fn save(
     context: &Context,
     release: &Release,

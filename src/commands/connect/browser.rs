@@ -1,5 +1,5 @@
-//! Opens the management page. The password goes to the clipboard and not into the URL, because all
-//! users of a computer can read the arguments of a browser.
+//! Opens the management UI. The password goes on the clipboard rather than in the URL, because
+//! every user on the machine can see the browser's arguments.
 
 use super::endpoint::{ClientLogin, Endpoint};
 use crate::context::Context;
@@ -10,10 +10,10 @@ use crate::system::secret::Secret;
 use crate::text::mqctl;
 use crate::ui::output;
 
-/// The command that opens a URL, unless `BROWSER` names another one.
+/// The command that opens a URL, unless `BROWSER` is set.
 const OPEN: &str = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
 
-/// The commands that copy their standard input to the clipboard of macOS, Wayland, X11 and WSL.
+/// Commands that copy stdin to the clipboard on macOS, Wayland, X11 and WSL.
 const COPY: [(&str, &[&str]); 5] = [
     ("pbcopy", &[]),
     ("wl-copy", &[]),
@@ -22,13 +22,13 @@ const COPY: [(&str, &[&str]); 5] = [
     ("clip.exe", &[]),
 ];
 
-/// Prefers the port without TLS: kubectl encrypts the traffic, and few certificates are valid for
-/// this computer.
+/// Prefers the non-TLS port: kubectl already encrypts the traffic, and few certificates are valid
+/// for localhost.
 pub(super) fn management_endpoint(endpoints: &[Endpoint]) -> Result<&Endpoint, Failure> {
     let find = |name: &str| endpoints.iter().find(|endpoint| endpoint.protocol.name() == name);
     find("management").or_else(|| find("management-tls")).ok_or_else(|| {
-        Failure::new(ErrorKind::Mismatch, "the Service of the release has no management port")
-            .hint("enable the plugin `rabbitmq_management` and its port in the profile")
+        Failure::new(ErrorKind::Mismatch, "the release's Service has no management port")
+            .hint("enable the `rabbitmq_management` plugin and its port in the profile")
     })
 }
 
@@ -46,13 +46,13 @@ pub(super) fn open(
     let browser = context.variable("BROWSER").unwrap_or_else(|| OPEN.to_owned());
     let is_opened = CommandRunner::start_detached(&browser, &[url.as_str()], "");
 
-    let open = if is_opened { "opened" } else { "open" };
+    let open = if is_opened { "Opened" } else { "Open" };
     output::print_status(format!(
-        "{open} {} in your browser; log in as `{}`",
+        "{open} {} in your browser. Log in as `{}`.",
         *url, login.username
     ));
     if is_copied {
-        output::print_status("the password is in the clipboard");
+        output::print_status("Copied the password to the clipboard.");
     } else {
         let show = if login.username == profile.credentials.username {
             mqctl!["credentials", "show", profile.name, "--reveal"]

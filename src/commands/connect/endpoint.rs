@@ -1,4 +1,4 @@
-//! The protocols of a release, each with its port on this computer and its URL.
+//! The local port and URL for each protocol that a release serves.
 
 use anyhow::{Context as _, Result};
 use zeroize::Zeroizing;
@@ -23,7 +23,7 @@ pub(super) struct Endpoint {
 pub(super) struct ClientLogin<'a> {
     pub(super) username: &'a str,
     pub(super) password: Option<&'a Secret>,
-    /// The virtual host of an entry of `users`. `None` for the administrator.
+    /// The virtual host of a `users` entry. `None` for the administrator.
     pub(super) vhost: Option<&'a str>,
 }
 
@@ -33,8 +33,8 @@ impl ClientLogin<'_> {
     }
 }
 
-/// Opens a local port for each port of the client Service that has a known protocol. The ports
-/// between brokers have none.
+/// Opens a local port for each client Service port with a known protocol. That excludes the
+/// inter-broker ports.
 pub(super) fn open_all(
     release: &Release,
     ports: &[ServicePort],
@@ -53,14 +53,14 @@ pub(super) fn open_all(
 
     if endpoints.is_empty() {
         let service = release.names.client_service();
-        let message = format!("Service `{service}` is missing or has no port for clients");
+        let message = format!("Service `{service}` is missing or has no client ports");
         let hint = release.target.kubectl(&["describe", "service", service]);
         return Err(Failure::new(ErrorKind::Mismatch, message).hint(hint).into());
     }
     Ok(endpoints)
 }
 
-/// Returns the port of the pod to which a port of the Service leads.
+/// Returns the container port that a Service port targets.
 fn resolve_target(port: &ServicePort, pod: &BrokerPod) -> Option<u16> {
     let target = port.target();
     let containers = &pod.object.spec.containers;
@@ -69,8 +69,8 @@ fn resolve_target(port: &ServicePort, pod: &BrokerPod) -> Option<u16> {
     named.or_else(|| target.parse().ok())
 }
 
-/// Recognizes a protocol by RabbitMQ's default port, or else by the names that charts give to its
-/// port.
+/// Identifies a protocol by its default RabbitMQ port, falling back to the port names that charts
+/// use.
 fn identify_protocol(name: &str, pod_port: u16) -> Option<ExposedPort> {
     let name = match name {
         "amqp-ssl" | "amqp-tls" => "amqps",
@@ -94,7 +94,7 @@ impl Endpoint {
         let scheme = self.protocol.scheme();
         let is_metrics = self.protocol.name().starts_with("prometheus");
 
-        // MQTT has no virtual hosts, so RabbitMQ reads it from the user name.
+        // MQTT has no concept of virtual hosts, so RabbitMQ takes it from a username prefix.
         let username = match login.vhost {
             Some(vhost) if vhost != "/" && self.protocol.name().contains("mqtt") => {
                 percent_encode(&format!("{vhost}:{}", login.username))
@@ -109,7 +109,7 @@ impl Endpoint {
             _ => format!("{}@", *username),
         });
 
-        // Certificates contain host names more often than addresses.
+        // A certificate is more likely to cover `localhost` than an IP address.
         let host = if self.protocol.is_encrypted() { "localhost" } else { "127.0.0.1" };
         let vhost = login.vhost.map(|vhost| format!("/{}", *percent_encode(vhost)));
         let path = match scheme {

@@ -1,10 +1,9 @@
-//! Passes the clients of one local port to a ready broker: client → mqctl → `kubectl port-forward`
-//! → pod.
+//! Forwards one local port to a ready broker: client → mqctl → `kubectl port-forward` → pod.
 //!
-//! mqctl owns the local port, so the port stays open when kubectl ends. kubectl notices that its
-//! pod is gone only when a connection fails, so mqctl reads the pods before it passes on new
-//! clients. Each port has its own kubectl, because one refused connection ends all connections of a
-//! kubectl process.
+//! mqctl owns the local port, so it stays open when kubectl exits. kubectl doesn't notice that its
+//! pod is gone until a connection fails, so mqctl checks the pods before forwarding new clients.
+//! Each port gets its own kubectl process, because one refused connection makes kubectl drop all
+//! the others.
 
 use std::net::TcpStream;
 use std::ops::ControlFlow;
@@ -34,16 +33,16 @@ pub(super) struct Forwarder<'a> {
     pub(super) context: &'a Context,
     pub(super) release: &'a Release,
     pub(super) endpoint: &'a Endpoint,
-    /// The command is about to end, so the forwarder must stop.
-    pub(super) is_over: &'a AtomicBool,
+    /// Set when the command is about to exit, to stop the forwarder.
+    pub(super) shutdown: &'a AtomicBool,
 }
 
 /// One `kubectl port-forward`. It runs as long as the forwarder or a client has a reference to it.
 struct Tunnel {
     pod: BrokerPod,
-    /// The port on which kubectl listens, as soon as it does.
+    /// The port kubectl is listening on, once it has started.
     port: OnceLock<u16>,
-    /// Why kubectl has ended.
+    /// Why kubectl exited.
     error: OnceLock<String>,
 }
 
@@ -58,26 +57,26 @@ impl Forwarder<'_> {
     pub(super) fn serve(&self) {
         std::thread::scope(|scope| {
             let mut tunnel = None;
-            while !self.stops() {
-                self.pass_on(scope, self.endpoint.local.accept_waiting(), &mut tunnel);
-                interruptible_sleep(ACCEPT_INTERVAL, &|| self.stops());
+            while !self.is_stopping() {
+                self.forward_clients(scope, self.endpoint.local.accept_waiting(), &mut tunnel);
+                interruptible_sleep(ACCEPT_INTERVAL, &|| self.is_stopping());
             }
         });
     }
 
-    fn stops(&self) -> bool {
-        self.is_over.load(Ordering::SeqCst)
+    fn is_stopping(&self) -> bool {
+        self.shutdown.load(Ordering::SeqCst)
     }
 
     fn report(&self, message: &str) {
-        if !self.stops() && !self.context.interrupted() {
+        if !self.is_stopping() && !self.context.interrupted() {
             output::print_status(format!("{}: {message}", self.endpoint.protocol.name()));
         }
     }
 
     /// Connects the clients to a broker as soon as one is ready. Disconnects them after the
     /// timeout.
-    fn pass_on<'s>(
+    fn forward_clients<'s>(
         &'s self,
         scope: &'s Scope<'s, '_>,
         mut clients: Vec<TcpStream>,
@@ -85,7 +84,7 @@ impl Forwarder<'_> {
     ) {
         let deadline = self.context.now() + self.context.timeout_or(CLIENT_TIMEOUT);
         let mut last_message = String::new();
-        while !clients.is_empty() && !self.stops() {
+        while !clients.is_empty() && !self.is_stopping() {
             let relayed = self.choose_tunnel(scope, current.take()).and_then(|tunnel| {
                 relay_all(&mut clients, &tunnel)?;
                 Ok(tunnel)
@@ -98,18 +97,18 @@ impl Forwarder<'_> {
                     return;
                 }
                 Err(error) => {
-                    let message = format!("{error:#}; the client waits");
+                    let message = format!("{error:#}; the client is waiting");
                     if message != last_message {
                         self.report(&message);
                     }
                     last_message = message;
-                    interruptible_sleep(RETRY_INTERVAL, &|| self.stops());
+                    interruptible_sleep(RETRY_INTERVAL, &|| self.is_stopping());
                 }
             }
         }
     }
 
-    /// Returns the current tunnel if its broker is still ready, or else a new one.
+    /// Reuses the current tunnel if its broker is still ready, and otherwise opens a new one.
     fn choose_tunnel<'s>(
         &'s self,
         scope: &'s Scope<'s, '_>,
@@ -152,7 +151,7 @@ impl Forwarder<'_> {
     }
 
     fn run_kubectl(&self, call: &CommandSpec, tunnel: &Weak<Tunnel>) {
-        let is_unused = || self.stops() || tunnel.strong_count() == 0;
+        let is_unused = || self.is_stopping() || tunnel.strong_count() == 0;
         let reply = self.context.tools.stream(call, &is_unused, &mut |line| {
             if let (Some(port), Some(tunnel)) = (kubectl::forwarded_port(line), tunnel.upgrade()) {
                 tunnel.port.set(port).ok();
@@ -166,16 +165,16 @@ impl Forwarder<'_> {
             Err(error) => format!("{error:#}"),
         });
 
-        // `choose_tunnel` reports the error of a tunnel that has never opened.
+        // If the tunnel never opened, `choose_tunnel` reports the error instead.
         if tunnel.port.get().is_some() {
             self.report(error);
         }
     }
 }
 
-/// Connects each client to the tunnel. After an error, `clients` contains those that still wait.
+/// Connects each client to the tunnel. On error, `clients` holds the ones that are still waiting.
 fn relay_all(clients: &mut Vec<TcpStream>, tunnel: &Arc<Tunnel>) -> Result<()> {
-    let port = *tunnel.port.get().context("`kubectl port-forward` did not answer in time")?;
+    let port = *tunnel.port.get().context("`kubectl port-forward` did not respond in time")?;
     while !clients.is_empty() {
         let broker = network::connect_local(port).context("`kubectl port-forward`")?;
         let client = clients.remove(0);

@@ -39,26 +39,26 @@ mod endpoint;
 mod forward;
 mod user;
 
-/// Connect clients on this computer to the brokers
+/// Connect local clients, or open the management UI
 ///
-/// Opens a port on 127.0.0.1 for each protocol of the release, prints the URLs, and runs until
-/// Ctrl-C. The ports stay the same when pods restart. If the usual port of a protocol is in use,
-/// mqctl chooses another one.
+/// Forwards a port on 127.0.0.1 for each protocol, prints the URLs, and runs until you press
+/// Ctrl-C. The ports survive pod restarts. If a protocol's usual port is taken, mqctl picks
+/// another.
 ///
-/// A command after `--` gets the URLs with the password as `AMQP_URL`, `MQTT_URL`,
-/// `MANAGEMENT_URL` and so on, and mqctl exits with the exit code of the command. With TLS,
-/// `RABBITMQ_CA_FILE` names a file with the certificate of the authority.
+/// To run a client, put its command after `--`. It gets the URLs, including the password, in
+/// `AMQP_URL`, `MQTT_URL`, `MANAGEMENT_URL` and so on, and mqctl passes on its exit code. With TLS,
+/// `RABBITMQ_CA_FILE` points to the CA certificate.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   mqctl connect prodmq --reveal               print URLs with the password
-  mqctl connect prodmq --ui                   open the management page
+  mqctl connect prodmq --ui                   open the management UI
   mqctl connect prodmq -- ./client            run a client")]
 pub struct ConnectArgs {
-    /// Name of a profile, or of a release in the cluster
+    /// Profile or release name
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Log in as this entry of `users` instead of the administrator
+    /// Log in as this user from `users` instead of the administrator
     #[arg(long, value_name = "USER")]
     pub user: Option<String>,
     /// Include the password in the URLs, if stdout is a terminal
@@ -67,7 +67,7 @@ pub struct ConnectArgs {
     /// Print the password even if stdout is not a terminal
     #[arg(long, requires = "reveal", conflicts_with = "command")]
     pub force: bool,
-    /// Open the management page and copy the password to the clipboard
+    /// Open the management UI and copy the password to the clipboard
     #[arg(long)]
     pub ui: bool,
     /// Run this command with the URLs in its environment
@@ -128,7 +128,7 @@ pub(crate) fn run(args: &ConnectArgs, context: &Context) -> Result<ExitCode> {
 
     while_forwarding(context, &release, &endpoints, || {
         if let Some((program, arguments)) = args.command.split_first() {
-            // An inherited URL would lead the client to another cluster.
+            // An inherited URL would point the client at another cluster.
             process::remove_from_env(ExposedPort::ALL.map(url_variable).to_vec());
             return context.tools.run_attached(
                 program,
@@ -142,11 +142,11 @@ pub(crate) fn run(args: &ConnectArgs, context: &Context) -> Result<ExitCode> {
             browser::open(context, &release.profile, management, login);
         } else if !args.reveal {
             output::print_hint(
-                "add --reveal for URLs with the password, or --ui for the management page",
+                "add --reveal to include the password, or --ui to open the management UI",
             );
         }
 
-        output::print_status("forwarding until you press Ctrl-C");
+        output::print_status("Forwarding until you press Ctrl-C");
         while !context.interrupted() {
             interruptible_sleep(Duration::from_secs(1), &|| context.interrupted());
         }
@@ -154,8 +154,8 @@ pub(crate) fn run(args: &ConnectArgs, context: &Context) -> Result<ExitCode> {
     })
 }
 
-/// Forwards all endpoints while `work` runs. Every kubectl process has ended when this function
-/// returns.
+/// Forwards all endpoints while `work` runs, and waits for every kubectl process to exit before
+/// returning.
 fn while_forwarding<T>(
     context: &Context,
     release: &Release,
@@ -165,14 +165,14 @@ fn while_forwarding<T>(
     // The spinner would overwrite the output of the user's command.
     spinner::set_enabled(false);
 
-    let is_over = AtomicBool::new(false);
+    let shutdown = AtomicBool::new(false);
     std::thread::scope(|scope| {
         for endpoint in endpoints {
-            let forwarder = Forwarder { context, release, endpoint, is_over: &is_over };
+            let forwarder = Forwarder { context, release, endpoint, shutdown: &shutdown };
             scope.spawn(move || forwarder.serve());
         }
         let result = work();
-        is_over.store(true, Ordering::SeqCst);
+        shutdown.store(true, Ordering::SeqCst);
         result
     })
 }
@@ -186,14 +186,18 @@ fn find_password(context: &Context, profile: &Profile, state: ClusterState) -> R
 
     credentials::local(context, profile)?.secrets.remove(SecretKind::Password).ok_or_else(|| {
         if profile.unmanaged().is_some() {
-            let message = "no variable or Secret of the pods that you may read has a password";
+            let message = "could not find a password in the pods' environment or in any of their \
+                 Secrets you can read";
             let hint =
                 mqctl!["connect", profile.name].comment("forwards the ports without a login");
             return Failure::new(ErrorKind::Mismatch, message).hint(hint).into();
         }
-        Failure::new(ErrorKind::Mismatch, "neither the profile nor mqctl's Secret has the password")
-            .hint(mqctl!["credentials", "adopt", profile.name])
-            .into()
+        Failure::new(
+            ErrorKind::Mismatch,
+            "could not find the password in the profile or in mqctl's Secret",
+        )
+        .hint(mqctl!["credentials", "adopt", profile.name])
+        .into()
     })
 }
 
@@ -227,7 +231,7 @@ fn variables(
     variables
 }
 
-/// This is not a `Page`: a URL with a password must be printed exactly as it is.
+/// Doesn't use a `Page`, because a URL with a password must be printed verbatim.
 fn list_urls(
     release: &Release,
     endpoints: &[Endpoint],
@@ -259,7 +263,7 @@ pub(crate) struct ConnectionDocument<'a> {
     /// Only with `--user`.
     #[serde(skip_serializing_if = "Option::is_none")]
     vhost: Option<&'a str>,
-    /// The certificate authority, if the brokers use TLS.
+    /// The path to the CA certificate, if the brokers use TLS.
     #[serde(skip_serializing_if = "Option::is_none")]
     ca_file: Option<String>,
 }

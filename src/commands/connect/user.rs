@@ -1,4 +1,4 @@
-//! The login of `--user`.
+//! Looks up the credentials for `--user`.
 
 use anyhow::Result;
 
@@ -12,7 +12,7 @@ use crate::rabbitmq::users::{self, ApplicationUser, PasswordSource};
 use crate::system::secret::Secret;
 use crate::text::mqctl;
 
-/// Finds an entry of `users`. Without a profile, it reads the copy that the cluster has.
+/// Finds a `users` entry. Without a local profile, uses the copy stored in the cluster.
 pub(super) fn find(release: &Release, state: &ClusterState, name: &str) -> Result<ApplicationUser> {
     let listed = if release.profile.discovered.is_some() {
         let recorded = state.secret_annotations.profile.as_deref().and_then(record::decode);
@@ -38,7 +38,7 @@ pub(super) fn fetch_password(
         return Ok(password);
     }
 
-    let message = format!("the password of `{}` was not found in Secret `{name}`", user.name);
+    let message = format!("could not find the password for `{}` in Secret `{name}`", user.name);
     let mut failure = Failure::new(ErrorKind::Mismatch, message);
     if user.is_generated() && release.profile.discovered.is_none() {
         failure = failure.hint(mqctl!["upgrade", release.profile.name]);

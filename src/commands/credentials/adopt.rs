@@ -15,20 +15,16 @@ use crate::operations::credentials::adopt::AdoptionRequest;
 use crate::operations::credentials::read_to_rotate;
 use crate::profile::Release;
 
-/// Save the credentials that the cluster uses
+/// Recover and save the credentials a cluster is using
 ///
-/// Use this command if the secrets file or the Secret in the cluster is lost, or if they differ.
-/// mqctl searches both, the chart's own Secret and the running pods. The brokers confirm what it
-/// finds: the Erlang cookie by its hash, the password by a login. If no broker runs, mqctl uses the
-/// first credentials that it finds, and shows a warning.
+/// Use this if the secrets file or the cluster's Secret is lost, or if the two disagree. mqctl
+/// looks in both, in the chart's own Secret and in the running pods, then verifies what it finds
+/// with the brokers. If no broker is running, it warns you and takes the first credentials it
+/// finds.
 ///
-/// mqctl writes the credentials to NAME.secrets.yaml and to its own Secret. It keeps a copy of a
-/// secrets file that it changes. It does not write to other sources, such as an environment
-/// variable or a command. For those, it prints the fingerprint of the secret that belongs there.
-///
-/// The volumes store only a hash of the password. If the password is lost, --new-password sets a
-/// new one in the broker. Messages, queues and other users stay as they are. If no broker runs,
-/// `mqctl install` sets the new password later.
+/// The credentials are saved to mqctl's Secret and to NAME.secrets.yaml, which is backed up first.
+/// If the profile reads a secret from somewhere else, such as a variable or command, mqctl prints
+/// the expected fingerprint so you can update it yourself.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   mqctl credentials adopt prodmq --dry-run          show the plan only
@@ -38,7 +34,10 @@ pub struct AdoptArgs {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Generate a new password if the current one is not found
+    /// Generate a new password if the current one can't be found
+    ///
+    /// The volumes store only a hash, so a lost password has to be replaced. Messages, queues and
+    /// other users aren't affected. If no broker is running, the next `mqctl install` sets it.
     #[arg(long)]
     pub new_password: bool,
 }
@@ -50,7 +49,7 @@ pub(crate) fn run(args: &AdoptArgs, context: &Context) -> Result<ExitCode> {
 
     let mut state = read_to_rotate(context, &release, &INSTALL_PERMISSIONS)?;
     let release = state.release().clone();
-    let others = secret_of_chart(context, &release, &state)?;
+    let others = find_chart_secret(context, &release, &state)?;
 
     let request =
         AdoptionRequest { release: &release, new_password: args.new_password, written: true };
@@ -60,7 +59,7 @@ pub(crate) fn run(args: &AdoptArgs, context: &Context) -> Result<ExitCode> {
 }
 
 /// Returns the credentials from the chart's own Secret. Only an external chart can have one.
-fn secret_of_chart(
+fn find_chart_secret(
     context: &Context,
     release: &Release,
     state: &ClusterState,
@@ -70,7 +69,7 @@ fn secret_of_chart(
     }
 
     let pod_spec = &state.pod_spec().cloned().unwrap_or_default();
-    let candidate = pod_secrets::secret_of_chart(
+    let candidate = pod_secrets::find_chart_secret(
         &context.tools,
         &release.target,
         &release.names.secret,

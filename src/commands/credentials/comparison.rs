@@ -1,4 +1,4 @@
-//! Compares the credentials of the profile with those of the Secret and of each running broker.
+//! Compares the profile's credentials against the Secret and each running broker.
 
 use anyhow::Result;
 
@@ -14,13 +14,13 @@ use crate::ui::output;
 
 pub(super) struct CredentialComparison {
     pub(super) views: Vec<CredentialView>,
-    /// `None` if nothing differs, but a broker did not answer.
+    /// `None` if no mismatch was found but a broker didn't respond.
     pub(super) agree: Option<bool>,
     outdated: Vec<PasswordCopy>,
 }
 
 impl CredentialComparison {
-    /// Warns of outdated copies of the password, and returns the exit code.
+    /// Warns about outdated copies of the password and returns the exit code.
     pub(super) fn conclude(&self, release: &Release) -> ExitCode {
         report_outdated(release, &self.outdated);
         match self.agree {
@@ -47,7 +47,7 @@ pub(super) fn fetch(
         match answer {
             Ok(answer) => views.extend(compare::pod(pod, answer)),
             Err(error) => {
-                output::print_warning(format!("{pod} runs but did not answer: {error}"));
+                output::print_warning(format!("{pod} is running but did not respond: {error}"));
                 views.push(compare::unreachable(pod));
             }
         }
@@ -79,8 +79,8 @@ fn report_outdated(release: &Release, outdated: &[PasswordCopy]) {
     for copy in outdated {
         let PasswordCopy { secret, key, .. } = copy;
         output::print_warning(format!(
-            "Secret `{secret}` has an old password in `{key}`: applications that read it cannot \
-             log in"
+            "Secret `{secret}` has an old password in `{key}`, so applications that read it \
+             cannot log in"
         ));
         if copy.is_plain() {
             output::print_hint(copy.update_command(release));
@@ -89,5 +89,5 @@ fn report_outdated(release: &Release, outdated: &[PasswordCopy]) {
 
     let removal = format!("{COPIES_ANNOTATION}-");
     let forget = release.target.kubectl(&["annotate", "secret", &release.names.secret, &removal]);
-    output::print_hint(forget.comment("if no application of this release reads them"));
+    output::print_hint(forget.comment("if none of this release's clients use them"));
 }

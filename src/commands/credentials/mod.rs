@@ -1,4 +1,4 @@
-//! The commands below `mqctl credentials`.
+//! The `mqctl credentials` subcommands.
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
@@ -14,11 +14,11 @@ mod comparison;
 pub mod rotate;
 pub(crate) mod show;
 
-/// Show, check and change the Erlang cookie and the password
+/// Show, recover or rotate the password and Erlang cookie
 ///
-/// The brokers authenticate each other with the Erlang cookie. The password belongs to the first
-/// RabbitMQ user. The volumes store a hash of the password, so a new installation on the same
-/// volumes needs the same password.
+/// Brokers use the Erlang cookie to authenticate each other. The password belongs to the initial
+/// RabbitMQ user. Its hash is stored on the volumes, so reinstalling on the same volumes requires
+/// the same password.
 #[derive(Debug, Args)]
 pub struct CredentialsArgs {
     #[command(subcommand)]

@@ -21,14 +21,13 @@ use crate::ui::document::Document;
 use crate::ui::output;
 use crate::ui::page::{Page, Table};
 
-/// Compare the credentials of profile and brokers, or print them
+/// Check that the credentials match, or print them
 ///
-/// Shows fingerprints of the Erlang cookie and the password, for the profile and for the Secret in
-/// the cluster. Each running broker reports its cookie and tries a login. With `tls` in the profile,
-/// mqctl also shows the certificate and its authority.
+/// Compares fingerprints of the Erlang cookie and password in the profile and the cluster's Secret,
+/// and checks them against each running broker. If the profile sets `tls`, the certificate and its
+/// CA are shown too. --reveal prints the secrets and skips the comparison.
 ///
-/// Exit code 78 means that credentials differ, and 69 that a broker did not answer. --reveal asks
-/// no broker and compares nothing.
+/// Exits with 78 if the credentials don't match, or 69 if a broker doesn't respond.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   mqctl credentials show prodmq              compare the fingerprints
@@ -45,10 +44,10 @@ pub struct CredentialsShowArgs {
     pub force: bool,
 }
 
-/// The secrets on this computer and in the cluster.
+/// The secrets on this machine and in the cluster.
 struct CredentialsReport<'a> {
     local: &'a SecretStore,
-    /// mqctl's own Secret if the cluster has it, or why it could not be read.
+    /// mqctl's own Secret if it exists, or the error from reading it.
     cluster: &'a Result<Option<SecretStore>>,
     certificates: Option<Certificates<'a>>,
     comparison: Option<&'a CredentialComparison>,
@@ -61,7 +60,7 @@ struct CredentialsReport<'a> {
 #[serde(rename = "Credentials")]
 pub(crate) struct CredentialsDocument<'a> {
     target: &'a Target,
-    /// The secrets on this computer.
+    /// The secrets on this machine.
     profile: ShownSecrets<'a>,
     /// The secrets in mqctl's own Secret.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -69,12 +68,12 @@ pub(crate) struct CredentialsDocument<'a> {
     /// Why the cluster could not be read.
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
-    /// Whether all witnesses have the same secrets. Absent if nothing was compared.
+    /// Whether all sources have the same secrets. Absent if nothing was compared.
     #[expect(clippy::option_option, reason = "absent and null mean different things")]
     #[serde(skip_serializing_if = "Option::is_none")]
     agree: Option<Option<bool>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    witnesses: Option<Vec<Witness<'a>>>,
+    sources: Option<Vec<CredentialSource<'a>>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     tls: Option<&'a Certificates<'a>>,
 }
@@ -97,19 +96,19 @@ enum ShownSecret<'a> {
         #[serde(skip_serializing_if = "Option::is_none")]
         value: Option<&'a str>,
     },
-    /// A broker stores only a hash, so it can only accept or refuse a password.
+    /// A broker stores only a hash, so it can only accept or reject a password.
     Tested { accepted: bool },
 }
 
-/// What one place reports about the secrets: the profile, mqctl's Secret or a broker.
+/// The secrets according to one source: the profile, mqctl's Secret or a broker.
 #[derive(Serialize, JsonSchema)]
-struct Witness<'a> {
-    who: &'a str,
+struct CredentialSource<'a> {
+    name: &'a str,
     #[serde(flatten)]
     secrets: ShownSecrets<'a>,
 }
 
-impl<'a> From<&'a CredentialView> for Witness<'a> {
+impl<'a> From<&'a CredentialView> for CredentialSource<'a> {
     fn from(view: &'a CredentialView) -> Self {
         let known = |it: &Fingerprint| ShownSecret::Known { fingerprint: it.long(), value: None };
         let password = match &view.password {
@@ -119,7 +118,7 @@ impl<'a> From<&'a CredentialView> for Witness<'a> {
             PasswordView::Refused => Some(ShownSecret::Tested { accepted: false }),
         };
         let erlang_cookie = view.cookie.as_ref().map(known);
-        Self { who: &view.who, secrets: ShownSecrets { erlang_cookie, password } }
+        Self { name: &view.who, secrets: ShownSecrets { erlang_cookie, password } }
     }
 }
 
@@ -163,7 +162,8 @@ pub(crate) fn run(args: &CredentialsShowArgs, context: &Context) -> Result<ExitC
 
     if cluster?.is_none() && comparison.as_ref().is_none_or(|it| it.views.len() == 1) {
         let install = mqctl!["install", profile.name];
-        output::print_status(text!["no Secret and no broker to compare with: ", install]);
+        output::print_status("There is no Secret or broker to compare with.");
+        output::print_status(text!["Next: ", install]);
     }
     Ok(comparison.map_or(ExitCode::Success, |comparison| comparison.conclude(&release)))
 }
@@ -182,11 +182,11 @@ impl CredentialsReport<'_> {
     }
 
     fn secrets_table(&self, profile: &Profile) -> Table {
-        let password = format!("password of `{}`", profile.credentials.username);
+        let password = format!("password for `{}`", profile.credentials.username);
         let in_cluster = "Secret in the cluster";
 
         Table::new([
-            ["place", "Erlang cookie", &password].map(str::to_owned),
+            ["source", "Erlang cookie", &password].map(str::to_owned),
             self.row("profile and secrets file", Some(self.local)),
             match self.cluster {
                 Ok(secret) => self.row(in_cluster, secret.as_ref()),
@@ -212,7 +212,9 @@ impl CredentialsReport<'_> {
             cluster: cluster.ok().map(|secret| self.secrets(secret.as_ref())),
             error: cluster.err().map(|error| format!("{error:#}")),
             agree: self.comparison.map(|comparison| comparison.agree),
-            witnesses: self.comparison.map(|it| it.views.iter().map(Witness::from).collect()),
+            sources: self
+                .comparison
+                .map(|it| it.views.iter().map(CredentialSource::from).collect()),
             tls: self.certificates.as_ref(),
         }
     }

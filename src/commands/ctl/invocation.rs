@@ -1,4 +1,4 @@
-//! The words after `--`: the tool that they name, and the consent that they need.
+//! Parses the arguments after `--` to decide which tool to run and what confirmation it needs.
 
 use crate::engine::Impact;
 use crate::error::{ErrorKind, Failure};
@@ -18,10 +18,10 @@ const TOOLS: [&str; 6] = [
 
 const QUIET_FLAGS: [&str; 4] = ["-q", "--quiet", "-s", "--silent"];
 
-/// The commands with the arguments `USER [PASSWORD]`.
+/// Commands that take `USER [PASSWORD]`.
 const TAKE_A_LOGIN: [&str; 3] = ["add_user", "change_password", "authenticate_user"];
 
-/// The commands of all tools that only read. `*` stands for any text.
+/// Read-only commands, across all tools. `*` is a wildcard.
 const READS: &str = "\
     list list_* check_* is_* await_* *status *_stats *version help --help \
     alarms authenticate_user certificates cipher_suites command_line_arguments \
@@ -29,8 +29,8 @@ const READS: &str = "\
     hash_password listeners log_location log_tail* maybe_stuck \
     memory_breakdown observer os_env peek ping report resolve* schema_info tls_versions";
 
-/// The commands that neither lose messages nor cut off clients. A policy can do the former, and a
-/// change of permissions, tags or alarm limits the latter.
+/// Commands that can't lose messages or disconnect clients. That rules out policies, which can drop
+/// messages, and changes to permissions, tags or alarm limits, which can lock clients out.
 const HARMLESS_CHANGES: &str = "\
     add_* clear_user_limits clear_vhost_limits enable force_gc grow rebalance \
     reclaim_quorum_memory resume_listeners revive set_cluster_name set_log_level start_app";
@@ -42,14 +42,14 @@ pub(super) struct Invocation<'a> {
 
 impl<'a> Invocation<'a> {
     /// # Errors
-    /// The words contain a secret, or name an unknown tool.
+    /// The arguments contain a secret or specify an unknown tool.
     pub(super) fn parse(words: &'a [String]) -> Result<Self, Failure> {
         let mut args: Vec<&str> = words.iter().map(String::as_str).collect();
         if has_secret(&args) {
-            let message = "an argument looks like a secret, which the audit log of Kubernetes \
-                           and the list of processes would show";
-            let hint = "leave it out: `add_user USER`, `change_password USER` and `eval` \
-                        read their standard input";
+            let message = "an argument looks like a secret, and would be visible in the Kubernetes \
+                 audit log and the process list";
+            let hint = "pipe it in instead: `add_user USER`, `change_password USER` and `eval` read \
+                 standard input";
             return Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint));
         }
 
@@ -74,12 +74,12 @@ impl<'a> Invocation<'a> {
     /// An unknown command counts as destructive, because plugins and new versions add commands.
     pub(super) fn impact(&self) -> Impact {
         match without_leading_options(&self.args) {
-            // An export to a path could overwrite a file of the broker.
+            // Only exports to stdout count, since a path could overwrite one of the broker's files.
             [] | [_, "--help"] | ["export_definitions", "-", ..] => Impact::ReadOnly,
-            // The command may be any of the words after an unknown option.
+            // After an unknown option, there's no telling which argument is the command.
             [option, _, ..] if option.starts_with('-') => Impact::Destructive,
-            [command, ..] if is_among(READS, command) => Impact::ReadOnly,
-            [command, ..] if is_among(HARMLESS_CHANGES, command) => Impact::Modifying,
+            [command, ..] if matches_any(READS, command) => Impact::ReadOnly,
+            [command, ..] if matches_any(HARMLESS_CHANGES, command) => Impact::Modifying,
             _ => Impact::Destructive,
         }
     }
@@ -93,15 +93,15 @@ fn without_leading_options<'a>(args: &'a [&'a str]) -> &'a [&'a str] {
     }
 }
 
-fn is_among(patterns: &str, command: &str) -> bool {
+fn matches_any(patterns: &str, command: &str) -> bool {
     patterns.split(' ').any(|pattern| match pattern.split_once('*') {
         Some((start, end)) => command.starts_with(start) && command.ends_with(end),
         None => command == pattern,
     })
 }
 
-/// The wrapper script of RabbitMQ 4 counts the arguments to decide whether a command gets its input.
-/// With one more word, the command would wait forever.
+/// RabbitMQ 4's wrapper script counts the arguments to decide whether to pass stdin through. One
+/// extra argument would make the command hang.
 fn with_input_enabled(args: Vec<&str>) -> Vec<&str> {
     let essential = essential_words(&args);
     match essential[..] {

@@ -7,7 +7,7 @@ use anyhow::Result;
 use clap::Args;
 
 use crate::context::Context;
-use crate::engine::{Impact, Plan, Step};
+use crate::engine::{Impact, Plan, Step, Verb};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
@@ -26,17 +26,17 @@ use invocation::Invocation;
 
 mod invocation;
 
-/// The exit code of `timeout` after it has ended the tool.
+/// What `timeout` exits with after it has stopped the tool.
 const TIMED_OUT: ExitCode = ExitCode::OfCommand(124);
 
-/// Run rabbitmqctl or another tool of RabbitMQ in a broker
+/// Run rabbitmqctl or another RabbitMQ CLI tool on a broker
 ///
-/// ARGS go to rabbitmqctl, unless they begin with rabbitmq-diagnostics, rabbitmq-queues,
-/// rabbitmq-streams, rabbitmq-plugins or rabbitmq-upgrade. Input, output and exit code are those of
-/// the tool. After --timeout, the tool ends with exit code 124.
+/// ARGS are passed to rabbitmqctl, unless they start with rabbitmq-diagnostics, rabbitmq-queues,
+/// rabbitmq-streams, rabbitmq-plugins or rabbitmq-upgrade. Input, output and the exit code are
+/// passed through. If --timeout expires, the tool is stopped and the exit code is 124.
 ///
-/// A command that only reads runs at once. A harmless change needs a confirmation, and any other
-/// command needs the name of the release. mqctl refuses a password among ARGS: pass it as input.
+/// Read-only commands run immediately. Safe changes ask for confirmation, and anything else
+/// requires the release name. Passwords aren't allowed in ARGS; pass them on standard input.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -44,12 +44,12 @@ Examples:
   mqctl ctl prodmq --broker 1 -- rabbitmq-diagnostics status     ask one broker
   mqctl ctl prodmq --yes -- add_user shop < password.txt         pass a password")]
 pub struct CtlArgs {
-    /// Name of a profile, or of a release in the cluster
+    /// Profile or release name
     pub name: String,
-    /// Use this broker, by pod name or number (default: the first that runs)
+    /// Broker to use, by pod name or number (default: the first one running)
     #[arg(long, value_name = "POD")]
     pub broker: Option<String>,
-    /// The command of the tool, with its arguments
+    /// Command to run, with its arguments
     #[arg(last = true, required = true, value_name = "ARGS")]
     pub words: Vec<String>,
 }
@@ -69,9 +69,10 @@ pub(crate) fn run(args: &CtlArgs, context: &Context) -> Result<ExitCode> {
     let limit = context.timeout_or(release.profile.timeouts.boot);
     let op = exec(&release.target, pod, &invocation, limit);
 
-    // Without the Lease, the tools also work while another mqctl process waits for a broker.
+    // Skip the Lease, so the tools work even while another mqctl process is waiting for a broker.
     let steps = vec![step(&invocation, pod).run(op.clone())];
-    let plan = Plan { lease: None, ..Plan::new("ctl", &release, &state, steps) };
+    let summary = format!("Run {} on {pod}", invocation.tool);
+    let plan = Plan { summary, lease: None, ..Plan::new("ctl", &release, &state, steps) };
     if !context.confirm_plan(&plan)? {
         return Ok(ExitCode::Success);
     }
@@ -79,7 +80,7 @@ pub(crate) fn run(args: &CtlArgs, context: &Context) -> Result<ExitCode> {
     let code = context.tools.run_call_attached(op.command(), output_of(&invocation))?;
     if code == TIMED_OUT {
         output::print_warning(format!(
-            "{} was ended after {} s (--timeout); the broker may still complete the command",
+            "{} was stopped after {}s (--timeout); the broker may still complete the command",
             invocation.tool,
             limit.as_secs()
         ));
@@ -87,8 +88,8 @@ pub(crate) fn run(args: &CtlArgs, context: &Context) -> Result<ExitCode> {
     Ok(code)
 }
 
-/// Clients choose much of what the tools print. But `observer` draws the whole screen, and an export
-/// into a file must stay exact.
+/// Much of the output is client-controlled, so control sequences are stripped. The exceptions are
+/// `observer`, which is a full-screen UI, and redirected exports, which must stay intact.
 fn output_of(invocation: &Invocation<'_>) -> Output {
     match invocation.command_name() {
         Some("observer") => Output::Unchanged,
@@ -104,14 +105,15 @@ fn named_pod<'a>(release: &Release, state: &'a ClusterState, broker: &str) -> Re
     }
 
     if release.names.pods.iter().any(|pod| pod == name) {
-        return Err(not_running(release, format!("the container of `{name}` does not run")));
+        return Err(not_running(release, format!("the container in `{name}` is not running")));
     }
     let brokers = release.names.pods.join(", ");
     let message = format!("broker `{}` not found: the release has {brokers}", one_line(name));
     Err(Failure::new(ErrorKind::Usage, message).into())
 }
 
-/// Only a read prefers a ready broker: `start_app` must reach the same one as `stop_app` before.
+/// Only read-only commands prefer a ready broker, because `start_app` must reach the same broker as
+/// the preceding `stop_app`.
 fn default_pod<'a>(release: &Release, state: &'a ClusterState, impact: Impact) -> Result<&'a str> {
     let running = state.pods.iter().filter(|pod| pod.is_running());
     let best = running.min_by_key(|pod| {
@@ -119,12 +121,12 @@ fn default_pod<'a>(release: &Release, state: &'a ClusterState, impact: Impact) -
         (is_avoided, pod.ordinal())
     });
     let Some(pod) = best else {
-        let message = format!("no broker of `{}` runs", release.target.release);
+        let message = format!("`{}` has no running brokers", release.target.release);
         return Err(not_running(release, message));
     };
 
     if let Some(first) = release.names.pods.first().filter(|first| **first != pod.name) {
-        output::print_status(format!("using {}, because {first} is not ready", pod.name));
+        output::print_status(format!("Using {} because {first} is not ready", pod.name));
     }
     Ok(&pod.name)
 }
@@ -139,14 +141,14 @@ fn step(invocation: &Invocation<'_>, pod: &str) -> Step {
     let impact = invocation.impact();
     let mut effects = vec![format!("{pod}: {}", invocation.command())];
     if impact == Impact::Destructive {
-        effects.push("mqctl cannot rule out that this loses messages or cuts off clients".into());
+        effects.push("This command may lose messages or disconnect clients".into());
     }
 
     let reason = match invocation.command_name() {
         Some("change_password" | "clear_password") => "this can lock clients out",
-        _ => "this may lose messages or cut off clients",
+        _ => "this may lose messages or disconnect clients",
     };
-    Step::new(impact, format!("run {}", invocation.tool), "").because(reason).effects(effects)
+    Step::new(impact, Verb::RUN, invocation.tool, "").listed().because(reason).effects(effects)
 }
 
 fn exec(target: &Target, pod: &str, invocation: &Invocation<'_>, limit: Duration) -> Op {
@@ -163,14 +165,14 @@ fn exec(target: &Target, pod: &str, invocation: &Invocation<'_>, limit: Duration
     Op::in_pod(kubectl::call(target, &args))
 }
 
-/// A terminal in the pod merges both outputs and changes line ends, so it must not feed a pipe.
+/// A TTY merges stdout with stderr and changes line endings, so don't allocate one when piping.
 fn stream_flags() -> &'static [&'static str] {
     if !std::io::stdin().is_terminal() {
         &["--stdin"]
     } else if std::io::stdout().is_terminal() && std::io::stderr().is_terminal() {
         &["--stdin", "--tty"]
     } else {
-        // kubectl would take the keys from a pager.
+        // With `--stdin`, kubectl would steal keystrokes from a pager.
         &[]
     }
 }

@@ -1,8 +1,8 @@
 # shellcheck shell=sh
 # Runs in a broker's container, with the arguments SECONDS TOOL ARGUMENT... mqctl joins the commands into one line.
 
-# The tool would create a missing cookie file as the user of this shell, and a starting broker could not read it.
+# If the cookie file is missing, the tool would create it as this shell's user, and a starting broker couldn't read it.
 [ -e "${HOME:-}/.erlang.cookie" ] || export HOME=/tmp
 
-# A tool that hangs outlives kubectl, and takes the broker's memory.
+# A hung tool would outlive kubectl and eat into the broker's memory.
 exec timeout -k 2 "$@"

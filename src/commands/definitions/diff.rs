@@ -22,26 +22,26 @@ use crate::ui::document::Document;
 use crate::ui::output;
 use crate::ui::page::Page;
 
-/// Compare two files, or a file and the brokers
+/// Compare a definitions file with the brokers or with another file
 ///
-/// Prints `+` for an entry that only the file (or the second file) has, `-` for one that it lacks,
-/// and `~` for one with other values. Passwords and URIs are never printed. Two files need neither
-/// a profile nor a cluster.
+/// Entries are marked `+` if they're only in the file (or the second file), `-` if they're missing
+/// from it, and `~` if their values differ. Passwords and URIs are never printed. You don't need a
+/// profile or a cluster to compare two files.
 ///
-/// Exit code 0 means no difference, and 2 means that differences were found.
+/// Exits with 2 if there are differences.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   mqctl definitions diff prodmq                        brokers and profile
   mqctl definitions diff prodmq --file backup.json     brokers and a backup
   mqctl definitions diff old.json new.json             two files")]
 pub struct DiffArgs {
-    /// Name of a profile, or of a release in the cluster, or the first of two files
+    /// Profile or release name, or the first of two files
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// The second of two files
     #[arg(value_name = "FILE", conflicts_with = "file")]
     pub second: Option<PathBuf>,
-    /// Compare with this file (default: `definitions` of the profile)
+    /// Compare with this file (default: the profile's `definitions`)
     #[arg(short, long, value_name = "PATH")]
     pub file: Option<PathBuf>,
 }
@@ -77,7 +77,7 @@ fn compare_files(old: &Path, new: &Path) -> Result<DiffDocument> {
     let is_profile_name = old.extension().is_none() && old.metadata().is_err();
     if is_profile_name {
         let name = shell::path(old);
-        let message = format!("two arguments must be two files, and `{name}` is not a file");
+        let message = format!("expected two files, but `{name}` is not a file");
         let hint = mqctl!["definitions", "diff"]
             .unquoted(name)
             .args(["--file"])

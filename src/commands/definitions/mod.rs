@@ -37,10 +37,10 @@ use diff::DiffArgs;
 
 pub(crate) mod diff;
 
-/// Back up, restore, compare and sync users, queues and policies
+/// Export, import, compare or sync users, queues and policies
 ///
 /// Definitions are virtual hosts, users, permissions, parameters, policies, exchanges, queues and
-/// bindings. They contain no messages.
+/// bindings. They don't include messages; use `mqctl backup` for those.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   mqctl definitions export prodmq --file backup.json     save a backup
@@ -59,57 +59,58 @@ pub enum DefinitionsCommand {
     Sync(SyncArgs),
 }
 
-/// Save the definitions of the brokers to a file
+/// Save a cluster's definitions to a file
 ///
-/// The file is sorted, so that you can compare two exports line by line. Only you can read it,
-/// because it contains password hashes. If the export fails, an existing file stays as it is.
+/// The file is sorted, so exports are easy to diff. It contains password hashes and is readable
+/// only by you. If the export fails, an existing file is left untouched.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   mqctl definitions export prodmq --file backup.json     save a backup")]
 pub struct DefinitionsExportArgs {
-    /// Name of a profile, or of a release in the cluster
+    /// Profile or release name
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Write this file (default: a new one in the folder of --backup-dir)
+    /// File to write (default: a new file under --backup-dir)
     #[arg(short, long, value_name = "PATH")]
     pub file: Option<PathBuf>,
 }
 
 /// Restore definitions from a file
 ///
-/// Checks the file, saves the current definitions, imports what is missing or different, and
-/// compares the brokers with the file. Nothing is deleted. The user of the profile keeps its
-/// password and its permissions, and `guest` is left out if its password is well known. While the
-/// brokers are starting, mqctl tries again until --timeout.
+/// Validates the file, backs up the current definitions, imports whatever is missing or different,
+/// and verifies the result. Nothing is deleted.
+///
+/// The profile's administrator keeps its password and permissions, and `guest` is skipped if it has
+/// a well-known password. If the brokers are still starting, mqctl retries until --timeout.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   mqctl definitions import prodmq --file backup.json     show the plan and ask")]
 pub struct ImportArgs {
-    /// Name of a profile, or of a release in the cluster
+    /// Profile or release name
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Read this file, an export of mqctl or RabbitMQ
+    /// File to import, exported by mqctl or RabbitMQ
     #[arg(short, long, value_name = "PATH")]
     pub file: PathBuf,
 }
 
-/// Apply the `definitions` file of the profile to the brokers
+/// Apply the profile's `definitions` file to the brokers
 ///
-/// Adds and changes definitions as `mqctl upgrade` does, but leaves the Helm release as it is.
-/// Deletes nothing without --prune.
+/// Adds and updates definitions like `mqctl upgrade`, but without touching the Helm release.
+/// Nothing is deleted unless you pass --prune.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  mqctl definitions sync prodmq                       add and change
+  mqctl definitions sync prodmq                       add and update
   mqctl definitions sync prodmq --prune --dry-run     show what would be deleted")]
 pub struct SyncArgs {
-    /// Name of a profile, or of a release in the cluster
+    /// Profile or release name
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Delete definitions that the file lacks
+    /// Delete definitions that aren't in the file
     ///
-    /// The plan names each of them. To delete a queue with messages or consumers, you must confirm
-    /// with the name of the release. mqctl keeps the user of the profile, the entries of `users`,
-    /// the virtual host `/`, and the temporary queues and exchanges of clients.
+    /// The plan lists each one. To delete a queue that has messages or consumers, you must confirm
+    /// with the release name. mqctl never deletes the profile's administrator, anyone in `users`,
+    /// the `/` virtual host, or clients' temporary queues and exchanges.
     #[arg(long)]
     pub prune: bool,
 }
@@ -148,7 +149,8 @@ fn export(args: &DefinitionsExportArgs, context: &Context) -> Result<ExitCode> {
 
     context.require_tools_for(&release.target)?;
     let state = Live::observe(&context.tools, &StateQuery::new(&release, &[]))?;
-    // The new cluster of a rebuild may lack its definitions, and must not replace the last backup.
+    // Mid-rebuild, the new cluster may not have its definitions yet, so its export must not become
+    // the latest backup.
     if args.file.is_none() && state.journal.rebuild().is_some() {
         let release = profile.release.as_str();
         let rebuild = Unfinished::new(OperationKind::Rebuild, &state, &profile.name, release);
@@ -178,13 +180,13 @@ fn export(args: &DefinitionsExportArgs, context: &Context) -> Result<ExitCode> {
             warning,
         });
     } else {
-        let saved = if is_written { "saved" } else { "would save" };
+        let saved = if is_written { "Saved" } else { "Would save" };
         output::print_result(format!("{saved} {file}: {summary}"));
     }
     Ok(ExitCode::Success)
 }
 
-/// Returns a warning if the export lacks queues, or may lack some.
+/// Returns a warning if queues are, or may be, missing from the export.
 fn check_completeness(
     context: &Context,
     target: &Target,
@@ -202,13 +204,13 @@ fn check_completeness(
             Ok(export.unexported_queues(&names))
         }
         Err(reason) => Ok(Some(format!(
-            "mqctl cannot tell whether the export lacks queues that do not run: {reason}"
+            "could not check whether stopped queues are missing from the export: {reason}"
         ))),
     }
 }
 
-/// Allows a new file, an empty file and an earlier export. A mistyped path must not replace the
-/// secrets file.
+/// Allows only a new file, an empty file or an earlier export, so that a mistyped path can't
+/// overwrite the secrets file.
 fn require_replaceable(file: &Path, profile: &Profile) -> Result<(), Failure> {
     let existing = file.metadata().ok();
     let is_special = existing.as_ref().is_some_and(|metadata| !metadata.is_file());
@@ -217,14 +219,14 @@ fn require_replaceable(file: &Path, profile: &Profile) -> Result<(), Failure> {
     let problem = if is_special || file == Path::new("-") {
         "is not a regular file"
     } else if has_content && DefinitionsFile::new(file.to_owned(), profile).read().is_err() {
-        "exists and is not a readable export of definitions"
+        "already exists and is not a readable definitions export"
     } else {
         return Ok(());
     };
 
     let message = format!("`--file`: `{}` {problem}", file.display());
     Err(Failure::before_changes(ErrorKind::Usage, message)
-        .hint("name a new file, such as --file backup.json"))
+        .hint("choose a new file, such as --file backup.json"))
 }
 
 fn import(args: &ImportArgs, context: &Context) -> Result<ExitCode> {
@@ -242,7 +244,7 @@ fn sync(args: &SyncArgs, context: &Context) -> Result<ExitCode> {
     })
 }
 
-/// What to do about definitions that only the brokers have.
+/// What to do about definitions that are on the brokers but not in the file.
 #[derive(Clone, Copy, PartialEq)]
 enum OnSurplus {
     Ignore,
@@ -250,7 +252,7 @@ enum OnSurplus {
     Delete,
 }
 
-/// `prepare` returns the plan, and the exit code for the case that all its steps succeed.
+/// `prepare` returns the plan and the exit code to use if every step succeeds.
 fn run_import(
     context: &Context,
     prepare: impl Fn() -> Result<(Plan, ExitCode)>,
@@ -266,8 +268,8 @@ fn run_import(
     Ok(outcome)
 }
 
-/// Returns the plan and its exit code, which is 3 if the file has queues or exchanges that no
-/// import can change.
+/// Returns the plan and its exit code, which is 3 if the file conflicts with queues or exchanges
+/// that an import can't change.
 fn prepare_import(
     context: &Context,
     release: &Release,
@@ -297,7 +299,7 @@ fn prepare_import(
             compare::fetch_pruning(context, target, &pod, surplus, &checked.content, &exported)?
         }
     };
-    // An export can have many megabytes.
+    // An export can be many megabytes.
     drop(exported);
     warn_of_untyped_queues(profile, &state, &checked, &diff);
 
@@ -313,10 +315,7 @@ fn report_surplus(file: &Definitions, exported: &DefinitionsDocument, profile: &
     let names: Vec<String> =
         file.surplus(exported, profile).into_iter().map(|entry| entry.description).collect();
     if !names.is_empty() {
-        output::print_status(format!(
-            "only the brokers have {}; --prune deletes such definitions",
-            named(&names)
-        ));
+        output::print_status(format!("Not in the file: {} (use --prune to delete)", named(&names)));
     }
 }
 
@@ -331,16 +330,15 @@ fn warn_of_untyped_queues(
     if default_type == Some("quorum") && diff.adds_queues() && checked.content.has_untyped_queues()
     {
         output::print_warning(
-            "new queues without `x-queue-type` may become quorum queues, which is the default of \
-             this release",
+            "new queues without `x-queue-type` may become quorum queues, this release's default",
         );
         let setting = Text::setting(r#""metadata": {"default_queue_type": "classic"}"#);
-        output::print_hint(setting.comment("in each virtual host of the file, for classic queues"));
+        output::print_hint(setting.comment("for classic queues, add this to each virtual host"));
     }
 }
 
-/// Returns the state of the release, a ready pod and its definitions. Waits for brokers that are
-/// still starting.
+/// Returns the release state, a ready pod and its definitions, waiting if the brokers are still
+/// starting.
 fn fetch_when_ready(
     context: &Context,
     release: &Release,

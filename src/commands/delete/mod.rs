@@ -10,30 +10,29 @@ use crate::operations::definitions::export_first;
 use crate::operations::lifecycle::delete::{plan, suspension_notice};
 use crate::operations::migration;
 use crate::text::mqctl;
-use remains::Remains;
+use leftovers::Leftovers;
 
-mod remains;
+mod leftovers;
 
-/// Uninstall a release and keep its data
+/// Uninstall a release but keep its data
 ///
-/// Stops the brokers one by one and uninstalls the Helm release. The volumes, the Secret with the
-/// credentials, the Service for external clients and the profile are kept. `mqctl install` brings
-/// the cluster back with its data.
+/// Stops the brokers one at a time and uninstalls the Helm release. The volumes, credentials Secret
+/// and external Service are kept, so `mqctl install` brings the cluster back with its data.
 ///
-/// --purge also deletes the volumes, the Secret and the Service. This cannot be undone, and needs
-/// the release name, typed or as --confirm RELEASE. mqctl saves the definitions first. The profile
-/// and its secrets file are kept. The Secrets that mqctl has written for applications are deleted.
+/// With --purge, mqctl saves the definitions, then deletes all of those too, along with the Secrets
+/// it created for applications. This can't be undone, so you must type the release name or pass
+/// --confirm RELEASE. The profile and its secrets file are always kept.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   mqctl delete prodmq                              keep the data
   mqctl delete prodmq --purge                      delete the data too
-  mqctl delete prodmq --purge --confirm prodmq     the same without a prompt")]
+  mqctl delete prodmq --purge --confirm prodmq     purge without a prompt")]
 pub struct DeleteArgs {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Delete the volumes and the Secret too; all messages are lost
+    /// Also delete the volumes and the Secret, losing all messages
     #[arg(long)]
     pub purge: bool,
 }
@@ -52,15 +51,16 @@ pub(crate) fn run(args: &DeleteArgs, context: &Context) -> Result<ExitCode> {
     plan.warnings.extend(suspension_notice(&state));
 
     if args.purge {
-        let remains = Remains::find(context, &release, &state)?;
-        plan.notes.explanations.push(("stays", remains.summary()));
-        plan.next_steps = remains.describe();
-        plan.warnings.extend(remains.warning(&state));
+        let leftovers = Leftovers::find(context, &release, &state)?;
+        plan.notes.explanations.push(("Keeps", leftovers.summary()));
+        plan.next_steps = leftovers.describe();
+        plan.warnings.extend(leftovers.warning(&state));
     }
 
     // Save the definitions if they are about to be lost.
     if args.purge && state.has_existing_data() {
-        let hint = mqctl!["delete", release.profile.name].comment("then --purge needs no export");
+        let hint =
+            mqctl!["delete", release.profile.name].comment("after this, --purge skips the export");
         export_first::unless_down(context, state.release(), &state, hint)?.begin(&mut plan);
     } else if state.stateful_set.is_some() && state.claims.is_empty() {
         // Without volumes, the data is in the pods.

@@ -17,7 +17,7 @@ use crate::system::units::count;
 use crate::ui::document::{Document, Envelope, Json};
 use crate::ui::output;
 
-/// The exit code is the first of these that any release has.
+/// The command exits with the first of these codes that applies to any release.
 const WORST_FIRST: [ExitCode; 3] =
     [ExitCode::ErrorsFound, ExitCode::Unreachable, ExitCode::ChangesFound];
 
@@ -32,12 +32,12 @@ pub(crate) struct FindingsList<'a> {
 
 impl Document for FindingsList<'_> {}
 
-/// A release that cannot be read does not hide the others.
+/// Diagnoses every release, and keeps going if one of them can't be read.
 pub(super) fn run(args: &DoctorArgs, context: &Context, filter: &CodeFilter) -> Result<ExitCode> {
     let workloads = discovery::list(context)?;
     let mut failed = Vec::new();
     if workloads.is_restricted {
-        let reason = "not permitted: list statefulsets in all namespaces";
+        let reason = "missing permission to list statefulsets in all namespaces";
         failed.push(FailedRead::new(Read::Other("other namespaces".to_owned()), reason));
     }
 

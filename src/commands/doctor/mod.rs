@@ -29,19 +29,17 @@ pub(crate) mod all_releases;
 pub(crate) mod bundle;
 pub mod page;
 
-/// The pause between two examinations. Each of them starts a VM in every broker's container.
+/// The delay between attempts. Each one starts an Erlang VM in every broker container.
 const PAUSE: Duration = Duration::from_secs(5);
 
 /// Diagnose a release and show the most likely cause first
 ///
-/// Checks Helm, Kubernetes, the logs and every broker, and changes nothing. Problems that follow
-/// from another one are listed below their cause. Each finding has its evidence, a fix, and what
-/// the fix can lose.
+/// Checks Helm, Kubernetes, the logs and every broker without changing anything, and samples
+/// traffic for four seconds to spot misbehaving applications. Related problems are grouped under
+/// their cause. Each finding comes with evidence, a fix, and the risk of that fix.
 ///
-/// It also watches the traffic for four seconds, and warns of applications that cause problems.
-///
-/// Exit code 0 means healthy, 4 unhealthy, and 69 unknown because not everything could be read. A
-/// release is unhealthy if it has errors or if a broker does not run yet.
+/// Exits with 0 if the release is healthy, 4 if it has errors or a broker isn't running yet, and 69
+/// if its health is unknown because something couldn't be read.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -52,18 +50,18 @@ Examples:
   mqctl doctor prodmq --fail-on warning       fail on warnings too
   mqctl doctor -o json | jq .findings         print the findings as JSON")]
 pub struct DoctorArgs {
-    /// Name of a profile, or of a release in the cluster
+    /// Profile or release name
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Diagnose every RabbitMQ in the cluster, from its live objects
+    /// Diagnose every RabbitMQ release in the cluster, using its live objects
     #[arg(short = 'A', long, conflicts_with_all = ["name", "wait", "from_bundle"])]
     pub all_namespaces: bool,
     /// Repeat until the release is healthy or --timeout expires
     #[arg(long)]
     pub wait: bool,
-    /// Diagnose the evidence in this archive of `mqctl bundle`
+    /// Diagnose an archive created by `mqctl bundle`
     ///
-    /// Needs no cluster and no profile. mqctl runs no command and writes no file.
+    /// Works without a cluster or a profile, and doesn't run any commands or write any files.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["name", "wait"])]
     pub from_bundle: Option<PathBuf>,
     /// Check only this code (repeatable; default: all codes)
@@ -72,7 +70,7 @@ pub struct DoctorArgs {
     /// Ignore this code (repeatable; default: none)
     #[arg(long, value_name = "CODE", ignore_case = true, hide_possible_values = true)]
     pub suppress: Vec<ErrorCode>,
-    /// Exit with 4 if a finding has at least this severity
+    /// Exit with 4 on findings of this severity or higher
     #[arg(long, value_enum, value_name = "SEVERITY", default_value_t = FailOn::Error)]
     pub fail_on: FailOn,
     /// Exit with 2 if there are warnings but no errors
@@ -101,7 +99,7 @@ pub(crate) fn run(args: &DoctorArgs, context: &Context) -> Result<ExitCode> {
 
     let (release, snapshot) = if let Some(file) = &args.from_bundle {
         let (release, snapshot) = bundle::examine_file(context, file)?;
-        output::print_status(format!("{} shows the state at {}", file.display(), snapshot.now));
+        output::print_status(format!("{} was captured at {}", file.display(), snapshot.now));
         (release, snapshot)
     } else {
         let release = discovery::load(context, args.name.as_deref())?;
@@ -129,7 +127,7 @@ fn exit_code(args: &DoctorArgs, diagnosis: &Diagnosis<'_>) -> ExitCode {
     }
 }
 
-/// With `--wait`, returns the first healthy examination, or the last one within the time limit.
+/// With `--wait`, returns the first healthy snapshot, or the last one taken before the timeout.
 fn examine_cluster(
     args: &DoctorArgs,
     context: &Context,
@@ -146,8 +144,8 @@ fn examine_cluster(
             examine(context, input)?
         };
 
-        // A broker that does not run yet may still fail.
-        let is_done = snapshot.all_brokers_run()
+        // A broker that isn't running yet may still fail.
+        let is_done = snapshot.all_brokers_running()
             && Diagnosis::new(target, &snapshot, filter).verdict() == Verdict::Healthy;
         Ok(if is_done { Break(snapshot) } else { Continue(snapshot) })
     };

@@ -1,4 +1,4 @@
-//! The result of `mqctl doctor` with the cause first, and its consequences below it.
+//! The output of `mqctl doctor`, which lists each cause ahead of its consequences.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -27,7 +27,7 @@ use crate::ui::page::Page;
 pub struct CodeFilter {
     pub only: Vec<ErrorCode>,
     pub suppress: Vec<ErrorCode>,
-    /// A warning makes the release unhealthy, too.
+    /// Whether warnings also make the release unhealthy.
     pub strict: bool,
 }
 
@@ -37,14 +37,14 @@ impl CodeFilter {
     }
 }
 
-/// The findings of a release, and the verdict.
+/// A release's findings and the resulting verdict.
 pub struct Diagnosis<'a> {
     target: &'a Target,
     snapshot: &'a Snapshot,
     groups: Vec<FindingGroup>,
     /// The layer of each finding that the filter hides.
     hidden: Vec<Layer>,
-    /// The layer of each other finding, including the consequences.
+    /// The layer of each visible finding, including consequences.
     shown: Vec<Layer>,
     verdict: Verdict,
 }
@@ -59,7 +59,7 @@ pub(crate) struct Findings<'a> {
     failed_reads: &'a [FailedRead],
     /// The number of rules.
     checks: usize,
-    /// The layers that could not be checked completely.
+    /// The layers that could not be fully checked.
     not_reached: Vec<Layer>,
     notes: Vec<String>,
     #[serde(rename = "findings")]
@@ -76,7 +76,7 @@ struct ExaminedBroker<'a> {
     state: String,
 }
 
-/// Why a layer without a finding was not checked completely.
+/// Why a layer with no findings wasn't fully checked.
 #[derive(PartialEq)]
 enum Gap {
     FailedReads(Vec<String>),
@@ -91,12 +91,13 @@ impl<'a> Diagnosis<'a> {
         let shown = selected.iter().map(|(layer, _)| *layer).collect();
         let groups = group_by_cause(selected);
 
-        // A problem that may end by itself is no error, but the release is not healthy until then.
+        // A problem that may clear up on its own isn't an error, but the release is unhealthy until
+        // it does.
         let is_down = snapshot.problems.iter().any(|problem| filter.selects(problem.code));
         let threshold = if filter.strict { Severity::Warning } else { Severity::Error };
         let is_faulty = is_down || groups.iter().any(|group| group.finding.severity >= threshold);
 
-        // The applications decide the verdict only if warnings do.
+        // Applications only affect the verdict when warnings do.
         let verdict = match Verdict::new(is_faulty, &snapshot.failed_reads) {
             Verdict::Healthy if filter.strict => Verdict::new(false, &snapshot.applications.failed),
             verdict => verdict,
@@ -133,7 +134,7 @@ impl<'a> Diagnosis<'a> {
         let has_errors = self.highest_severity() == Some(Severity::Error);
         if self.verdict == Verdict::Unhealthy && !has_errors && !self.snapshot.problems.is_empty() {
             let wait = mqctl!["doctor", self.snapshot.profile.name, "--wait", "--timeout", "2m"];
-            page.labeled(Style::Label, "next:", wait.comment("shows whether the brokers come up"));
+            page.labeled(Style::Label, "Next:", wait.comment("waits for the brokers"));
         }
         page
     }
@@ -171,7 +172,7 @@ impl<'a> Diagnosis<'a> {
             let kind = match severity {
                 Severity::Error => "error",
                 Severity::Warning => "warning",
-                Severity::Information => "notice",
+                Severity::Info => "notice",
             };
 
             // In a workflow command, a percent sign begins an escape sequence.
@@ -180,30 +181,33 @@ impl<'a> Diagnosis<'a> {
         })
     }
 
-    /// Such as `unhealthy · errors 1, warnings 0 · 2 of 3 brokers run`.
+    /// For example, `unhealthy · 1 error · 2 of 3 brokers running`.
     fn summary(&self) -> Text {
         let mut parts = vec![self.verdict.text()];
 
         let errors = self.count_of(Severity::Error);
-        let of_applications = self
+        let application_warnings = self
             .findings_of(Layer::Applications)
             .filter(|group| group.finding.severity == Severity::Warning)
             .count();
-        let warnings = self.count_of(Severity::Warning) - of_applications;
-        if errors + warnings > 0 {
-            parts.push(format!("errors {errors}, warnings {warnings}").into());
+        let warnings = self.count_of(Severity::Warning) - application_warnings;
+        for (number, noun) in [(errors, "error"), (warnings, "warning")] {
+            if number > 0 {
+                parts.push(count(number, noun).into());
+            }
         }
 
         let silent = self.snapshot.running().filter(|broker| broker.probe.answer.is_none()).count();
         let running = self.snapshot.running().count() - silent;
-        let mut brokers = format!("{running} of {} brokers run", self.snapshot.brokers.len());
+        let total = count(self.snapshot.brokers.len(), "broker");
+        let mut brokers = format!("{running} of {total} running");
         if silent > 0 {
-            brokers += &format!(", {silent} did not answer");
+            brokers += &format!(", {silent} not responding");
         }
         parts.push(brokers.into());
 
-        if of_applications > 0 {
-            let problems = format!("{} with applications", count(of_applications, "problem"));
+        if application_warnings > 0 {
+            let problems = count(application_warnings, "application problem");
             parts.push(Style::Warning.text(problems));
         }
 
@@ -218,17 +222,25 @@ impl<'a> Diagnosis<'a> {
         self.groups.iter().filter(move |group| group.layer == layer)
     }
 
-    /// Counts the checks of the layers that were read completely, and have no finding.
+    /// Sums up the checks that found nothing, without vouching for any that couldn't run.
     fn add_other_checks(&self, page: &mut Page, gaps: &[(Layer, Gap)]) {
         let has_passed = |layer: &Layer| {
             !self.shown.contains(layer)
                 && !self.hidden.contains(layer)
                 && gaps.iter().all(|(unchecked, _)| unchecked != layer)
         };
-        let passed = RULES.iter().filter(|(layer, _)| has_passed(layer)).count();
-        if passed > 0 {
-            let noun = if self.groups.is_empty() { "check" } else { "other check" };
-            page.line(text![Style::Good.text("✓"), format!(" {} passed", count(passed, noun))]);
+        if Layer::VARIANTS.iter().any(has_passed) {
+            let is_clean = self.shown.is_empty()
+                && self.hidden.is_empty()
+                && self.verdict != Verdict::Unhealthy;
+            let is_complete = gaps.is_empty() && self.snapshot.failed_reads.is_empty();
+            let summary = match (is_clean, is_complete) {
+                (true, true) => "All checks passed",
+                (true, false) => "All completed checks passed",
+                (false, true) => "All other checks passed",
+                (false, false) => "All other completed checks passed",
+            };
+            page.line(text![Style::Good.text("✓"), " ", summary]);
         }
 
         if !self.hidden.is_empty() {
@@ -253,8 +265,8 @@ impl<'a> Diagnosis<'a> {
         gaps
     }
 
-    /// Returns why a layer could not be reached. Each layer needs those below it: without a pod,
-    /// there is no image to check.
+    /// Returns why a layer couldn't be checked. Each layer depends on the ones below it: without a
+    /// pod, there is no image to check.
     fn out_of_reach(&self, layer: Layer) -> Option<&'static str> {
         if layer <= Layer::Release || layer == Layer::Deletion {
             return None;
@@ -268,17 +280,17 @@ impl<'a> Diagnosis<'a> {
         let reached = brokers.iter().map(BrokerSnapshot::reached).max();
         match cluster.stateful_set.as_ref().map(|set| set.replicas) {
             None if cluster.foreign_chart(profile).is_some() => {
-                Some("the release has another chart")
+                Some("the release uses a different chart")
             }
             None if cluster.pods.is_empty() => Some("the release is not installed"),
-            Some(0) if cluster.pods.is_empty() => Some("the cluster is stopped: zero replicas"),
+            Some(0) if cluster.pods.is_empty() => Some("the cluster is scaled to zero"),
             _ if reached >= Some(layer) => None,
             _ if reached < Some(Layer::Boot) => Some("no broker has started"),
-            _ => Some("no broker runs"),
+            _ => Some("no broker is running"),
         }
     }
 
-    /// The brokers that have a pod, but do not serve clients.
+    /// The brokers that have a pod but aren't serving clients.
     fn starting(&self) -> impl Iterator<Item = &BrokerSnapshot> {
         self.snapshot.not_running().filter(|broker| broker.pod.state != PodState::Missing)
     }
@@ -299,13 +311,13 @@ impl<'a> Diagnosis<'a> {
         if let Some(blocking) = self.snapshot.blocking_broker() {
             let missing: Vec<&str> = self.snapshot.missing().map(BrokerSnapshot::name).collect();
             notes.push(format!(
-                "in progress: {}: Kubernetes creates the next pod when {} is ready",
+                "in progress: Kubernetes won't create {} until {} is ready",
                 missing.join(", "),
                 blocking.name()
             ));
         }
 
-        // An unhealthy release always has a line that says why.
+        // Never call a release unhealthy without saying why.
         let is_stopped =
             self.groups.iter().any(|group| group.finding.code == ErrorCode::ScaledToZero);
         if notes.is_empty()
@@ -328,7 +340,7 @@ impl<'a> Diagnosis<'a> {
 
         let applications = &self.snapshot.applications;
         for failed in &applications.failed {
-            notes.push(format!("no traffic from `{}`: {}", failed.read, failed.reason));
+            notes.push(format!("no traffic data from `{}`: {}", failed.read, failed.reason));
         }
         if applications.traffic.lacks_statistics {
             notes.push(NO_STATISTICS.to_owned());
@@ -347,7 +359,7 @@ fn add_finding(page: &mut Page, group: &FindingGroup) {
     if !group.consequences.is_empty() {
         let consequences =
             group.consequences.iter().map(|finding| format!("{} {}", finding.code, finding.title));
-        page.fact(text![INDENT, "causes: "], Text::join(consequences, " · "));
+        page.fact(text![INDENT, "leads to: "], Text::join(consequences, " · "));
     }
 
     if !fix.is_empty() {

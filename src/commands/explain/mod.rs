@@ -1,5 +1,5 @@
-//! `mqctl explain [WORD]`: prints the page of an error code, searches the pages, or names the known
-//! failures in a pasted text.
+//! `mqctl explain [WORD]`: prints the page for an error code, searches the pages, or identifies
+//! known failures in pasted text.
 
 use std::cmp::Reverse;
 use std::ffi::OsStr;
@@ -25,26 +25,25 @@ mod known_failures;
 pub(crate) mod pasted;
 pub(crate) mod synonyms;
 
-/// The page of `mqctl help profile`.
+/// The output of `mqctl help profile`.
 pub(crate) const PROFILE_TOPIC: &str = include_str!("profile.txt");
 
 /// Explain an error code or a pasted log, or search for a word
 ///
-/// Many errors end with a line such as `see: mqctl explain CRED-MISMATCH`. The page for the code
-/// describes the cause, the evidence, possible data loss and the solution. The command needs
-/// neither a cluster nor a network.
+/// Many errors end with a line like `see: mqctl explain CRED-MISMATCH`. Run it to read about the
+/// cause, the evidence, any risk of data loss, and the fix. This command works offline.
 ///
-/// For a log or an error, as an argument or on standard input, mqctl names the known failures in
-/// it. It also shows Erlang's lists of character codes, such as `[67,97,110]`, as text.
+/// You can also pass a log or an error message, as an argument or on standard input. mqctl
+/// identifies known failures in it, and decodes Erlang character lists such as `[67,97,110]`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   mqctl explain                   list all codes
   mqctl explain CRED-MISMATCH     explain one code
   mqctl explain memory            list the pages that contain a word
-  mqctl explain < broker.log      name the known failures in a log")]
+  mqctl explain < broker.log      find known failures in a log")]
 pub struct ExplainArgs {
-    /// Code, words, pasted error, or `-` for stdin (default: list all codes)
+    /// Code, search terms, error text, or `-` for stdin (default: list all codes)
     #[arg(value_name = "WORD", value_parser = CodeOrWord, hide_possible_values = true)]
     pub words: Vec<String>,
 }
@@ -140,11 +139,11 @@ impl CodePage {
     }
 }
 
-/// The result of `explain` without arguments, or with words to search for.
+/// The result of `explain` with search terms or no arguments.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Codes<'a> {
     codes: Vec<CodeTitle>,
-    /// The commands that show more, or that do what the words name.
+    /// Suggested commands related to the search terms.
     next: &'a [Command],
 }
 
@@ -158,7 +157,7 @@ struct CodeTitle {
 
 struct SearchResult {
     codes: Vec<ErrorCode>,
-    /// The commands that show more, or that do what the query names.
+    /// Suggested commands related to the query.
     next: Vec<Command>,
 }
 
@@ -219,8 +218,8 @@ fn search(query: &str) -> Option<SearchResult> {
     Some(SearchResult { codes, next })
 }
 
-/// Returns how often the rarest word of the query begins a word of the text: `port` finds `ports`,
-/// but not `reports`.
+/// Counts the matches for the query's rarest word. Matches must start at a word boundary: `port`
+/// finds `ports`, but not `reports`.
 fn count_matches(text: &str, query: &str) -> usize {
     let text = text.to_ascii_lowercase();
     let query = query.to_ascii_lowercase();
@@ -240,7 +239,7 @@ fn similar_code(query: &str) -> Option<ErrorCode> {
 }
 
 fn misspelled(query: &str, similar: ErrorCode) -> Failure {
-    Failure::new(ErrorKind::Usage, format!("no page contains `{query}`"))
-        .hint(mqctl!["explain", similar].offline().comment("a similar code"))
+    Failure::new(ErrorKind::Usage, format!("no results for `{query}`"))
+        .hint(mqctl!["explain", similar].offline().comment("the closest match"))
         .hint(mqctl!["explain"].offline().comment("lists all codes"))
 }

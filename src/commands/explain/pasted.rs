@@ -1,4 +1,4 @@
-//! Explains a log or an error that the user has pasted.
+//! Explains a pasted log or error message.
 
 use std::io::Read as _;
 use std::os::unix::fs::FileTypeExt as _;
@@ -24,26 +24,27 @@ use crate::ui::document::Document;
 use crate::ui::output;
 use crate::ui::page::Page;
 
-/// The number of bytes that mqctl reads from standard input.
-const LARGEST_INPUT: u64 = 256 << 20;
+/// The maximum number of bytes to read from standard input.
+const MAX_INPUT_SIZE: u64 = 256 << 20;
 /// The maximum number of decoded lines.
 const MAX_DECODED: usize = 20;
 /// The maximum number of characters in a quoted line.
-const LONGEST_LINE: usize = 1000;
+const MAX_LINE_LEN: usize = 1000;
 
-/// Passwords in the errors of clients that `contains_secret`, which is made for settings, misses.
+/// Passwords in client error messages. `contains_secret` is designed for settings and misses these.
 static CLIENT_PASSWORD: LazyLock<Regex> = LazyLock::new(|| {
     pattern(concat!(
         // A URL whose password looks like a variable or a port, or that was cut off before its `@`.
         r"://[^\s/]*:\S*[@…]|",
         // An address without a scheme.
         r":[^\s:]+@[\w.-]+:[0-9]+|",
-        // Python quotes the beginning of a password that it has mistaken for the port.
+        // Python quotes the start of a password when it mistakes it for the port.
         "Port could not be cast to integer",
     ))
 });
 
-/// Reads standard input for the query `-`, and without a query if a pipe or a file provides text.
+/// Reads standard input if the query is `-`, or if there is no query and input is redirected from a
+/// pipe or file.
 pub(super) fn read_stdin(query: &str) -> Result<Option<String>> {
     let is_requested = query == "-";
     let is_offered = query.is_empty() && is_stdin_redirected();
@@ -53,7 +54,7 @@ pub(super) fn read_stdin(query: &str) -> Result<Option<String>> {
 
     let mut bytes = Vec::new();
     std::io::stdin()
-        .take(LARGEST_INPUT)
+        .take(MAX_INPUT_SIZE)
         .read_to_end(&mut bytes)
         .context("cannot read standard input")?;
     if bytes.is_empty() && !is_requested {
@@ -67,14 +68,14 @@ fn is_stdin_redirected() -> bool {
     stdin.is_ok_and(|stdin| stdin.is_file() || stdin.file_type().is_fifo())
 }
 
-/// What mqctl can say about a pasted text.
+/// What mqctl recognized in the pasted text.
 #[derive(Serialize, JsonSchema)]
 #[serde(rename = "Diagnosis")]
 pub(crate) struct Explanation {
-    /// The lines that contained lists of character codes, with texts in their place.
+    /// The lines that contained Erlang character lists, with those lists decoded.
     decoded: Vec<String>,
     failures: Vec<KnownFailure>,
-    /// The line that says most about a failure that is not in the catalogue.
+    /// The most informative line, if the cause isn't in the catalog.
     unknown: Option<String>,
 }
 
@@ -93,14 +94,14 @@ struct KnownFailure {
 
 impl KnownFailure {
     fn new(found: &Match) -> Self {
-        // The cause and the fix may repeat words of the line.
+        // The cause and the fix may quote parts of the line.
         let message = found.message;
         let found =
             &if may_contain_secret(&found.line) { found.without_names() } else { found.clone() };
 
         let cause = match message.origin {
             Origin::Node => format!("the node {}", found.cause()),
-            Origin::Start | Origin::Pod => format!("a broker does not start: {}", found.cause()),
+            Origin::Start | Origin::Pod => format!("a broker cannot start: {}", found.cause()),
             _ => found.cause(),
         };
         Self {
@@ -130,9 +131,9 @@ impl Explanation {
         }
         let found = known_failures::most_specific(found);
 
-        // Without a known cause, the reader needs the line that comes closest to one.
+        // If no cause is recognized, show the line that looks most like one.
         let has_cause = found.iter().any(|known| !known.message.symptom);
-        let unknown = if has_cause { None } else { events::most_telling(input) };
+        let unknown = if has_cause { None } else { events::most_informative(input) };
         let unknown = unknown.filter(|line| found.iter().all(|known| !known.line.contains(line)));
 
         Self {
@@ -146,7 +147,7 @@ impl Explanation {
         self.decoded.is_empty() && self.failures.is_empty()
     }
 
-    /// Returns exit code 1 if mqctl can say nothing about the text.
+    /// Returns exit code 1 if nothing was recognized.
     pub(super) fn print(self, context: &Context) -> ExitCode {
         let exit_code = if self.is_empty() { ExitCode::Failed } else { ExitCode::Success };
         if context.json() {
@@ -159,11 +160,12 @@ impl Explanation {
 
     fn page(&self) -> Page {
         let mut page = Page::new();
-        let telling_line = self.unknown.as_ref().map(|line| format!("  most telling line: {line}"));
+        let relevant_line =
+            self.unknown.as_ref().map(|line| format!("  most relevant line: {line}"));
 
         if self.is_empty() {
             page.line("mqctl doesn't recognize a failure in this text.");
-            page.lines(telling_line);
+            page.lines(relevant_line);
             page.line("If it's part of a log, try the whole log: the cause often comes earlier.");
 
             let doctor = mqctl!["doctor", "NAME"].comment("looks for the cause in the cluster");
@@ -172,15 +174,15 @@ impl Explanation {
         }
 
         for text in &self.decoded {
-            // A decoded text may have several lines.
-            page.append(format!("as text: {text}"));
+            // Decoded text may span several lines.
+            page.append(format!("decoded: {text}"));
         }
         for KnownFailure { code, cause, evidence, fix, risk, .. } in &self.failures {
             page.fact(format!("{code}  "), cause);
             if !self.decoded.iter().any(|line| line.ends_with(evidence)) {
                 page.line(format!("  {evidence}"));
             }
-            page.lines(telling_line.clone());
+            page.lines(relevant_line.clone());
             page.line(text!["  fix:   ", fix]);
             page.line(format!("  risk:  {risk}"));
         }
@@ -198,10 +200,10 @@ fn may_contain_secret(line: &str) -> bool {
 
 fn quote(line: &str) -> String {
     if may_contain_secret(line) {
-        return "(a line that contains a secret)".to_owned();
+        return "(line hidden because it may contain a secret)".to_owned();
     }
 
-    match line.char_indices().nth(LONGEST_LINE) {
+    match line.char_indices().nth(MAX_LINE_LEN) {
         Some((end, _)) => format!("{}…", &line[..end]),
         None => line.to_owned(),
     }

@@ -1,20 +1,20 @@
-//! Commands that users know from other tools. clap suggests by spelling, and would answer
-//! `uninstall` with `install`.
+//! Command names that users know from other tools. clap only suggests similar spellings, so it
+//! would offer `install` for `uninstall`.
 
 use clap::error::{ContextKind, ErrorKind};
 
 use crate::text::{Command, Text, command_name};
 
-/// The words that lead to a command. A word may lead to two commands.
+/// The words that map to a command. A word may map to more than one.
 struct Synonyms {
     words: &'static str,
-    /// The arguments of mqctl.
+    /// The arguments to mqctl.
     command: &'static str,
     effect: &'static str,
 }
 
 impl Synonyms {
-    /// A run that suggests a command has selected no cluster.
+    /// No cluster has been selected at this point, so the command gets no target flags.
     fn command(&self) -> Command {
         Command::mqctl(self.command.split(' ')).offline()
     }
@@ -25,28 +25,28 @@ const SYNONYMS: &[Synonyms] = &[
     Synonyms {
         words: "apply create deploy up",
         command: "install NAME",
-        effect: "installs the cluster of a profile",
+        effect: "installs a cluster from a profile",
     },
     Synonyms {
         words: "config configure edit set resize memory resources plugins tls",
         command: "help profile",
-        effect: "shows what to write in the profile",
+        effect: "shows common profile settings",
     },
     Synonyms {
         words: "apply update set resize rollback",
         command: "upgrade NAME",
-        effect: "applies a changed profile",
+        effect: "applies your profile changes",
     },
     Synonyms {
         words: "user users vhost vhosts",
         command: "help profile",
-        effect: "shows how `users` gives an application its login",
+        effect: "shows how to add application `users`",
     },
     Synonyms { words: "diff preview", command: "plan NAME", effect: "shows what would change" },
     Synonyms {
         words: "uninstall remove rm destroy down purge",
         command: "delete NAME",
-        effect: "keeps the data, unless you add --purge",
+        effect: "keeps the data unless you add --purge",
     },
     Synonyms { words: "get ls ps releases", command: "list", effect: "lists all releases" },
     Synonyms {
@@ -67,7 +67,7 @@ const SYNONYMS: &[Synonyms] = &[
     Synonyms {
         words: "exec run cli rabbitmqctl diagnostics",
         command: "ctl NAME -- status",
-        effect: "runs rabbitmqctl in a broker",
+        effect: "runs rabbitmqctl on a broker",
     },
     Synonyms {
         words: "shell exec run",
@@ -92,7 +92,7 @@ const SYNONYMS: &[Synonyms] = &[
     Synonyms {
         words: "backup snapshot",
         command: "backup create NAME",
-        effect: "saves the brokers with their messages",
+        effect: "backs up the brokers, including messages",
     },
     Synonyms { words: "restore", command: "backup restore NAME", effect: "restores a backup" },
     Synonyms {
@@ -128,31 +128,31 @@ const SYNONYMS: &[Synonyms] = &[
     Synonyms {
         words: "reinstall reset recreate",
         command: "rebuild NAME",
-        effect: "new volumes, the same definitions, no messages",
+        effect: "recreates volumes; keeps definitions, not messages",
     },
     Synonyms {
         words: "lint validate",
         command: "check --offline NAME",
-        effect: "finds mistakes in a profile",
+        effect: "validates a profile",
     },
     Synonyms {
         words: "render template",
         command: "inspect NAME",
-        effect: "shows the settings and objects of a profile",
+        effect: "shows a profile's settings and objects",
     },
     Synonyms {
         words: "render template gitops",
         command: "export NAME manifests",
-        effect: "prints the objects; also for Flux and Argo CD",
+        effect: "prints manifests for kubectl or GitOps",
     },
 ];
 
-/// Returns the commands that the user may mean by this word.
+/// Returns the commands that the user might have meant by `word`.
 pub(super) fn commands(word: &str) -> impl Iterator<Item = Command> {
     matching(word).map(Synonyms::command)
 }
 
-/// Returns each command that the user may mean by this word, with a comment on its effect.
+/// Like `commands`, but with a comment on what each one does.
 pub(crate) fn hints(word: &str) -> Vec<Text> {
     matching(word).map(|synonyms| synonyms.command().comment(synonyms.effect)).collect()
 }

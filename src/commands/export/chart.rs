@@ -1,4 +1,4 @@
-//! `mqctl chart export DIR`: writes the built-in chart to a folder.
+//! `mqctl chart export DIR`: writes the built-in chart to a directory.
 
 use std::path::{Path, PathBuf};
 
@@ -24,25 +24,25 @@ pub struct ChartArgs {
 #[derive(Debug, Subcommand)]
 pub enum ChartCommand {
     Export(ChartExportArgs),
-    /// Show version, digest and default values of the built-in chart
+    /// Show the built-in chart's version, digest and default values
     #[command(after_help = "\
 Example:
-  mqctl chart values     show what `values:` of a profile can contain")]
+  mqctl chart values     show what you can set under `values:` in a profile")]
     Values,
 }
 
 /// Write the built-in chart to a directory
 ///
-/// The files are identical to those that `mqctl install` passes to Helm. The directory must be new
-/// or empty: mqctl does not overwrite files.
+/// These are the same files that `mqctl install` passes to Helm. Nothing is overwritten, so the
+/// directory must be new or empty.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Example:
-  mqctl chart export charts/rabbitmq     write the chart into this folder")]
+  mqctl chart export charts/rabbitmq     write the chart to this directory")]
 pub struct ChartExportArgs {
     /// Directory for the chart; must be new or empty
     #[arg(value_name = "DIR")]
-    pub folder: PathBuf,
+    pub dir: PathBuf,
     /// Write the variant that creates a RabbitmqCluster
     #[arg(long)]
     pub operator: bool,
@@ -78,36 +78,37 @@ pub(crate) fn run(args: &ChartArgs, context: &Context) -> Result<ExitCode> {
     };
     let chart = if args.operator { EmbeddedChart::Operator } else { EmbeddedChart::Builtin };
 
-    chart::require_empty(&args.folder)?;
+    chart::require_empty(&args.dir)?;
     let written = !context.globals.dry_run;
     if written {
-        chart::export(chart, &args.folder)?;
+        chart::export(chart, &args.dir)?;
     }
 
     if context.json() {
         output::print_json(ChartExport {
-            path: &args.folder,
+            path: &args.dir,
             written,
             version: BUILTIN_VERSION,
             digest: chart.digest(),
             files: chart.paths(),
         });
     } else {
-        output::print_result(page(chart, &args.folder, written));
+        output::print_result(page(chart, &args.dir, written));
     }
     Ok(ExitCode::Success)
 }
 
-fn page(chart: EmbeddedChart, folder: &Path, written: bool) -> Page {
-    let outcome = if written { "written" } else { "would be written" };
+fn page(chart: EmbeddedChart, dir: &Path, written: bool) -> Page {
+    let outcome = if written { "Wrote" } else { "Would write" };
 
     let mut page = Page::new();
     page.line(format!(
-        "chart {BUILTIN_VERSION} {outcome} to {}: {} files; README.md lists the requirements",
-        folder.display(),
+        "{outcome} chart {BUILTIN_VERSION} to {} ({} files). Its README.md lists the \
+         requirements.",
+        dir.display(),
         chart.paths().len()
     ));
-    page.line("to use it, set `chart.ref` to this folder, relative to the profile");
+    page.line("To use it, set `chart.ref` to this directory, relative to the profile.");
     page
 }
 

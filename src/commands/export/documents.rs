@@ -1,7 +1,7 @@
-//! The YAML of each format.
+//! Builds the YAML for each export format.
 //!
-//! Sources: the APIs helm.toolkit.fluxcd.io/v2 and source.toolkit.fluxcd.io/v1 of Flux 2.6,
-//! argoproj.io/v1alpha1 of Argo CD, and the configuration of Helmfile 1.
+//! Sources: Flux 2.6 (helm.toolkit.fluxcd.io/v2 and source.toolkit.fluxcd.io/v1), Argo CD
+//! (argoproj.io/v1alpha1) and the Helmfile 1 configuration reference.
 
 use serde_json::{Value, json};
 
@@ -52,8 +52,8 @@ impl Export<'_> {
         }))
     }
 
-    /// The source and the Helm release. It has no remediation: a rollback of RabbitMQ can be a
-    /// downgrade, which the brokers refuse.
+    /// The chart source and the Helm release. Remediation is left off, because a rollback could
+    /// downgrade RabbitMQ, which the brokers don't allow.
     fn flux(&self, source: &ChartOrigin) -> [Value; 2] {
         let Release { profile, target, .. } = self.release;
         let (chart, version) = profile.chart_name_and_version();
@@ -75,7 +75,7 @@ impl Export<'_> {
                 spec["chart"] =
                     json!({"spec": {"chart": chart, "version": version, "sourceRef": reference}});
             }
-            ChartOrigin::Folder { path, .. } => {
+            ChartOrigin::Directory { path, .. } => {
                 spec["chart"] = json!({"spec": {"chart": path, "sourceRef": reference}});
             }
         }
@@ -96,29 +96,29 @@ impl Export<'_> {
         ]
     }
 
-    /// The kind and the `spec` of the source.
+    /// The source's `kind` and `spec`.
     fn flux_source(&self, source: &ChartOrigin) -> (&'static str, Value) {
         let (chart, version) = self.release.profile.chart_name_and_version();
         match source {
             ChartOrigin::Oci(url) => {
                 let spec = json!({
                     "url": format!("{url}/{chart}"),
-                    // A tag cannot contain `+`, so Helm pushes such a version with `_`.
+                    // OCI tags can't contain `+`, so Helm replaces it with `_` when it pushes.
                     "ref": {"tag": version.replace('+', "_")},
                     "layerSelector": {"mediaType": CHART_LAYER, "operation": "copy"},
                 });
                 ("OCIRepository", spec)
             }
             ChartOrigin::Http(url) => ("HelmRepository", json!({"url": url})),
-            ChartOrigin::Folder { url, branch, .. } => {
+            ChartOrigin::Directory { url, branch, .. } => {
                 ("GitRepository", json!({"url": url, "ref": {"branch": branch}}))
             }
         }
     }
 
-    /// An Application without automatic sync, which would undo `mqctl stop` and the steps of a
-    /// recovery. It has the name of the release, because Argo CD may write its name into the label
-    /// `app.kubernetes.io/instance`.
+    /// An Application without automatic sync, which would undo `mqctl stop` and interfere with a
+    /// recovery. It's named after the release, because Argo CD may copy its name into the
+    /// `app.kubernetes.io/instance` label.
     fn argo(&self, source: &ChartOrigin) -> Value {
         let target = &self.release.target;
         let (chart, version) = self.release.profile.chart_name_and_version();
@@ -129,12 +129,12 @@ impl Export<'_> {
                 "chart": chart,
                 "targetRevision": version,
             }),
-            ChartOrigin::Folder { url, branch, path } => {
+            ChartOrigin::Directory { url, branch, path } => {
                 json!({"repoURL": url, "path": path, "targetRevision": branch})
             }
         };
-        // The values are a text, because `kubectl apply` drops `null` from objects. In values it
-        // removes a default.
+        // Pass the values as a string: `kubectl apply` drops `null` from objects, but Helm needs it
+        // to unset a default.
         origin["helm"] = json!({"releaseName": target.release, "values": to_yaml(&self.values)});
 
         json!({
@@ -160,17 +160,17 @@ impl Export<'_> {
         let mut release = match source {
             ChartOrigin::Oci(url) => json!({"chart": format!("{url}/{chart}"), "version": version}),
             ChartOrigin::Http(url) => {
-                // Helmfile adds the repository to Helm under this name, and replaces another one of
-                // the same name.
+                // Helmfile registers the repository with Helm under this name, overwriting any
+                // existing entry.
                 let name = format!("{}-charts", target.release);
                 file["repositories"] = json!([{"name": name, "url": url}]);
                 json!({"chart": format!("{name}/{chart}"), "version": version})
             }
-            // Helmfile takes `charts/rabbitmq` for a chart in the repository `charts`.
-            ChartOrigin::Folder { path, .. } if path.starts_with(['.', '/']) => {
+            // Without a leading `./`, Helmfile would read `charts/rabbitmq` as REPO/CHART.
+            ChartOrigin::Directory { path, .. } if path.starts_with(['.', '/']) => {
                 json!({"chart": path})
             }
-            ChartOrigin::Folder { path, .. } => json!({"chart": format!("./{path}")}),
+            ChartOrigin::Directory { path, .. } => json!({"chart": format!("./{path}")}),
         };
 
         release["name"] = json!(target.release);
@@ -184,8 +184,8 @@ impl Export<'_> {
         file
     }
 
-    /// The objects with their namespace. Many charts leave it to Helm, and kubectl would use its
-    /// default.
+    /// The objects, each with an explicit namespace. Many charts leave that to Helm, and kubectl
+    /// would fall back to its default namespace.
     fn manifests(&self) -> Vec<String> {
         let field = format!("namespace: {}", yaml::scalar(&self.release.target.namespace));
 
@@ -201,7 +201,7 @@ impl Export<'_> {
     }
 }
 
-/// Adds a field to the `metadata` of an object, which is written as a block or in braces.
+/// Adds a field to an object's `metadata`, which may be in block or flow style.
 fn add_metadata(document: &str, field: &str) -> Option<String> {
     let (before, after) = document.split_once("\nmetadata:")?;
     if let Some(fields) = after.trim_start().strip_prefix('{') {

@@ -31,17 +31,15 @@ mod notes;
 mod rendering;
 mod source;
 
-/// Print a release for Flux, Argo CD, Helmfile, Helm or kubectl
+/// Export a release for Flux, Argo CD, Helmfile, Helm or kubectl
 ///
-/// The export has the same values as `mqctl install`. It names Secrets and contains no password,
-/// cookie or key. Notes on standard error list what mqctl does outside the chart, and how to get
-/// it.
+/// The export uses the same values as `mqctl install` and refers to Secrets by name, so it contains
+/// no passwords, cookies or keys. Notes on stderr tell you what else needs to be set up. To export
+/// users, queues and policies, use `mqctl definitions export` instead.
 ///
-/// mqctl reads the cluster, so that the export keeps the immutable settings of an existing release.
-/// It changes nothing. For a backup of users, queues and policies, see `mqctl definitions export`.
-///
-/// Exit code 65 means that the chart needs secrets as values, or generates new ones at each
-/// rendering.
+/// mqctl reads the cluster to preserve an existing release's immutable settings, but changes
+/// nothing. It exits with 65 if the chart needs secrets as values, or generates new ones every time
+/// it's rendered.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -52,16 +50,16 @@ pub struct ExportArgs {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]
     pub name: String,
-    /// What to print
+    /// Export format
     #[arg(value_enum)]
     pub format: ExportFormat,
-    /// Take the chart from this repository, oci://… or https://…
+    /// Fetch the chart from this repository (oci://… or https://…)
     ///
-    /// The default is the repository in `chart.ref`. `mqctl chart export` writes the built-in
-    /// chart, so that you can publish it.
+    /// Defaults to the repository in `chart.ref`. To publish the built-in chart, get a copy with
+    /// `mqctl chart export`.
     #[arg(long, value_name = "URL", conflicts_with_all = ["git_repository", "chart_path"])]
     pub helm_repository: Option<String>,
-    /// Take the chart from this Git repository (flux, argo)
+    /// Fetch the chart from this Git repository (flux, argo)
     #[arg(long, value_name = "URL", requires = "chart_path")]
     pub git_repository: Option<String>,
     /// Use this branch of the Git repository
@@ -73,10 +71,10 @@ pub struct ExportArgs {
         conflicts_with = "helm_repository"
     )]
     pub git_branch: String,
-    /// Name the chart's folder, in Git or relative to the helmfile
+    /// Path to the chart, in Git or relative to the helmfile
     #[arg(long, value_name = "PATH")]
     pub chart_path: Option<String>,
-    /// Do not read the cluster; assume a new installation
+    /// Don't read the cluster; assume a new installation
     #[arg(long)]
     pub offline: bool,
 }
@@ -84,23 +82,23 @@ pub struct ExportArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ExportFormat {
-    /// A Helm release for Flux, with its source
+    /// A Flux Helm release and its chart source
     Flux,
-    /// An Application for Argo CD
+    /// An Argo CD Application
     Argo,
     /// A helmfile.yaml
     Helmfile,
-    /// A values file for Helm
+    /// A Helm values file
     Values,
     /// The rendered objects, for kubectl
     Manifests,
 }
 
-/// The input of the documents and the notes.
+/// Everything that the documents and notes are built from.
 struct Export<'a> {
     release: &'a Release,
     destination: ExportTool,
-    /// `None` if mqctl has not read the cluster.
+    /// `None` with `--offline`.
     state: Option<ClusterState>,
     values: Value,
     rendering: Rendering,
@@ -121,8 +119,8 @@ pub(crate) fn run(args: &ExportArgs, context: &Context) -> Result<ExitCode> {
         render::chart_values(&release.profile, state.as_ref().unwrap_or(&ClusterState::default()));
     let rendering = Rendering::fetch(context, &release, state.as_ref(), &values)?;
 
-    // Argo CD and kubectl cannot look up the volumes. The other tools can, which is better than a
-    // guess.
+    // Argo CD and kubectl can't look up existing volumes. The other tools can, and their lookup
+    // beats an offline guess.
     let is_pinned =
         state.is_some() || matches!(args.format, ExportFormat::Argo | ExportFormat::Manifests);
     if is_pinned
@@ -147,7 +145,9 @@ fn read_cluster(context: &Context, release: &Release) -> Result<ClusterState> {
 fn with_offline_hint(mut error: anyhow::Error) -> anyhow::Error {
     if let Some(failure) = error.downcast_mut::<Failure>() {
         failure.hints.truncate(1);
-        failure.hints.push("for a new installation, --offline exports without the cluster".into());
+        failure
+            .hints
+            .push("for a new installation, use --offline to export without a cluster".into());
     }
     error
 }

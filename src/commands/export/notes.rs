@@ -1,4 +1,5 @@
-//! What mqctl does outside the chart, whether the export has it, and how to get it.
+//! Tells the user what mqctl sets up outside the chart, whether the export includes it, and how to
+//! add it if not.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -21,7 +22,7 @@ enum NoteKind {
 #[derive(Serialize, JsonSchema)]
 pub(super) struct Note {
     kind: NoteKind,
-    /// A fixed word for scripts.
+    /// A stable identifier for scripts.
     topic: &'static str,
     message: String,
     /// A command to paste.
@@ -44,8 +45,8 @@ impl Note {
     pub(super) fn page(&self) -> Page {
         let mut page = Page::new();
         match self.kind {
-            NoteKind::Included => page.line(text!["included: ", &self.message]),
-            NoteKind::NotIncluded => page.line(text!["not included: ", &self.message]),
+            NoteKind::Included => page.line(text!["Included: ", &self.message]),
+            NoteKind::NotIncluded => page.line(text!["Not included: ", &self.message]),
             NoteKind::Warning => page.warning(&self.message),
         }
         if let Some(fix) = &self.fix {
@@ -80,13 +81,12 @@ impl Export<'_> {
         match &self.state {
             Some(state) if state.secret.is_some() => {
                 let message =
-                    format!("Secret {secret} with the credentials; it exists in the cluster");
+                    format!("Secret {secret} with the credentials (already in the cluster)");
                 Note::not_included("credentials", message)
             }
             Some(state) if state.has_existing_data() => {
-                let message = format!(
-                    "Secret {secret}; it must have the credentials of the existing brokers"
-                );
+                let message =
+                    format!("Secret {secret}, which must hold the existing brokers' credentials");
                 let adopt = mqctl!["credentials", "adopt", self.release.profile.name];
                 Note::not_included("credentials", message).fix(adopt.comment("before you deploy"))
             }
@@ -142,7 +142,7 @@ impl Export<'_> {
             return None;
         }
 
-        let message = "the built-in chart; use the copy of this version of mqctl";
+        let message = "the built-in chart; export it with this version of mqctl";
         Some(Note::not_included("chart", message).fix(profile.embedded.export_command()))
     }
 
@@ -166,10 +166,10 @@ impl Export<'_> {
         if self.release.profile.users.is_empty() {
             return None;
         }
-        Some(self.after_deployment("users", "the `users` of the profile"))
+        Some(self.after_deployment("users", "the profile's `users`"))
     }
 
-    /// A note about something that mqctl can add when the other tool has deployed the chart.
+    /// A note about something that mqctl can add once the other tool has deployed the chart.
     fn after_deployment(&self, topic: &'static str, message: impl Into<String>) -> Note {
         Note::not_included(topic, message).fix(self.install_without_chart("after you deploy"))
     }
@@ -181,7 +181,8 @@ impl Export<'_> {
         }
 
         let message = format!(
-            "`{INITIAL_QUEUE_TYPE}: {kind}`, because the volumes keep this default queue type"
+            "`{INITIAL_QUEUE_TYPE}: {kind}`, because the default queue type is stored on the \
+             volumes"
         );
         Some(Note::new(NoteKind::Included, "queueType", message))
     }
@@ -195,16 +196,16 @@ impl Export<'_> {
         }
 
         let message = format!(
-            "the volumes belong to RabbitMQ {existing}, and the export has {tag}; \
-             only `{}` checks the version step and the feature flags",
+            "the volumes were written by RabbitMQ {existing}, but the export uses {tag}; \
+             only `{}` checks the upgrade path and feature flags",
             mqctl!["upgrade"]
         );
         Some(Note::new(NoteKind::Warning, "version", message))
     }
 
     fn unread_cluster(&self) -> Option<Note> {
-        let message = "mqctl has not read the cluster, \
-                       so the export may not fit existing volumes or OpenShift";
+        let message = "mqctl didn't read the cluster, so the export may not work with existing volumes \
+             or on OpenShift";
         self.state.is_none().then(|| Note::new(NoteKind::Warning, "offline", message))
     }
 }

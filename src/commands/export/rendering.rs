@@ -17,34 +17,31 @@ use crate::profile::{Profile, Release};
 use crate::system::process::CommandSpec;
 use crate::system::yaml;
 
-/// The objects of the chart, without its tests.
+/// The chart's objects, excluding test hooks.
 pub(super) struct Rendering {
     pub(super) objects: Vec<Value>,
-    /// The same objects as Helm has printed them. YAML readers differ about scalars such as `0440`,
-    /// so mqctl keeps the text.
+    /// The same objects exactly as Helm printed them, because YAML parsers disagree about scalars
+    /// such as `0440`.
     pub(super) documents: Vec<String>,
 }
 
-/// Refuses a chart that would get a secret as a value, because the export would contain it.
+/// Rejects a profile that passes secrets as chart values, because they would end up in the export.
 pub(super) fn require_secret_references(profile: &Profile) -> Result<(), Failure> {
     let path = profile.path.display();
 
     let referred = Vec::from_iter(profile.referred_secrets()).join(", ");
     if !referred.is_empty() {
-        let text = format!(
-            "{path}: `values` refers to secrets ({referred}), \
-             and an export must not contain secrets"
-        );
-        return Err(Failure::new(ErrorKind::InvalidProfile, text).hint(
-            "put them into an existing Secret, and name that Secret in the chart's value for it",
-        ));
+        let text =
+            format!("{path}: `values` refers to secrets ({referred}), which cannot be exported");
+        return Err(Failure::new(ErrorKind::InvalidProfile, text)
+            .hint("move them to a Secret, and point the chart's values at that Secret"));
     }
 
     Ok(())
 }
 
 impl Rendering {
-    /// Renders the chart twice, and requires the same result.
+    /// Renders the chart twice, and fails if the results differ.
     pub(super) fn fetch(
         context: &Context,
         release: &Release,
@@ -68,7 +65,7 @@ impl Rendering {
         let mut rendering = Self { objects: Vec::new(), documents: Vec::new() };
         for document in format!("\n{text}").split("\n---\n") {
             let object = yaml::parse_lenient(&format!("{document}\n")).map_err(|why| {
-                let text = format!("`helm template`: an object of the chart is {why}");
+                let text = format!("`helm template` rendered an object that is {why}");
                 Failure::new(ErrorKind::InvalidProfile, text)
             })?;
 
@@ -81,7 +78,7 @@ impl Rendering {
         }
 
         if rendering.objects.is_empty() {
-            return Err(Failure::new(ErrorKind::Failed, "`helm template` printed no object"));
+            return Err(Failure::new(ErrorKind::Failed, "`helm template` rendered no objects"));
         }
         Ok(rendering)
     }
@@ -99,20 +96,19 @@ impl Rendering {
             .find(|warning| matches!(warning.code, ErrorCode::Generated | ErrorCode::CredMismatch));
         let hint = match cause {
             Some(warning) => warning.fix,
-            None => "put the generated content into a Secret of your own, \
-                     and name it under `values`"
+            None => "move the generated content to your own Secret, and refer to it under `values`"
                 .into(),
         };
         let text = format!(
-            "the chart generates new content for {} at each rendering, \
-             so each deployment would replace it",
+            "the chart generates new content for {} every time it is rendered, so each \
+             deployment would overwrite it",
             names.join(", ")
         );
         Err(Failure::new(ErrorKind::InvalidProfile, text).code(ErrorCode::Generated).hint(hint))
     }
 }
 
-/// `helm template` with the platform and the version of the cluster, as far as they are known.
+/// `helm template` with the cluster's platform and Kubernetes version, if they're known.
 fn template(
     context: &Context,
     release: &Release,

@@ -1,4 +1,4 @@
-//! The place from which another tool fetches the chart. It cannot read the chart that is embedded
+//! Works out where another tool should fetch the chart from, since it can't read the one embedded
 //! in mqctl.
 
 use anyhow::Result;
@@ -11,7 +11,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::helm;
 use crate::profile::Profile;
 
-/// The tool that gets the export, with its source of the chart.
+/// The tool that the export is for, and where it fetches the chart.
 pub(super) enum ExportTool {
     Flux(ChartOrigin),
     Argo(ChartOrigin),
@@ -21,12 +21,12 @@ pub(super) enum ExportTool {
 }
 
 pub(super) enum ChartOrigin {
-    /// A registry, as `oci://HOST/PATH` without the name of the chart.
+    /// A registry, as `oci://HOST/PATH` without the chart name.
     Oci(String),
     /// The URL of a Helm repository.
     Http(String),
-    /// A folder in a Git repository. For Helmfile, it is on the same computer and `url` is empty.
-    Folder { url: String, branch: String, path: String },
+    /// A directory in a Git repository. For Helmfile, the directory is local and `url` is empty.
+    Directory { url: String, branch: String, path: String },
 }
 
 impl ExportTool {
@@ -37,7 +37,7 @@ impl ExportTool {
             ExportFormat::Argo => Self::Argo(ChartOrigin::find(context, args, profile)?),
             ExportFormat::Helmfile => Self::Helmfile(ChartOrigin::find(context, args, profile)?),
             _ if has_source => {
-                let text = "only `flux`, `argo` and `helmfile` name a source of the chart";
+                let text = "a chart source applies only to `flux`, `argo` and `helmfile`";
                 return Err(usage(text).into());
             }
             ExportFormat::Values => Self::Values,
@@ -47,13 +47,13 @@ impl ExportTool {
 }
 
 impl ChartOrigin {
-    /// Takes the source from the flags, or else from the profile.
+    /// Takes the source from the flags, falling back to the profile.
     fn find(context: &Context, args: &ExportArgs, profile: &Profile) -> Result<Self> {
         if let Some(url) = &args.helm_repository {
             return Ok(Self::from_url(url)?);
         }
         if let Some(path) = &args.chart_path {
-            return Ok(Self::from_folder(args, path)?);
+            return Ok(Self::from_dir(args, path)?);
         }
 
         match profile.chart.external().map(|chart| &chart.location) {
@@ -65,7 +65,7 @@ impl ChartOrigin {
                 Ok(Self::from_url(&url)?)
             }
             _ if args.format == ExportFormat::Helmfile && !profile.uses_embedded_chart() => {
-                Ok(Self::from_folder(args, &profile.chart_reference())?)
+                Ok(Self::from_dir(args, &profile.chart_reference())?)
             }
             _ => Err(unreachable_chart(args.format, profile).into()),
         }
@@ -78,22 +78,21 @@ impl ChartOrigin {
         match url.split_once("://") {
             Some(("oci", _)) => Ok(Self::Oci(url)),
             Some(("http" | "https", _)) => Ok(Self::Http(url)),
-            _ => Err(usage(
-                "the URL of the Helm repository must begin with oci://, https:// or http://",
-            )),
+            _ => Err(usage("the Helm repository URL must start with oci://, https:// or http://")),
         }
     }
 
-    fn from_folder(args: &ExportArgs, path: &str) -> Result<Self, Failure> {
+    fn from_dir(args: &ExportArgs, path: &str) -> Result<Self, Failure> {
         let url = match (&args.git_repository, args.format) {
             (None, ExportFormat::Helmfile) => "",
             (Some(_), ExportFormat::Helmfile) => {
-                return Err(
-                    usage("Helmfile reads no chart from Git").hint("pass --chart-path alone")
-                );
+                return Err(usage("a Helmfile export cannot use a chart from Git")
+                    .hint("pass only --chart-path"));
             }
             (None, _) => {
-                return Err(usage("`--chart-path` needs `--git-repository` for Flux and Argo CD"));
+                return Err(usage(
+                    "`--chart-path` requires `--git-repository` for Flux and Argo CD",
+                ));
             }
             (Some(url), _) => url,
         };
@@ -102,11 +101,11 @@ impl ChartOrigin {
         let has_scheme =
             ["https://", "http://", "ssh://"].iter().any(|scheme| url.starts_with(scheme));
         if !url.is_empty() && !has_scheme {
-            return Err(usage("`--git-repository` must begin with https://, http:// or ssh://")
+            return Err(usage("`--git-repository` must start with https://, http:// or ssh://")
                 .hint("write git@HOST:PATH as ssh://git@HOST/PATH"));
         }
 
-        Ok(Self::Folder {
+        Ok(Self::Directory {
             url: url.to_owned(),
             branch: args.git_branch.clone(),
             path: path.to_owned(),
@@ -114,8 +113,8 @@ impl ChartOrigin {
     }
 }
 
-/// Refuses a URL with a password, or with a token as its user or its query. The name of an SSH user
-/// is no secret.
+/// Rejects a URL that contains a password, or that may have a token in its username or query
+/// string. SSH usernames aren't secret.
 fn require_no_login(url: &str) -> Result<(), Failure> {
     let (scheme, rest) = url.split_once("://").unwrap_or_default();
     let login = rest.split('/').next().and_then(|authority| authority.rsplit_once('@'));
@@ -124,8 +123,8 @@ fn require_no_login(url: &str) -> Result<(), Failure> {
         return Ok(());
     }
 
-    let text = "the URL of the repository contains a login, and an export must not contain secrets";
-    let hint = "pass the URL without it, and give the login to the tool that fetches the chart";
+    let text = "the repository URL contains credentials, which cannot be exported";
+    let hint = "remove them from the URL, and configure them in the tool that fetches the chart";
     Err(usage(text).hint(hint))
 }
 
@@ -140,7 +139,7 @@ fn fetch_repository_url(context: &Context, name: &str) -> Result<String> {
     let known: Vec<Repository> = helm::parse_json("helm repo list", &reply)?;
 
     let Some(repository) = known.into_iter().find(|repository| repository.name == name) else {
-        let failure = usage(&format!("Helm has no repository `{name}`"));
+        let failure = usage(&format!("Helm has no repository named `{name}`"));
         return Err(failure.hint("pass --helm-repository URL").into());
     };
     Ok(repository.url)
@@ -156,14 +155,13 @@ fn unreachable_chart(format: ExportFormat, profile: &Profile) -> Failure {
     );
 
     if profile.uses_embedded_chart() {
-        return usage("the built-in chart is inside mqctl, and other tools cannot read it there")
+        return usage("the built-in chart is embedded in mqctl, where other tools cannot read it")
             .hint(profile.embedded.export_command())
-            .hint(format!("commit that folder and {pass}"));
+            .hint(format!("commit that directory and {pass}"));
     }
 
     let reference = profile.chart_reference();
-    let text =
-        format!("chart `{reference}` is on this computer, and the cluster cannot read it there");
+    let text = format!("chart `{reference}` is on this machine, where the cluster cannot read it");
     usage(&text).hint(format!("commit it and {pass}"))
 }
 

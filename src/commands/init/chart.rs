@@ -1,4 +1,4 @@
-//! Turns `--chart` into the chart and the image of a new profile.
+//! Resolves `--chart` to the chart and image for a new profile.
 
 use std::path::Path;
 
@@ -6,7 +6,9 @@ use anyhow::Result;
 
 use super::draft_with;
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
-use crate::chart::{self, ChartLocation, ChartMetadata, ChartRequest, EmbeddedChart, LookupError};
+use crate::chart::{
+    self, ChartFamily, ChartLocation, ChartMetadata, ChartRequest, EmbeddedChart, LookupError,
+};
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::profile::draft::{InitAnswers, InitField, ProfileDraft};
@@ -14,19 +16,22 @@ use crate::profile::{Image, relative_to_profile};
 use crate::rabbitmq::versions::{OLDEST_TESTED, Series};
 use crate::ui::prompt::Interactivity;
 
-/// A chart as the user has typed it.
+/// The stable chart defaults to a RabbitMQ that is too old for mqctl, and only works with 3.x.
+const STABLE_TAG: &str = "3.10.8";
+
+/// A chart that the user specified.
 pub(super) struct NamedChart {
-    /// The reference for the profile. A path in it is relative to the profile's folder.
+    /// The reference to write to the profile. Paths are relative to the profile's directory.
     pub(super) reference: String,
-    /// The path from the current folder, if that is another one. Helm needs it, because the
-    /// profile's folder may not exist yet.
+    /// The path relative to the working directory, if it differs. Helm needs this one, because the
+    /// profile's directory may not exist yet.
     pub(super) from_here: Option<ChartLocation>,
 }
 
 impl NamedChart {
     pub(super) fn new(mut typed: String, profile: &Path) -> Self {
-        // Shell completion leaves out the `./` before a chart folder. Helm, too, prefers such a
-        // folder to a repository of the same name.
+        // Shell completion omits the `./` before a chart directory. Like Helm, prefer the directory
+        // to a repository with the same name.
         let is_path = ["./", "../", "/"].iter().any(|prefix| typed.starts_with(prefix));
         if !is_path && chart::describe(Path::new(&typed)).is_ok() {
             typed.insert_str(0, "./");
@@ -41,7 +46,7 @@ impl NamedChart {
 /// The chart of a new release.
 #[derive(Default)]
 pub(super) struct NewChart {
-    /// Empty for the charts inside mqctl.
+    /// Empty for the embedded charts.
     metadata: ChartMetadata,
 }
 
@@ -113,13 +118,14 @@ fn with_image(answers: InitAnswers, metadata: &ChartMetadata) -> Result<InitAnsw
     let tag = match answers.get(InitField::Tag) {
         Some(tag) => tag.to_owned(),
         None if Series::parse(&usual.tag) >= Some(OLDEST_TESTED) => usual.tag,
+        None if metadata.dialect == Some(ChartFamily::Stable) => STABLE_TAG.to_owned(),
         None => {
             let reason = format!(
                 "its default image tag is `{}`, but mqctl needs RabbitMQ {OLDEST_TESTED} or later",
                 usual.tag.escape_debug()
             );
             let hint =
-                format!("add --image-tag with a newer tag of `{}`", repository.escape_debug());
+                format!("use --image-tag to choose a newer tag of `{}`", repository.escape_debug());
             return Err(invalid(&reason).hint(hint));
         }
     };

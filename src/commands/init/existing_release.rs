@@ -1,4 +1,5 @@
-//! Notices that the release of a new profile exists. A profile with defaults would not describe it.
+//! Detects that a new profile's release already exists, in which case the defaults wouldn't
+//! describe it.
 
 use std::path::Path;
 
@@ -15,20 +16,20 @@ use crate::profile::draft::{InitAnswers, InitField};
 use crate::text::mqctl;
 use crate::ui::output;
 
-/// Searches for brokers with the name of the target's release. Without `--namespace` it searches
-/// all namespaces, unless the flags describe a new release.
+/// Looks for brokers with the target's release name. Without `--namespace`, it searches all
+/// namespaces, unless the flags describe a new release.
 pub(super) fn find(args: &InitArgs, target: &Target, context: &Context) -> Result<Option<Target>> {
     let has_namespace = context.globals.namespace.is_some() || args.describes_new_release();
     let namespace = has_namespace.then_some(target.namespace.as_str());
 
-    // `init` writes its files also for a user who may not read the cluster.
+    // `init` must still work for a user who isn't allowed to read the cluster.
     let Ok(workloads) = Workloads::fetch(context, target, namespace) else { return Ok(None) };
     let found = workloads.named(Some(&target.release));
     let Some(first) = found.first() else { return Ok(None) };
 
     if found.iter().any(|other| other.namespace != first.namespace) {
         let titles: Vec<String> = found.iter().map(|workload| workload.title()).collect();
-        let message = format!("several releases have this name: {}", titles.join(", "));
+        let message = format!("more than one release has this name: {}", titles.join(", "));
         let hint = mqctl!["init", target.release, "-n", first.namespace];
         return Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).into());
     }
@@ -53,13 +54,13 @@ pub(super) fn take_over(
     context: &Context,
 ) -> Result<ExitCode> {
     let Target { release, namespace, .. } = target;
-    let exists = format!("`{}` exists in namespace `{namespace}`", release.escape_debug());
+    let exists = format!("`{}` already exists in namespace `{namespace}`", release.escape_debug());
     if args.describes_new_release() {
         context.set_target_flags(None);
         let message = format!("{exists}, but the flags describe a new release");
         return Err(Failure::before_changes(ErrorKind::Usage, message)
-            .hint(mqctl!["init", release, "-n", namespace].comment("takes it over"))
-            .hint("for a new release, choose another name or another --namespace")
+            .hint(mqctl!["init", release, "-n", namespace].comment("to take it over"))
+            .hint("for a new release, choose a different name or --namespace")
             .into());
     }
 

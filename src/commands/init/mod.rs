@@ -31,32 +31,21 @@ mod existing_release;
 mod questions;
 pub mod take_over;
 
-/// Create a profile, interactively or from flags
+/// Create a profile for a new or existing release
 ///
-/// Writes the profile, a secrets file with a generated Erlang cookie and password, and a .gitignore
-/// rule for the secrets file. Creates the namespace if it does not exist. At a terminal, mqctl asks
-/// for the settings that no flag sets. With --yes or without a terminal, it uses the defaults. The
-/// default namespace is rabbitmq.
+/// Asks a few questions (--yes accepts the defaults), then writes the profile and a Git-ignored
+/// secrets file with a generated password and Erlang cookie. It also creates the namespace
+/// (default: rabbitmq). Existing secrets are kept, and --context pins the profile to that kube
+/// context.
 ///
-/// mqctl shows the difference before it replaces an existing profile. With --yes or without a
-/// terminal, it exits with 64 unless you pass --replace. Existing secrets are kept. With --context,
-/// the profile works only in that kube context.
-///
-/// If a release NAME exists, mqctl takes it over. Without --namespace, it searches all namespaces.
-/// If mqctl has installed the release, it restores the profile from its record in the cluster.
-///
-/// For a release that was installed with Helm alone, mqctl creates a new profile. The chart,
-/// values, size and user are those of the release. The running brokers confirm the credentials,
-/// which mqctl saves in the secrets file and in a Secret. If a secrets file with other credentials
-/// exists, mqctl keeps a copy of it. Other secrets in the values move to the secrets file and to a
-/// second Secret. mqctl lists how the objects of the profile differ from those of the release. A
-/// difference without a reason needs --confirm RELEASE. No pod restarts.
+/// If a release called NAME already exists, mqctl takes it over without restarting any pods. It
+/// imports the release's settings and credentials, and shows what the first upgrade would change.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  mqctl init prodmq                               ask for the settings
-  mqctl init prodmq --dry-run                     show the plan only
-  mqctl init prodmq -n shop --size 20Gi --yes     do not ask
+  mqctl init prodmq                               answer a few questions
+  mqctl init prodmq --dry-run                     only show the plan
+  mqctl init prodmq -n shop --size 20Gi --yes     skip the questions
   mqctl init prodmq --from-release rabbit         take over a Helm release")]
 pub struct InitArgs {
     /// Profile name (writes profiles/NAME.yaml)
@@ -65,24 +54,31 @@ pub struct InitArgs {
     /// Set the number of brokers, 1 to 9 and preferably odd (default: 3)
     #[arg(long, value_name = "COUNT", help_heading = "Profile")]
     pub replicas: Option<u32>,
-    /// Use this StorageClass (default: the default of the cluster)
+    /// Use this StorageClass (default: the cluster's default)
     #[arg(long, value_name = "CLASS", help_heading = "Profile")]
     pub storage_class: Option<String>,
     /// Set the size of each volume, such as 20Gi (default: 8Gi)
     #[arg(long, value_name = "SIZE", help_heading = "Profile")]
     pub size: Option<String>,
-    /// Use this image, without its tag (default: rabbitmq)
+    /// Use this image repository (default: rabbitmq)
     ///
-    /// It must have the same layout as the official image.
+    /// The image must have the same layout as the official one.
     #[arg(long, value_name = "IMAGE", help_heading = "Profile")]
     pub image_repository: Option<String>,
     /// Use this image tag (default: 4.3.6-management)
     #[arg(long, value_name = "TAG", help_heading = "Profile")]
     pub image_tag: Option<String>,
-    /// Set the name of the first RabbitMQ user (default: user)
+    /// Set the RabbitMQ administrator's username (default: user)
     #[arg(long, value_name = "USER", help_heading = "Profile")]
     pub username: Option<String>,
     /// Create the profile from this release (default: NAME, if it exists)
+    ///
+    /// If mqctl installed the release, its profile is restored from the copy in the cluster.
+    /// Otherwise it's built from the Helm values, and any secrets move to the secrets file (a
+    /// conflicting file is backed up first) and to Secrets. Differences that mqctl can't explain
+    /// require --confirm RELEASE.
+    ///
+    /// Without this flag or --namespace, mqctl looks for NAME in all namespaces.
     #[arg(
         long,
         value_name = "RELEASE",
@@ -99,20 +95,23 @@ pub struct InitArgs {
     pub from_release: Option<String>,
     /// Use this chart: operator, a directory, .tgz or REPO/CHART (default: builtin)
     ///
-    /// For an existing release, name the chart that installed it, in the same version. mqctl knows
-    /// where the public charts are.
+    /// For an existing release, this must be the chart and version it was installed with. mqctl
+    /// finds the public charts on its own.
     #[arg(long, value_name = "CHART", help_heading = "Release")]
     pub chart: Option<String>,
-    /// Write the files but do not create the namespace
+    /// Write the files, but don't create the namespace
     #[arg(long)]
     pub files_only: bool,
-    /// Replace an existing profile that differs
+    /// Overwrite an existing profile
+    ///
+    /// In a terminal, mqctl shows the diff and asks first. With --yes or in a script, it exits with
+    /// 64 unless you pass this flag.
     #[arg(long)]
     pub replace: bool,
 }
 
 impl InitArgs {
-    /// Whether a flag is set that a take-over cannot follow.
+    /// Whether any flag is set that a takeover couldn't honor.
     fn describes_new_release(&self) -> bool {
         let texts = [&self.storage_class, &self.size, &self.image_repository, &self.image_tag];
         self.files_only || self.replicas.is_some() || texts.into_iter().any(Option::is_some)
@@ -126,14 +125,14 @@ pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
         return take_over::run(args, release, given, &path, context);
     }
 
-    // The kube context decides which cluster mqctl reads, and the other questions offer its
-    // namespaces and StorageClasses.
+    // Ask for the kube context first, because later questions offer that cluster's namespaces and
+    // StorageClasses.
     let given = questions::ask_context(given, context)?;
     let from_flags = draft(&given, &path)?;
     let target = context.target(&from_flags.profile)?;
     let mut options = install_options::fetch(&context.tools, &target);
 
-    // The command that has written a profile can be repeated after the installation.
+    // Rerunning the command that wrote a profile must still work once the release is installed.
     let may_take_over = options.is_reachable
         && (!args.describes_new_release()
             || existing::compare(&from_flags)? == ExistingFile::Missing);
@@ -144,7 +143,7 @@ pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
 
     let (chart, mut answers) =
         NewChart::choose(args.chart.as_deref(), given.clone(), &path, context)?;
-    if context.may_ask() {
+    if context.can_prompt() {
         answers = questions::ask_settings(answers, &chart, &mut options)?;
     }
     let first_draft = chart.draft(&answers, &path)?;
@@ -152,15 +151,14 @@ pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
     let release = Release::new(first_draft.profile.clone(), target);
     let mut state = fetch_state_if_possible(context, &release, &mut options)?;
 
-    // The search misses a deleted release, and namespaces that the user may not list.
+    // The search above misses deleted releases, and namespaces that the user can't list.
     let has_record = state.secret_annotations.profile.as_ref().is_some_and(|it| !it.is_empty());
     if may_take_over && (state.release.is_present() || has_record) {
         return existing_release::take_over(args, &release.target, given, &path, context);
     }
 
-    // The clients of an existing release depend on the default queue type that it has. A profile
-    // without the field means the same, so the field alone is no reason to replace an existing
-    // file.
+    // An existing release's clients rely on its current default queue type. Omitting the field
+    // preserves that too, so don't overwrite an existing file just to add it.
     let has_queue_type = answers.get(InitField::QueueType).is_some();
     let draft = if has_queue_type || existing::compare(&first_draft)? == ExistingFile::Same {
         first_draft
@@ -184,25 +182,24 @@ pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
         options: &options,
         state: &state,
         files_only: args.files_only,
-        namesake: profile::namesake(&profile.name, &profile.path, &context.search_path()),
+        name_clash: profile::name_clash(&profile.name, &profile.path, &context.search_path()),
     })?;
     context.run_plan_with_secrets(&plan, &mut credentials.secrets)
 }
 
 pub(crate) fn may_replace(args: &InitArgs, context: &Context) -> bool {
-    context.may_ask() || args.replace || context.globals.dry_run
+    context.can_prompt() || args.replace || context.globals.dry_run
 }
 
-/// The path of the new profile. The profile's name is also the release name, so it must be valid as
-/// one.
+/// The path of the new profile. Its name doubles as the release name, so it must be a valid one.
 fn profile_path(args: &InitArgs, context: &Context) -> Result<PathBuf> {
     let explicit = context.globals.profile.as_deref();
     let name = match (explicit, &args.name) {
         (Some(path), _) => path.file_stem().unwrap_or_default().to_string_lossy().into_owned(),
         (None, Some(name)) => name.clone(),
-        (None, None) if context.may_ask() => questions::ask_name()?,
+        (None, None) if context.can_prompt() => questions::ask_name()?,
         (None, None) => {
-            let message = "no profile name given, and mqctl runs non-interactively";
+            let message = "a profile name is required when running non-interactively";
             let hint = mqctl!["init", "prodmq", "--yes"];
             return Err(Failure::new(ErrorKind::Usage, message).hint(hint).into());
         }
@@ -210,7 +207,7 @@ fn profile_path(args: &InitArgs, context: &Context) -> Result<PathBuf> {
 
     if let Err(expected) = name.parse::<ReleaseName>() {
         let message =
-            format!("`{}` cannot be the name of a profile: {expected}", yaml::sanitize(&name));
+            format!("`{}` is not a valid profile name: {expected}", yaml::sanitize(&name));
         return Err(Failure::new(ErrorKind::Usage, message).hint(mqctl!["init", "prodmq"]).into());
     }
 
@@ -238,7 +235,7 @@ fn answers_from_flags(args: &InitArgs, context: &Context, path: &Path) -> Result
         }
     }
 
-    // Mistakes in the flags are reported before the first question.
+    // Report invalid flags before asking any questions.
     draft(&answers, path)?;
     Ok(answers)
 }
@@ -255,10 +252,10 @@ fn draft_with(
     answers.draft(path, lookup).map_err(|error| invalid_options(&error).into())
 }
 
-/// Reports mistakes by the names of the flags, because there is no file with line numbers yet.
+/// Reports errors by flag name, because there's no file with line numbers yet.
 fn invalid_options(error: &InvalidProfile) -> Failure {
     let mut lines = Vec::new();
-    for mistake in &error.mistakes {
+    for mistake in &error.errors {
         let field = InitField::VARIANTS.iter().copied().find(|field| field.path() == mistake.path);
         let flag = field.and_then(InitField::flag).unwrap_or("the answers");
         lines.push(format!("`{flag}`: {}", mistake.message));
@@ -272,8 +269,8 @@ fn invalid_options(error: &InvalidProfile) -> Failure {
         .hint(mqctl!["init", "--help"].offline().comment("describes each option"))
 }
 
-/// Fetches the state of the release and the permissions that an installation needs. If that fails,
-/// the state is empty, because `init` can write its files without it.
+/// Fetches the release's state and checks the permissions needed to install it. Falls back to an
+/// empty state, because `init` can write its files regardless.
 fn fetch_state_if_possible(
     context: &Context,
     release: &Release,
@@ -288,7 +285,7 @@ fn fetch_state_if_possible(
     context.stop_if_interrupted()?;
 
     if let Err(error) = &state {
-        options.missing.push(format!("the release could not be read: {error:#}"));
+        options.missing.push(format!("could not read the release: {error:#}"));
     }
     Ok(state.map(Live::into_state).unwrap_or_default())
 }

@@ -1,4 +1,4 @@
-//! The questions of `mqctl init`, only for fields without a flag. Enter accepts the default.
+//! The `mqctl init` wizard. It skips any question that a flag has already answered.
 
 use anyhow::Result;
 
@@ -6,24 +6,25 @@ use super::chart::NewChart;
 use super::take_over::helm_release::ReleaseSnapshot;
 use crate::context::Context;
 use crate::live::install_options::InstallOptions;
+use crate::profile::default_queue_type::QUORUM_EFFECTS;
 use crate::profile::draft::{InitAnswers, InitField};
 use crate::profile::even_replicas_warning;
 use crate::system::units::ReleaseName;
 use crate::ui::{output, prompt};
 
-/// The answer that explains a question.
+/// Typed to get an explanation of the current question.
 const HELP: &str = "?";
-/// The answer that goes back to the previous question.
+/// Typed to go back to the previous question.
 const BACK: &str = "<";
 
-/// The list of namespaces is only a hint, so it may be incomplete.
+/// The namespace list is only a hint, so it's fine to truncate it.
 const MAX_NAMESPACES: usize = 12;
 
 struct Question {
     field: InitField,
     prompt: &'static str,
     help: &'static str,
-    /// Each label with the answer that it stands for. Empty if the user types the answer.
+    /// Pairs of label and answer. Empty for a free-text question.
     choices: &'static [(&'static str, &'static str)],
 }
 
@@ -42,52 +43,55 @@ const QUESTIONS: [Question; 8] = [
     },
     Question {
         field: InitField::Memory,
-        prompt: "Memory for each broker",
+        prompt: "Memory per broker",
         help: "A broker blocks publishers once it uses about half of this. RabbitMQ recommends at \
-               least 4Gi for production.",
+               least 4Gi for production. Some third-party charts need an extra setting to pass \
+               the limit on to RabbitMQ, which `mqctl check` will show you.",
         choices: &[],
     },
     Question {
         field: InitField::Class,
-        prompt: "StorageClass of the volumes",
-        help: "The kind of disk that stores the messages. Changing it later copies every volume.",
+        prompt: "StorageClass for the volumes",
+        help: "The kind of disk that stores the messages. Changing it later means copying \
+             every volume.",
         choices: &[],
     },
     Question {
         field: InitField::Size,
-        prompt: "Size of each volume",
+        prompt: "Volume size per broker",
         help: "Each broker stores its messages on its own volume. Growing it later is easy.",
         choices: &[],
     },
     Question {
         field: InitField::QueueType,
         prompt: "Replicate queues by default",
-        help: "This applies to durable queues that clients declare without a type. Quorum queues \
-               keep working while a broker is down. However, they refuse x-max-priority and a \
-               global prefetch, and drop a message after 20 redeliveries.",
+        help: "This applies to durable queues that clients declare without a type. Quorum \
+             queues keep working while a broker is down. However, they don't support \
+             x-max-priority or global prefetch, and they drop a message after 20 \
+             redeliveries.",
         choices: &[
-            ("no: every client works, but a queue is down while its broker is", ""),
-            ("yes: quorum queues; no x-max-priority or global QoS, 20 redeliveries", "quorum"),
+            ("no (a queue goes down with its broker)", ""),
+            ("yes (quorum queues; some clients need changes)", "quorum"),
         ],
     },
     Question {
         field: InitField::GeneratedTls,
         prompt: "TLS for clients",
-        help: "The ports without TLS stay open too. To use a certificate of your own, set \
-               `tls.secret` in the profile afterwards.",
+        help: "The plaintext ports stay open too. To use your own certificate, set \
+             `tls.secret` in the profile later.",
         choices: &[("no", ""), ("yes, with a certificate that mqctl generates", "true")],
     },
     Question {
         field: InitField::Protected,
         prompt: "Protect the data from scripts",
-        help: "With protection, anything that deletes data needs a person who types the release \
-               name at a terminal. No flag can replace that.",
+        help: "Before any command deletes data, someone will have to type the release name in \
+             a terminal. No flag can bypass this.",
         choices: &[("no", ""), ("yes: only a person at a terminal can delete data", "true")],
     },
 ];
 
 pub(super) fn ask_name() -> Result<String> {
-    prompt::input("Name of the profile and of the Helm release", "rabbitmq", |text| {
+    prompt::input("Name for the profile and Helm release", "rabbitmq", |text| {
         text.parse::<ReleaseName>().err().map(|expected| expected.to_string())
     })
 }
@@ -95,12 +99,12 @@ pub(super) fn ask_name() -> Result<String> {
 pub(super) fn ask_context(answers: InitAnswers, context: &Context) -> Result<InitAnswers> {
     let contexts = context.contexts();
     let is_given = answers.get(InitField::Context).is_some();
-    if !context.may_ask() || contexts.is_empty() || is_given {
+    if !context.can_prompt() || contexts.is_empty() || is_given {
         return Ok(answers);
     }
 
     let mut choices = contexts.clone();
-    choices.push("any: each command changes the cluster that is current at that time".to_owned());
+    choices.push("any: use whichever context is current when a command runs".to_owned());
     let chosen = prompt::select("Kube context for this profile", &choices)?;
     Ok(match contexts.get(chosen) {
         Some(context) => answers.with(InitField::Context, context),
@@ -108,23 +112,22 @@ pub(super) fn ask_context(answers: InitAnswers, context: &Context) -> Result<Ini
     })
 }
 
-/// Asks for the namespace of the release that is imported.
-pub(super) fn ask_namespace(answers: InitAnswers, may_ask: bool) -> Result<InitAnswers> {
-    if !may_ask || answers.get(InitField::Namespace).is_some() {
+/// Asks for the namespace of the release being imported.
+pub(super) fn ask_namespace(answers: InitAnswers, can_prompt: bool) -> Result<InitAnswers> {
+    if !can_prompt || answers.get(InitField::Namespace).is_some() {
         return Ok(answers);
     }
 
     let default = InitField::Namespace.default().unwrap_or_default();
-    let namespace = prompt::input("Namespace of the release", default, |text| {
-        refusal(InitField::Namespace, text)
-    })?;
+    let namespace =
+        prompt::input("Release namespace", default, |text| refusal(InitField::Namespace, text))?;
     Ok(answers.with(InitField::Namespace, namespace))
 }
 
-/// Asks for the chart of the release, in the form that `--chart` takes.
+/// Asks where the release's chart is, in the form that `--chart` accepts.
 pub(super) fn ask_chart(snapshot: &ReleaseSnapshot) -> Result<String> {
     let chart = &snapshot.revision.chart;
-    let prompt = format!("Chart of the release ({chart}): directory, .tgz or REPO/CHART");
+    let prompt = format!("Location of chart {chart} (directory, .tgz or REPO/CHART)");
 
     prompt::input(&prompt, "", |text| {
         text.is_empty().then(|| format!("for example: {}", snapshot.chart_hint()))
@@ -137,7 +140,7 @@ pub(super) fn ask_settings(
     chart: &NewChart,
     options: &mut InstallOptions,
 ) -> Result<InitAnswers> {
-    // The warnings are printed before the questions, so the plan does not repeat them.
+    // Draining the warnings keeps the plan from repeating them.
     for warning in options.missing.drain(..) {
         output::print_warning(warning);
     }
@@ -145,15 +148,15 @@ pub(super) fn ask_settings(
         print_namespaces(&options.namespaces);
     }
     output::print_status(format!(
-        "Enter accepts the default, {HELP} explains a question, {BACK} goes back"
+        "Press Enter to accept the default, or type {HELP} for help or {BACK} to go back."
     ));
 
-    // For each question that was answered: its index, and the answers before it.
+    // Undo stack: the index of each answered question, and the answers up to that point.
     let mut history: Vec<(usize, InitAnswers)> = Vec::new();
     let mut index = 0;
     while let Some(question) = QUESTIONS.get(index) {
         let field = question.field;
-        if !matters(field, &answers, chart) {
+        if !should_ask(field, &answers, chart) {
             index += 1;
             continue;
         }
@@ -166,8 +169,8 @@ pub(super) fn ask_settings(
                 history.push((index, answers.clone()));
                 index += 1;
 
-                // A default stays commented out in the profile. Other charts have their own
-                // default for the memory.
+                // Defaults stay commented out in the profile. The exception is memory on an
+                // external chart, which has its own default.
                 let is_default = reply == field.default().unwrap_or_default()
                     && !(field == InitField::Memory && chart.is_external());
                 if !is_default {
@@ -179,7 +182,7 @@ pub(super) fn ask_settings(
     Ok(answers)
 }
 
-fn matters(field: InitField, answers: &InitAnswers, chart: &NewChart) -> bool {
+fn should_ask(field: InitField, answers: &InitAnswers, chart: &NewChart) -> bool {
     match field {
         InitField::QueueType => {
             !chart.is_external() && answers.get(InitField::Replicas) != Some("1")
@@ -192,7 +195,7 @@ fn matters(field: InitField, answers: &InitAnswers, chart: &NewChart) -> bool {
 fn print_namespaces(names: &[String]) {
     let (shown, more) = names.split_at(names.len().min(MAX_NAMESPACES));
 
-    let mut line = format!("existing namespaces: {}", shown.join(", "));
+    let mut line = format!("Existing namespaces: {}", shown.join(", "));
     if !more.is_empty() {
         line += &format!(", and {} more", more.len());
     }
@@ -229,7 +232,7 @@ fn class_choices(options: &InstallOptions) -> Vec<(String, &str)> {
     choices
 }
 
-/// Each choice is a label and the answer that it stands for.
+/// Each choice is a pair of label and answer.
 fn select(prompt: &str, mut choices: Vec<(String, &str)>) -> Result<String> {
     choices.push(("(explain)".to_owned(), HELP));
     choices.push(("(go back)".to_owned(), BACK));
@@ -238,8 +241,8 @@ fn select(prompt: &str, mut choices: Vec<(String, &str)>) -> Result<String> {
     Ok(answers[prompt::select(prompt, &labels)?].to_owned())
 }
 
-/// Why the answer is invalid. An empty answer is valid for a field without a default, such as the
-/// StorageClass: then the cluster's default applies.
+/// Why the answer is invalid, if it is. A field without a default, such as the StorageClass, may be
+/// left empty to use the cluster's default.
 fn refusal(field: InitField, text: &str) -> Option<String> {
     if text.is_empty() && field.default().is_none() {
         return None;
@@ -247,7 +250,7 @@ fn refusal(field: InitField, text: &str) -> Option<String> {
     InitAnswers::refusal(field, text)
 }
 
-/// Warns about an answer at once, while the user can still go back.
+/// Warns about an answer right away, while the user can still go back.
 fn warn_about(field: InitField, text: &str, options: &InstallOptions) {
     match field {
         InitField::Replicas => {
@@ -255,8 +258,9 @@ fn warn_about(field: InitField, text: &str, options: &InstallOptions) {
                 output::print_warning(warning);
             }
         }
+        InitField::QueueType if text == "quorum" => output::print_warning(QUORUM_EFFECTS),
         InitField::Class if options.classes.is_none() && !text.is_empty() => {
-            output::print_warning(format!("mqctl cannot check that StorageClass `{text}` exists"));
+            output::print_warning(format!("cannot verify that StorageClass `{text}` exists"));
         }
         _ => {}
     }

@@ -1,5 +1,4 @@
-//! The fields of the page: the settings that result from a profile, each with its value, its origin
-//! and its destination.
+//! A profile's effective settings, with where each value comes from and where it goes.
 
 use std::fmt;
 
@@ -43,7 +42,7 @@ pub(super) enum FieldOrigin {
     Derived {
         of: &'static str,
     },
-    /// mqctl overrides the default of the chart, for this reason.
+    /// mqctl overrides the chart's default for this reason.
     Correction {
         message: &'static str,
     },
@@ -59,8 +58,8 @@ impl fmt::Display for FieldOrigin {
             Self::Base { file, line } => write!(f, "{file}:{line}"),
             Self::Flag { flag } => f.write_str(flag),
             Self::Default => f.write_str("default"),
-            Self::Derived { of } => write!(f, "derived: {of}"),
-            Self::Correction { .. } => f.write_str("mqctl, see below"),
+            Self::Derived { of } => write!(f, "derived from {of}"),
+            Self::Correction { .. } => f.write_str("mqctl (see below)"),
             Self::Source { source } => f.write_str(source),
         }
     }
@@ -69,11 +68,11 @@ impl fmt::Display for FieldOrigin {
 #[derive(Serialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "lowercase")]
 pub(super) enum FieldDestination {
-    /// The value of the chart at this path.
+    /// The chart value at this path.
     Value { path: String },
-    /// This argument of `helm`.
+    /// This `helm` argument.
     Helm { argument: &'static str },
-    /// mqctl's own Secret. The chart gets only the name of the Secret.
+    /// mqctl's own Secret. The chart only receives its name.
     Secret,
     /// mqctl's own Service, which is not part of the Helm release.
     Service,
@@ -101,7 +100,7 @@ fn helm(argument: &'static str) -> FieldDestination {
 }
 
 impl Inspection<'_> {
-    /// All fields, in the order of the page.
+    /// All fields, in display order.
     pub(super) fn fields(&self) -> Vec<Field> {
         let profile = &self.release.profile;
         let credentials = &profile.credentials;
@@ -110,7 +109,7 @@ impl Inspection<'_> {
         fields.push(self.field("protected", profile.protected, FieldDestination::None));
         fields.extend(self.chart_fields());
 
-        let storage_class = profile.storage.class.as_deref().unwrap_or("(the cluster's default)");
+        let storage_class = profile.storage.class.as_deref().unwrap_or("(cluster default)");
         let install_timeout = format_duration(profile.timeouts.install);
         let boot_timeout = format_duration(profile.timeouts.boot);
         fields.extend([
@@ -155,7 +154,7 @@ impl Inspection<'_> {
             context.from = FieldOrigin::Flag { flag: "--context" };
         }
 
-        vec![release.derived("file's name"), namespace, context.derived("kubeconfig")]
+        vec![release.derived("file name"), namespace, context.derived("kubeconfig")]
     }
 
     fn chart_fields(&self) -> Vec<Field> {
@@ -178,7 +177,7 @@ impl Inspection<'_> {
         if self.places.locate(&["version"]).is_some() { field.derived("version") } else { field }
     }
 
-    /// Creates the field of a secret without reading its source, which might prompt the user or
+    /// Builds the field for a secret without reading its source, which might prompt the user or
     /// need the cluster.
     fn secret(&self, kind: SecretKind, source: Option<&SecretSource>) -> Field {
         let profile = &self.release.profile;
@@ -203,8 +202,8 @@ impl Inspection<'_> {
         }
     }
 
-    /// Returns the fields of the Service for external clients, if the profile requests one. Unset
-    /// fields are left out.
+    /// Returns the fields for the external Service, if the profile requests one. Unset fields are
+    /// omitted.
     fn exposure(&self) -> Vec<Field> {
         let Some(exposure) = &self.release.profile.expose else {
             return vec![self.field("expose", Value::Null, FieldDestination::None)];
@@ -252,7 +251,7 @@ impl Inspection<'_> {
         fields
     }
 
-    /// Returns the values that mqctl adds by itself.
+    /// Returns the values that mqctl adds on its own.
     fn added_values(&self) -> Vec<Field> {
         let profile = &self.release.profile;
         let values = profile.chart_values();
@@ -285,12 +284,12 @@ impl Inspection<'_> {
         fields
     }
 
-    /// Creates a field that the chart may get as a value.
+    /// Builds a field that may be passed to the chart as a value.
     fn passed_field(&self, path: &str, value: impl Into<Value>) -> Field {
         self.field(path, value, self.destination(path))
     }
 
-    /// Returns how a field of the profile reaches the chart.
+    /// Returns how a profile field reaches the chart.
     fn destination(&self, field: &str) -> FieldDestination {
         let is_username = field == "credentials.username";
         let path = match &self.release.profile.chart {
@@ -305,7 +304,6 @@ impl Inspection<'_> {
         }
     }
 
-    /// Creates a field. Its origin is the line in the profile, or the default.
     fn field(&self, path: &str, value: impl Into<Value>, passed_as: FieldDestination) -> Field {
         let steps: Vec<&str> = path.split('.').collect();
         Field { path: path.to_owned(), value: value.into(), from: self.origin(&steps), passed_as }
@@ -324,7 +322,7 @@ impl Inspection<'_> {
 }
 
 impl Field {
-    /// A value of the chart that has no field in the profile.
+    /// A chart value with no corresponding profile field.
     fn of_chart(path: &str, value: Value, from: FieldOrigin) -> Self {
         let passed_as = FieldDestination::Value { path: path.to_owned() };
         Self { path: path.to_owned(), value, from, passed_as }

@@ -1,4 +1,4 @@
-//! `mqctl inspect`: shows what results from a profile. It needs no cluster.
+//! `mqctl inspect`: shows what a profile resolves to, without needing a cluster.
 
 use anyhow::Result;
 use clap::Args;
@@ -16,14 +16,13 @@ use page::{Inspection, TargetOverrides};
 mod fields;
 pub(crate) mod page;
 
-/// Show the settings and objects of a profile without a cluster
+/// Show a profile's settings and objects, without a cluster
 ///
-/// Shows the value of each field, where it comes from, and how it reaches the chart. Also shows the
-/// chart, the image, known risks, and the names of all objects that an installation creates.
-/// Secrets appear as fingerprints. If helm is not installed, mqctl lists the objects from its own
-/// table.
+/// Shows each field's value, where it comes from and how it reaches the chart, followed by the
+/// chart, the image, the objects an install would create, and any known risks. Secrets appear as
+/// fingerprints. If Helm isn't installed, the objects come from a built-in list.
 ///
-/// Exit code 65 means that the profile has mistakes or that the chart rejects its values.
+/// Exits with 65 if the profile is invalid or the chart rejects its values.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   mqctl inspect prodmq                           show everything

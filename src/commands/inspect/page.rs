@@ -1,4 +1,4 @@
-//! The page of `mqctl inspect`, as text and as JSON.
+//! The text and JSON output of `mqctl inspect`.
 
 use std::path::Path;
 
@@ -20,19 +20,19 @@ use crate::ui::document::Document;
 use crate::ui::output;
 use crate::ui::page::{Page, Table};
 
-/// The input of the page. It contains nothing from the cluster, and the page shows no secret as
-/// plain text.
+/// Everything `inspect` reports on. None of it comes from the cluster, and secrets are never shown
+/// in plain text.
 pub(super) struct Inspection<'a> {
     pub(super) release: &'a Release,
     /// The position of each field in the profile's files.
     pub(super) places: Layers,
-    /// The content of the secrets file.
+    /// The contents of the secrets file.
     pub(super) stored_secrets: SecretStore,
     pub(super) overrides: TargetOverrides,
     pub(super) rendered: ObjectSource,
 }
 
-/// The parts of the target that a flag or an environment variable has set.
+/// Which parts of the target were set by a flag or an environment variable.
 pub(super) struct TargetOverrides {
     pub(super) context: bool,
     pub(super) namespace: bool,
@@ -47,7 +47,7 @@ pub(crate) struct InspectionDocument<'a> {
     chart: ChartIdentity<'a>,
     image: String,
     fields: Vec<Field>,
-    /// The values for the chart, with secrets masked.
+    /// The chart values, with secrets masked.
     values: Value,
     objects: Vec<Object>,
     /// Whether Helm rendered the objects.
@@ -63,12 +63,12 @@ impl Document for InspectionDocument<'_> {}
 struct Object {
     kind: String,
     name: String,
-    made_by: &'static str,
+    created_by: &'static str,
 }
 
 impl Object {
-    fn new(kind: &str, name: &str, made_by: &'static str) -> Self {
-        Self { kind: kind.to_owned(), name: name.to_owned(), made_by }
+    fn new(kind: &str, name: &str, created_by: &'static str) -> Self {
+        Self { kind: kind.to_owned(), name: name.to_owned(), created_by }
     }
 }
 
@@ -116,11 +116,11 @@ impl Inspection<'_> {
         let overrides = profile.overrides(None);
         if !overrides.is_empty() {
             page.blank();
-            page.line("chart defaults that mqctl overrides, unless `values:` sets them");
+            page.line("Chart defaults that mqctl overrides, unless you set them in `values:`");
             page.table(overrides::table(&overrides));
         }
 
-        // The heading may quote an error of several lines.
+        // The heading may quote a multi-line error.
         page.blank();
         page.append(self.object_heading());
         page.table(self.object_table());
@@ -172,8 +172,8 @@ impl Inspection<'_> {
         format!("{}:{}", self.release.profile.image.repository, self.release.profile.image.tag)
     }
 
-    /// Returns all values that the chart gets, with secrets masked. What mqctl sets itself contains
-    /// none.
+    /// Returns all chart values, with secrets masked. Values that mqctl sets itself never contain
+    /// secrets, so they stay readable.
     fn masked_values(&self) -> Value {
         let values = self.release.profile.chart_values();
         let mut masked = secret::in_values::masked(&values);
@@ -187,7 +187,7 @@ impl Inspection<'_> {
         masked
     }
 
-    /// Returns every object of the release, and who creates it.
+    /// Returns every object in the release, along with what creates it.
     fn objects(&self) -> Vec<Object> {
         let Release { profile, names, .. } = self.release;
 
@@ -198,7 +198,7 @@ impl Inspection<'_> {
             }
         } else {
             for (kind, name) in profile.chart_objects() {
-                all.push(Object { kind, name, made_by: "helm" });
+                all.push(Object { kind, name, created_by: "helm" });
             }
         }
 
@@ -218,12 +218,12 @@ impl Inspection<'_> {
 
     fn object_heading(&self) -> String {
         let reason = match &self.rendered {
-            ObjectSource::ByHelm(_) => return "objects, as helm template renders them".to_owned(),
+            ObjectSource::ByHelm(_) => return "Objects rendered by `helm template`".to_owned(),
             ObjectSource::ByNames => "helm is not on PATH",
             ObjectSource::Unreached(reason) => reason.split("; nothing").next().unwrap_or(reason),
-            ObjectSource::Refused(_) => "helm template refused the values",
+            ObjectSource::Refused(_) => "`helm template` rejected the values",
         };
-        format!("objects, from mqctl's own list of names: {reason}")
+        format!("Objects from mqctl's built-in list ({reason})")
     }
 
     /// One row for each kind of object and its creator.
@@ -231,12 +231,12 @@ impl Inspection<'_> {
         let objects = self.objects();
 
         let mut rows = Vec::new();
-        for group in
-            objects.chunk_by(|left, right| left.kind == right.kind && left.made_by == right.made_by)
+        for group in objects
+            .chunk_by(|left, right| left.kind == right.kind && left.created_by == right.created_by)
         {
-            let Object { kind, made_by, .. } = &group[0];
+            let Object { kind, created_by, .. } = &group[0];
             let names: Vec<&str> = group.iter().map(|object| object.name.as_str()).collect();
-            rows.push([kind.clone(), format!("by {made_by}"), names.join(", ")]);
+            rows.push([kind.clone(), format!("by {created_by}"), names.join(", ")]);
         }
         Table::new(rows)
     }

@@ -1,4 +1,4 @@
-//! One release of `mqctl list`, as far as its StatefulSet, Services or volumes describe it.
+//! One row of `mqctl list`, built from a release's StatefulSet, Services or volumes.
 
 use std::path::PathBuf;
 
@@ -19,13 +19,13 @@ use crate::profile::Release;
 use crate::rabbitmq::StatusQuery;
 use crate::text::Command;
 
-/// A profile on this computer, and the release that it describes.
+/// A profile on this machine, and the release it describes.
 pub(super) struct LocalProfile {
     pub(super) name: String,
     pub(super) path: PathBuf,
     /// How a command selects the profile: by its name, or with `--profile`.
     pub(super) arguments: Vec<String>,
-    /// The profile may be used with the kube context of this run.
+    /// Whether the profile may be used with the current kube context.
     pub(super) allows_context: bool,
     pub(super) namespace: String,
     pub(super) release: String,
@@ -40,7 +40,7 @@ impl LocalProfile {
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum ManagedBy {
-    /// A profile on this computer describes the release.
+    /// A profile on this machine describes the release.
     Profile,
     /// mqctl can import the release.
     Helm,
@@ -50,15 +50,15 @@ pub(super) enum ManagedBy {
     NoProfile,
 }
 
-/// What exists of a release.
+/// How much of a release exists.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum State {
     Installed,
-    /// Its Services exist. A recovery or an upgrade may have been interrupted while it recreated
-    /// the StatefulSet.
+    /// Its Services exist. A recovery or an upgrade may have been interrupted while recreating the
+    /// StatefulSet.
     NoStatefulSet,
-    /// The release was deleted, and its data was kept.
+    /// The release was deleted, but its data was kept.
     VolumesOnly,
     /// Only its profile exists.
     NotInstalled,
@@ -78,10 +78,11 @@ pub(super) struct ListedRelease {
     image_tag: Option<String>,
     replicas: u32,
     ready_pods: u32,
-    /// `None` without brokers.
+    /// `None` if the release has no brokers.
     verdict: Option<&'static str>,
     managed_by: ManagedBy,
     profile: Option<String>,
+    /// A suggested follow-up command. Healthy releases don't have one.
     pub(super) next: Option<Command>,
     #[serde(skip)]
     workload: Option<Workload>,
@@ -96,10 +97,10 @@ impl ListedRelease {
         let instance = set.metadata.label(INSTANCE).or(set.metadata.label("release"));
         let image = set.broker_container().and_then(|broker| broker.image.as_deref());
 
-        // Argo CD may have rendered the chart of a profile.
-        let of_label = instance.filter(|_| !workload.has_helm_release);
+        // Argo CD may have rendered a profile's chart without creating a Helm release.
+        let labeled_release = instance.filter(|_| !workload.has_helm_release);
         let profile = find_profile(profiles, namespace, release)
-            .or_else(|| find_profile(profiles, namespace, of_label?));
+            .or_else(|| find_profile(profiles, namespace, labeled_release?));
         let is_adopted = workload.chart().and_then(EmbeddedChart::from_title).is_some();
         let managed_by = match profile {
             _ if workload.has_operator && !is_adopted => ManagedBy::Operator,
@@ -125,9 +126,9 @@ impl ListedRelease {
         }
     }
 
-    /// Reads a Service or a volume claim as a release without a StatefulSet. Returns `None` for
-    /// other programs.
-    pub(super) fn from_remainder(
+    /// Infers a release without a StatefulSet from a leftover Service or PVC. Returns `None` if the
+    /// object belongs to another application.
+    pub(super) fn from_leftover(
         object: &Listed,
         state: State,
         profiles: &[LocalProfile],
@@ -178,7 +179,7 @@ impl ListedRelease {
         }
     }
 
-    /// Gets the verdict of a release that should have brokers, and the next command.
+    /// Checks the release's health, if it should be running, and picks a follow-up command.
     pub(super) fn examine(&mut self, context: &Context, profiles: &[LocalProfile]) {
         let profile = find_profile(profiles, &self.namespace, &self.release);
 
@@ -189,7 +190,7 @@ impl ListedRelease {
             Some(profile) => Some(context.load_file(&profile.path, LookupPolicy::IfNeeded)),
             None => self.workload.as_ref().map(|workload| discovery::describe(context, workload)),
         };
-        // `status`, which the list then suggests, shows the error.
+        // Errors are dropped here. The list then suggests `status`, which reports them.
         let check = |release: Release| {
             let secrets = credentials::to_compare(context, &release)?.secrets;
             checkup::fetch(context, &release, &secrets, StatusQuery::default(), None)
@@ -201,6 +202,7 @@ impl ListedRelease {
         let verb = if verdict == Some(Verdict::Unhealthy) { "doctor" } else { "status" };
         self.verdict = verdict.map(Verdict::word);
         self.next = match profile {
+            _ if verdict == Some(Verdict::Healthy) => None,
             Some(profile) => Some(profile.command(verb)),
             None => self.workload.as_ref().map(|workload| workload.command(context, verb)),
         };

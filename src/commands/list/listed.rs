@@ -1,5 +1,5 @@
-//! The reads of `mqctl list`, and the few fields that it needs. A cluster may have thousands of
-//! these objects, so they are parsed in one pass, and all other fields are skipped.
+//! The API calls behind `mqctl list`, and the few fields it needs. A cluster may have thousands of
+//! these objects, so they're parsed in one pass that skips all other fields.
 
 use std::collections::BTreeMap;
 
@@ -12,10 +12,10 @@ use crate::live::discovery::Workloads;
 use crate::live::failed_read::{FailedRead, Read};
 use crate::system::process::{CommandOutput, CommandSpec};
 
-/// These show releases without a StatefulSet.
+/// The kinds that reveal a release whose StatefulSet is gone.
 pub(super) const KINDS: [&str; 2] = ["services", "persistentvolumeclaims"];
 
-/// Returns the reads of the workloads and then of `KINDS`, in one namespace or in all.
+/// Returns the calls that list workloads and then `KINDS`, in one namespace or all of them.
 pub(super) fn calls(target: &Target, namespace: Option<&str>, is_raw: bool) -> Vec<CommandSpec> {
     let mut calls = Workloads::calls(target, namespace, is_raw).to_vec();
     calls
@@ -92,8 +92,8 @@ impl ListedMetadata {
         self.owner_references.iter().any(|owner| owner.kind == rabbitmq_cluster::KIND)
     }
 
-    /// Returns the name of the Helm release. Before version 3.2, Helm set no annotation, and charts
-    /// had a label `heritage`.
+    /// Returns the Helm release name. Before 3.2, Helm didn't set the annotation, and charts used a
+    /// `heritage` label instead.
     pub(super) fn helm_release(&self) -> Option<&str> {
         let by_label = self.label("heritage").and(self.label("release").or(self.label(INSTANCE)));
         self.annotations.release.as_deref().or(by_label)

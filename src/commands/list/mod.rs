@@ -1,4 +1,4 @@
-//! `mqctl list`: all RabbitMQ releases of the cluster.
+//! `mqctl list`: lists all RabbitMQ releases in the cluster.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -28,22 +28,22 @@ mod listed;
 
 /// List all RabbitMQ releases in the Kubernetes cluster
 ///
-/// Shows each StatefulSet and Deployment that runs RabbitMQ, with the health that `mqctl status`
-/// reports, and whether it has a profile. The version is the image tag. The list also shows
-/// releases of which only Services or volumes are left, and profiles that aren't installed.
+/// Shows every StatefulSet and Deployment that runs RabbitMQ, with its image version, its health
+/// and whether it has a profile. Leftover Services and volumes are listed too, as are profiles that
+/// aren't installed.
 ///
-/// mqctl reads all namespaces, unless you pass --namespace. Without the permission for that, it
-/// reads the namespaces of your profiles. Exit code 69 means that not everything could be read.
-/// The health does not change the exit code.
+/// Searches all namespaces unless you pass --namespace, and falls back to your profiles' namespaces
+/// if you don't have permission. Exits with 69 if something couldn't be read. Health doesn't affect
+/// the exit code.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  mqctl list                     list the releases of all namespaces
-  mqctl list -n shop -o json     print those of one namespace as JSON")]
+  mqctl list                     list releases in all namespaces
+  mqctl list -n shop -o json     list one namespace as JSON")]
 pub struct ListArgs {
-    /// Keep the list up to date until Ctrl-C
+    /// Keep refreshing until you press Ctrl-C
     #[arg(short, long)]
     pub watch: bool,
-    /// Look in all namespaces, which is the default
+    /// Search all namespaces (the default)
     #[arg(short = 'A', long)]
     pub all_namespaces: bool,
 }
@@ -51,7 +51,7 @@ pub struct ListArgs {
 pub(crate) fn run(args: &ListArgs, context: &Context) -> Result<ExitCode> {
     context.tools.require_installed(&Program::Kubectl)?;
 
-    // Each suggested command has the namespace of its own release.
+    // Each suggested command specifies its own release's namespace.
     context.set_target_flags(None);
     let target = context.target(&draft::default_profile()?)?;
     let profiles = local_profiles(context, &target);
@@ -78,7 +78,7 @@ fn local_profiles(context: &Context, target: &Target) -> Vec<LocalProfile> {
     profiles
 }
 
-/// Reads only three fields: to validate the profile, Helm might have to download its chart.
+/// Reads just three fields, because full validation could require downloading the chart.
 fn read_profile(path: &Path, arguments: &[&str], target: &Target) -> Option<LocalProfile> {
     let fields = Value::from(profile::Layers::of(path).ok()?.merged());
     let name = profile::name_of(path);
@@ -104,7 +104,7 @@ fn fetch<'a>(
         entry.examine(context, profiles);
     }
 
-    // Only a complete read shows that a release is missing.
+    // We only know that a release is missing if every read succeeded.
     for profile in profiles.iter().filter(|profile| profile.allows_context) {
         let was_read = list.failed.is_empty()
             && list.namespaces.as_ref().is_none_or(|names| names.contains(&profile.namespace));
@@ -130,7 +130,7 @@ fn fetch_objects<'a>(
         failed: Vec::new(),
     };
 
-    // Try all namespaces first, then those of the profiles, then that of the target.
+    // Try all namespaces first, then the profiles' namespaces, then the target's.
     let mut namespaces: BTreeSet<String> = BTreeSet::new();
     if context.globals.namespace.is_none() {
         let replies = run_all(context, &listed::calls(target, None, is_raw))?;
@@ -166,9 +166,9 @@ pub(crate) struct ReleaseList<'a> {
     #[serde(rename = "context", serialize_with = "context_only")]
     #[schemars(with = "Option<String>")]
     target: &'a Target,
-    /// `None` stands for all namespaces.
+    /// `None` means all namespaces.
     namespaces: Option<Vec<String>>,
-    /// The user lacks the permission to read all namespaces.
+    /// The user doesn't have permission to read all namespaces.
     #[serde(rename = "restricted")]
     is_restricted: bool,
     #[serde(rename = "releases")]
@@ -190,21 +190,22 @@ impl ReleaseList<'_> {
         }
     }
 
-    /// Stops at the first read that has failed, because each release would seem to lack that kind.
+    /// Stops at the first failed read. Otherwise, every release would appear to be missing that
+    /// kind of object.
     fn try_add(
         &mut self,
         replies: &[CommandOutput],
         profiles: &[LocalProfile],
     ) -> Result<(), FailedRead> {
-        let (of_workloads, of_remainders) = replies.split_at(replies.len() - KINDS.len());
-        for workload in Workloads::parse(of_workloads)? {
+        let (workload_replies, from_leftovers) = replies.split_at(replies.len() - KINDS.len());
+        for workload in Workloads::parse(workload_replies)? {
             self.entries.push(ListedRelease::from_workload(workload, profiles));
         }
 
         let states = [State::NoStatefulSet, State::VolumesOnly];
-        for ((kind, state), reply) in KINDS.into_iter().zip(states).zip(of_remainders) {
+        for ((kind, state), reply) in KINDS.into_iter().zip(states).zip(from_leftovers) {
             for object in &listed::parse(kind, reply)? {
-                let Some(entry) = ListedRelease::from_remainder(object, state, profiles) else {
+                let Some(entry) = ListedRelease::from_leftover(object, state, profiles) else {
                     continue;
                 };
                 if !self.entries.iter().any(|listed| listed.is_same_release(&entry)) {
@@ -233,7 +234,7 @@ impl ReleaseList<'_> {
         page.line(format!("{} / {scope}", self.target.context_name()));
         if self.is_restricted {
             page.line(text![
-                "no permission to read all namespaces; for another one: ",
+                "No permission to read all namespaces. To try another: ",
                 mqctl!["list", "-n", "NAME"]
             ]);
         }
@@ -243,13 +244,15 @@ impl ReleaseList<'_> {
             rows.extend(self.entries.iter().map(ListedRelease::to_row));
             page.table(Table::new(rows));
 
-            page.blank();
+            if self.entries.iter().any(|entry| entry.next.is_some()) {
+                page.blank();
+            }
             for next in self.entries.iter().filter_map(|entry| entry.next.clone()) {
-                page.labeled(Style::Label, "next:", next);
+                page.labeled(Style::Label, "Next:", next);
             }
         } else if self.failed.is_empty() {
-            page.line("no RabbitMQ release found");
-            page.labeled(Style::Label, "next:", mqctl!["check"]);
+            page.line("No RabbitMQ releases found");
+            page.labeled(Style::Label, "Next:", mqctl!["check"]);
         }
 
         page.append(failed_read::page(&self.failed));

@@ -1,4 +1,4 @@
-//! Reads the logs of several pods at once: sorted by time, or as the lines arrive.
+//! Reads logs from several pods concurrently, merging them by time or as lines arrive.
 
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,38 +15,37 @@ use crate::system::clock::interruptible_sleep;
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::ui::output;
 
-/// The number of lines that are buffered. If the buffer is full, kubectl waits, so mqctl never
-/// holds a long log in memory.
+/// kubectl blocks once this many lines are buffered, so mqctl never holds a long log in memory.
 const BUFFERED_LINES: usize = 256;
-/// The pause before kubectl is started again. The restart of a container takes longer.
+/// The delay before rerunning kubectl. A container takes longer than this to restart.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// The state that the reading threads share.
+/// State shared by the reader threads.
 pub(super) struct LogReader<'a> {
     context: &'a Context,
     /// One query for each pod.
     queries: Vec<LogQuery<'a>>,
-    /// The output is closed, so the threads can stop.
-    is_over: AtomicBool,
+    /// Set once the output is closed, so the threads can stop.
+    is_closed: AtomicBool,
 }
 
-/// A pod's name and a line of its log.
+/// A pod name and a line from its log.
 type PodLine = (String, Line);
 
 impl<'a> LogReader<'a> {
     pub(super) fn new(context: &'a Context, queries: Vec<LogQuery<'a>>) -> Self {
-        Self { context, queries, is_over: AtomicBool::new(false) }
+        Self { context, queries, is_closed: AtomicBool::new(false) }
     }
 
-    fn stops(&self) -> bool {
-        self.context.interrupted() || self.is_over.load(Ordering::SeqCst)
+    fn should_stop(&self) -> bool {
+        self.context.interrupted() || self.is_closed.load(Ordering::SeqCst)
     }
 
     /// Passes each line to `show` until the logs end, `show` returns `Break`, or the user presses
     /// Ctrl-C.
     ///
     /// # Errors
-    /// No log can be read. If only some logs cannot be read, mqctl prints warnings instead.
+    /// None of the logs can be read. Partial failures are printed as warnings instead.
     pub(super) fn for_each_line(
         &self,
         follow: bool,
@@ -73,7 +72,7 @@ impl<'a> LogReader<'a> {
             };
 
             if ended.is_break() {
-                self.is_over.store(true, Ordering::SeqCst);
+                self.is_closed.store(true, Ordering::SeqCst);
             }
             report_errors(readers.into_iter().filter_map(|reader| reader.join().ok()).collect())
         })
@@ -84,7 +83,7 @@ impl<'a> LogReader<'a> {
         receiver: &Receiver<PodLine>,
         show: &mut dyn FnMut(&str, &Line) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
-        while !self.stops() {
+        while !self.should_stop() {
             match receiver.recv_timeout(Duration::from_millis(50)) {
                 Ok((pod, line)) => show(&pod, &line)?,
                 Err(RecvTimeoutError::Timeout) => {}
@@ -94,47 +93,45 @@ impl<'a> LogReader<'a> {
         ControlFlow::Continue(())
     }
 
-    /// Reads the log as it is now.
     fn read_once(&self, query: &LogQuery<'_>, sender: &SyncSender<PodLine>) -> Result<()> {
         let reply =
             self.stream(&kubectl::log(query, None), query.pod, sender, &mut Cursor::default())?;
-        if reply.success() || self.stops() {
+        if reply.success() || self.should_stop() {
             Ok(())
         } else {
             Err(read_error(query.pod, &reply).into())
         }
     }
 
-    /// Follows the log. kubectl ends with the container, so it is started again for the next
-    /// container.
+    /// kubectl exits when the container does, so this reruns it to pick up the next container.
     fn follow(&self, query: &LogQuery<'_>, sender: &SyncSender<PodLine>) -> Result<()> {
         let mut cursor = Cursor::default();
         let mut last_message = String::new();
-        while !self.stops() {
+        while !self.should_stop() {
             cursor.start_again();
             let since = cursor.since().map(str::to_owned);
             let call = kubectl::log(query, since.as_deref());
             let reply = self.stream(&call, query.pod, sender, &mut cursor)?;
 
-            if !reply.success() && !self.stops() {
+            if !reply.success() && !self.should_stop() {
                 let failure = read_error(query.pod, &reply);
-                let is_hopeless = match failure.kind {
+                let is_fatal = match failure.kind {
                     ErrorKind::PermissionDenied | ErrorKind::Mismatch => true,
-                    // An API server that has answered before may be restarting.
+                    // If the API server responded earlier, it may just be restarting.
                     ErrorKind::Unreachable => since.is_none(),
                     _ => false,
                 };
-                if is_hopeless {
+                if is_fatal {
                     return Err(failure.into());
                 }
 
                 if last_message != failure.message {
-                    output::print_status(format!("{}; mqctl tries again", failure.message));
+                    output::print_status(format!("{}; retrying", failure.message));
                 }
                 last_message = failure.message;
             }
 
-            interruptible_sleep(PAUSE, &|| self.stops());
+            interruptible_sleep(PAUSE, &|| self.should_stop());
         }
         Ok(())
     }
@@ -146,7 +143,7 @@ impl<'a> LogReader<'a> {
         sender: &SyncSender<PodLine>,
         cursor: &mut Cursor,
     ) -> Result<CommandOutput> {
-        self.context.tools.stream(call, &|| self.stops(), &mut |text| {
+        self.context.tools.stream(call, &|| self.should_stop(), &mut |text| {
             let line = Line::read(text);
             let is_new = line.time.is_empty() || cursor.is_new(&line);
             if is_new && sender.send((pod.to_owned(), line)).is_err() {
@@ -158,7 +155,7 @@ impl<'a> LogReader<'a> {
     }
 }
 
-/// Shows the oldest line of all pods first. The order within each pod does not change.
+/// Merges the logs oldest line first, preserving the order within each pod.
 fn show_in_order(
     receivers: &[Receiver<PodLine>],
     show: &mut dyn FnMut(&str, &Line) -> ControlFlow<()>,

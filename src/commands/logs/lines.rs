@@ -1,4 +1,4 @@
-//! Parses the lines of the brokers' logs, skips repeated ones, marks boot phases and masks secrets.
+//! Parses broker log lines, skips duplicates, marks boot phases and masks secrets.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -9,10 +9,10 @@ use crate::system::character_codes;
 use crate::system::secret::SecretStore;
 use crate::ui::document::{Document, Json};
 
-/// The length in bytes from which an unfinished list is shown as it is.
-const LONGEST_LIST: usize = 1 << 16;
+/// An unterminated list is printed as is once it reaches this many bytes.
+const MAX_LIST_LEN: usize = 1 << 16;
 
-/// One line of a container's log: the kubelet's time in RFC 3339, which sorts as text, and the
+/// One container log line: the kubelet's RFC 3339 timestamp, which sorts lexically, and the
 /// broker's text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
@@ -21,7 +21,7 @@ pub struct Line {
 }
 
 impl Line {
-    /// Parses a line of `kubectl logs --timestamps`. Messages of kubectl itself have no time.
+    /// Parses a line from `kubectl logs --timestamps`. kubectl's own messages have no timestamp.
     pub fn read(line: &str) -> Self {
         let line = line.trim_end_matches('\r');
         let (time, text) = line.split_once(' ').unwrap_or((line, ""));
@@ -33,29 +33,29 @@ impl Line {
     }
 }
 
-/// How far a pod's log was read. When kubectl is started again, it begins with the last second and
-/// repeats lines of it.
+/// The position in a pod's log. A restarted kubectl resumes from the start of the last second, so
+/// it repeats some lines.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cursor {
     time: String,
-    /// The number of lines with exactly this time.
+    /// The number of lines seen with exactly this timestamp.
     count: usize,
-    /// How many of these lines the restarted kubectl will still repeat.
+    /// How many of those the restarted kubectl has yet to repeat.
     repeated: usize,
 }
 
 impl Cursor {
-    /// Returns the time at which kubectl must begin, if a line was already read.
+    /// Returns the time to resume from, if any line has been read.
     pub fn since(&self) -> Option<&str> {
         (!self.time.is_empty()).then_some(self.time.as_str())
     }
 
-    /// Prepares for the repeated lines of a new kubectl process.
+    /// Prepares to skip the lines that a new kubectl process will repeat.
     pub fn start_again(&mut self) {
         self.repeated = self.count;
     }
 
-    /// Returns whether the line is new, and counts it as read.
+    /// Returns whether the line is new, and advances past it.
     pub fn is_new(&mut self, line: &Line) -> bool {
         if line.time < self.time {
             return false;
@@ -103,7 +103,7 @@ pub(crate) struct LogLine<'a> {
 
 impl Document for LogLine<'_> {}
 
-/// `logs` prints this when a broker enters another phase of its boot.
+/// Printed by `logs` when a broker enters a new boot phase.
 #[derive(Serialize, JsonSchema)]
 #[serde(rename = "BootPhase")]
 pub(crate) struct PhaseChange<'a> {
@@ -115,27 +115,25 @@ impl Document for PhaseChange<'_> {}
 
 /// Which lines are shown, and how.
 pub struct LogFilter {
-    /// Lines below this severity are left out. With a level, boot phases are not marked.
+    /// The minimum severity to show. Setting it also hides the boot phase markers.
     pub level: Option<LogLevel>,
     pub json: bool,
-    /// The secrets to mask: those of the profile, and those in the cluster.
+    /// The secrets to mask, from both the profile and the cluster.
     pub secrets: Vec<SecretStore>,
 }
 
-/// The state of one pod's log while its lines are shown.
+/// Per-pod state that carries over from one line to the next.
 #[derive(Default)]
 pub struct PodLog {
     phase: Option<BootPhase>,
-    /// The severity of the last line that has one. In a message of several lines, only the first
-    /// line has it.
+    /// The most recent severity. Only the first line of a multi-line message states it.
     severity: LogLevel,
-    /// A line that ends within a list of character codes. It is shown when the list is complete.
+    /// A line that ends partway through a character list, held back until the list is complete.
     unfinished: Option<Line>,
 }
 
 impl PodLog {
-    /// Returns the output for one line of the log. The lines of a list of character codes become
-    /// one line.
+    /// Returns the output for one log line. A character list that spans lines is joined into one.
     pub fn next(&mut self, pod: &str, line: &Line, filter: &LogFilter) -> Vec<String> {
         let mut output = Vec::new();
         let mut line = line.clone();
@@ -145,7 +143,7 @@ impl PodLog {
             (None, _) => {}
         }
 
-        if character_codes::is_unfinished(&line.text) && line.text.len() < LONGEST_LIST {
+        if character_codes::is_unfinished(&line.text) && line.text.len() < MAX_LIST_LEN {
             self.unfinished = Some(line);
         } else {
             output.extend(self.show(pod, &line, filter));
@@ -153,12 +151,12 @@ impl PodLog {
         output
     }
 
-    /// Returns the output that is left at the end of the log.
+    /// Flushes any line that is still held back at the end of the log.
     pub fn finish(&mut self, pod: &str, filter: &LogFilter) -> Vec<String> {
         self.unfinished.take().map_or_else(Vec::new, |line| self.show(pod, &line, filter))
     }
 
-    /// Returns nothing, the line, or a mark and the line.
+    /// Returns the line unless it's filtered out, preceded by a marker if it starts a boot phase.
     fn show(&mut self, pod: &str, line: &Line, filter: &LogFilter) -> Vec<String> {
         self.severity = severity_of(&line.text).unwrap_or(self.severity);
 
@@ -177,7 +175,7 @@ impl PodLog {
     }
 }
 
-/// Each JSON object is one line, so that programs can read a growing output.
+/// JSON is printed one object per line, so it can be consumed as a stream.
 impl LogFilter {
     fn format_phase(&self, pod: &str, phase: &BootPhase) -> String {
         if !self.json {
@@ -199,7 +197,7 @@ impl LogFilter {
     }
 }
 
-/// Returns the severity of a line that names a level, as RabbitMQ's lines do after the time.
+/// Parses the level that RabbitMQ prints after the timestamp, if there is one.
 fn severity_of(text: &str) -> Option<LogLevel> {
     let (_, rest) = text.split_once(" [")?;
     match rest.split_once(']')?.0 {
@@ -240,18 +238,14 @@ mod tests {
     #[test]
     fn a_restarted_kubectl_neither_repeats_nor_loses_lines() {
         let log = [line("1", "a"), line("2", "b"), line("2", "c"), line("3", "d")];
-        // Wherever the log is interrupted and starts again, each line appears once and in order.
+        // No matter where the log is cut off and resumed, each line appears once and in order.
         for (cut, begin) in [(1, 0), (2, 0), (2, 1), (3, 0), (3, 1), (4, 0), (4, 1), (4, 3)] {
             let mut cursor = Cursor::default();
             let mut seen: Vec<&str> =
                 log[..cut].iter().filter(|l| cursor.is_new(l)).map(|l| l.text.as_str()).collect();
             cursor.start_again();
             seen.extend(log[begin..].iter().filter(|l| cursor.is_new(l)).map(|l| l.text.as_str()));
-            assert_eq!(
-                seen,
-                ["a", "b", "c", "d"],
-                "interrupted at {cut}, started again at {begin}"
-            );
+            assert_eq!(seen, ["a", "b", "c", "d"], "interrupted at {cut}, resumed at {begin}");
         }
     }
 

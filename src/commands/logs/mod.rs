@@ -26,13 +26,13 @@ use lines::{LogFilter, LogLevel, PodLog};
 mod follow;
 pub mod lines;
 
-/// Show the logs of all brokers in one stream
+/// Show logs from all brokers in one stream
 ///
-/// Each line starts with the name of its pod. Separate lines mark the phases of a boot, unless you
-/// pass --level. The Erlang cookie and the password are masked.
+/// Each line is prefixed with its pod name, and boot phases are marked unless you pass --level. The
+/// Erlang cookie and the password are masked.
 ///
-/// --follow continues after container restarts and with new pods. It ends with Ctrl-C and exit code
-/// 130.
+/// --follow keeps going when containers restart or pods are replaced. Press Ctrl-C to stop (exit
+/// code 130).
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -41,10 +41,10 @@ Examples:
   mqctl logs prodmq --broker 0 --previous     show why a container restarted
   mqctl logs prodmq --level error -o json     print errors as JSON")]
 pub struct LogsArgs {
-    /// Name of a profile, or of a release in the cluster
+    /// Profile or release name
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Print new lines until Ctrl-C
+    /// Stream new lines until you press Ctrl-C
     #[arg(short, long)]
     pub follow: bool,
     /// Show only lines newer than this, such as 90s or 10m (default: all)
@@ -53,18 +53,18 @@ pub struct LogsArgs {
     /// Show the log from before the last container restart
     #[arg(long, conflicts_with = "follow")]
     pub previous: bool,
-    /// Show only lines of this level or higher (default: all)
+    /// Show only lines at this level or higher (default: all)
     #[arg(long, value_enum, value_name = "LEVEL")]
     pub level: Option<Level>,
     /// Show only this broker, by pod name or number (repeatable; default: all)
     #[arg(long = "broker", value_name = "POD")]
     pub brokers: Vec<String>,
-    /// Start with the last N lines of each pod (default: all)
+    /// Start with the last N lines from each pod (default: all)
     #[arg(long, value_name = "N")]
     pub tail: Option<u32>,
 }
 
-/// The lowest level of the lines to show.
+/// The minimum level to show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Level {
     Warning,
@@ -75,7 +75,7 @@ pub(crate) fn run(args: &LogsArgs, context: &Context) -> Result<ExitCode> {
     let release = discovery::load(context, args.name.as_deref())?;
     context.tools.require_installed(&Program::Kubectl)?;
 
-    // A user who may read nothing but logs gets the brokers that the profile names.
+    // If the user is only allowed to read logs, fall back to the pod names from the profile.
     let query = StateQuery { asks_helm: false, ..StateQuery::new(&release, &[]) };
     let live = Live::observe(&context.tools, &query).ok();
     let pods = selected_pods(args, live.as_ref().map_or(&release.names, Live::names))?;
@@ -99,7 +99,7 @@ pub(crate) fn run(args: &LogsArgs, context: &Context) -> Result<ExitCode> {
     Ok(if context.interrupted() { ExitCode::Interrupted } else { ExitCode::Success })
 }
 
-/// Explains kubectl's error "pods not found" if the release is not installed or is stopped.
+/// Explains kubectl's "pods not found" error when the release is stopped or not installed.
 fn explain_missing_pods(
     context: &Context,
     release: &Release,
@@ -112,7 +112,7 @@ fn explain_missing_pods(
 
     let get = kubectl::get(target, &[format!("statefulset/{}", names.stateful_set)]);
     let stateful_sets = match context.tools.run(&get) {
-        Ok(reply) if reply.success() && kubectl::is_whole(&reply) => kubectl::items(&reply),
+        Ok(reply) if reply.success() && kubectl::is_complete(&reply) => kubectl::items(&reply),
         _ => return error,
     };
 
@@ -133,7 +133,7 @@ fn explain_missing_pods(
         .into()
 }
 
-/// Prints the lines. If the reader closes the pipe (`| head`), the command ends without an error.
+/// Stops without an error if the pipe is closed, as with `| head`.
 fn print_lines(reader: &LogReader<'_>, follow: bool, filter: &LogFilter) -> Result<()> {
     let mut logs: BTreeMap<String, PodLog> = BTreeMap::new();
     let result = reader.for_each_line(follow, |pod, line| {
@@ -148,7 +148,7 @@ fn print_lines(reader: &LogReader<'_>, follow: bool, filter: &LogFilter) -> Resu
     result
 }
 
-/// Returns the pods that `--broker` selects, or all pods without that flag.
+/// Returns the pods selected with `--broker`, or all of them by default.
 fn selected_pods<'a>(args: &LogsArgs, names: &'a ResourceNames) -> Result<Vec<&'a str>> {
     let all = &names.pods;
     if args.brokers.is_empty() {
@@ -158,8 +158,7 @@ fn selected_pods<'a>(args: &LogsArgs, names: &'a ResourceNames) -> Result<Vec<&'
     let mut pods = Vec::new();
     for broker in &args.brokers {
         let Some(pod) = all.iter().find(|pod| *pod == names.pod_named(broker)) else {
-            let message =
-                format!("broker `{broker}` not found: the release has {}", all.join(", "));
+            let message = format!("broker `{broker}` not found (available: {})", all.join(", "));
             return Err(Failure::new(ErrorKind::Usage, message).into());
         };
         pods.push(pod.as_str());

@@ -1,5 +1,6 @@
-//! The answer if the new chart can use the existing volumes: the reasons, the steps, the downtime
-//! and the rollback. mqctl changes nothing here, because the user edits the profile.
+//! Explains how to switch charts in place when the new chart can use the existing volumes: why it
+//! works, the steps, the downtime and how to roll back. mqctl changes nothing here, because the
+//! user has to edit the profile.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -35,24 +36,24 @@ pub(super) fn show(
     let change = InPlaceChange { before, after: &after, chart, values: values.into(), layouts };
     if context.json() {
         let profile = NewChart { chart, values: change.values };
-        output::print_json(Fit { in_place: true, rows: layouts, profile });
+        output::print_json(InPlaceMigration { in_place: true, rows: layouts, profile });
     } else {
         output::print_result(change.page(&new.name));
     }
     ExitCode::Success
 }
 
-/// The result of `migrate` if the release can change its chart in place.
+/// The result of `migrate` when the release can switch charts in place.
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Fit<'a> {
+pub(crate) struct InPlaceMigration<'a> {
     in_place: bool,
     rows: &'a [LayoutComparison],
     /// What to change in the profile.
     profile: NewChart<'a>,
 }
 
-impl Document for Fit<'_> {}
+impl Document for InPlaceMigration<'_> {}
 
 #[derive(Serialize, JsonSchema)]
 struct NewChart<'a> {
@@ -78,40 +79,38 @@ impl InPlaceChange<'_> {
 
         let mut page = Page::new();
         page.line(format!(
-            "{} can use the volumes of {name} ({}); nothing was changed",
+            "{} can reuse the volumes of {name} ({}); nothing was changed",
             self.after.chart_title(),
             self.before.chart_title()
         ));
         for layout in self.layouts {
-            let head = text!["  ", Style::Good.text("✓"), format!(" {:<20} ", layout.what)];
+            let head = text!["  ", Style::Good.text("✓"), format!(" {:<20} ", layout.field)];
             page.fact(head, &layout.old);
         }
 
-        // The spaces after the commands align their comments.
+        // The padding lines up the comments.
         let delete = text![mqctl!["delete", name], "   "]
             .comment("keeps the volumes and the Secret; disconnects all clients");
         let install = text![mqctl!["install", name], "  "].comment(format!(
-            "uses the same volumes; clients can connect again, {}",
+            "reuses the volumes; clients can reconnect {}",
             self.describe_address()
         ));
 
-        page.line("to change the chart in place, without moving messages:");
+        page.line("To switch charts in place, without moving messages:");
         page.fact("  1  ", delete);
         page.fact(
             "  2  ",
-            format!("in {path}, replace `chart` and the `values` of the old chart with:"),
+            format!("In {path}, replace `chart` and the old chart's `values` with:"),
         );
         page.fact("     ", Text::setting(format!("chart: {}", self.chart)));
         page.fact("     ", Text::setting(format!("values: {}", self.values)));
         page.fact("  3  ", install);
 
         page.line(
-            "the brokers are down between steps 1 and 3. To go back, restore `chart` and `values` \
-             and repeat the steps",
+            "The brokers will be down between steps 1 and 3. To roll back, repeat the steps \
+             with the old `chart` and `values`.",
         );
-        page.line(format!(
-            "to migrate without downtime, run the same command with --as {new_name}"
-        ));
+        page.line(format!("To migrate without downtime, rerun this command with --as {new_name}"));
         page
     }
 
@@ -121,7 +120,7 @@ impl InPlaceChange<'_> {
         if from == to {
             "at the same address".to_owned()
         } else {
-            format!("at Service {to} instead of {from}")
+            format!("to Service {to} instead of {from}")
         }
     }
 }

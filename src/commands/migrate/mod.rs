@@ -39,51 +39,50 @@ mod without_profile;
 
 /// Move a release and its messages to another chart
 ///
-/// If the new chart can use the existing volumes, mqctl changes nothing. It prints the steps for a
-/// change in place, during which no clients are served.
+/// Installs a new release next to the old one with the same size, credentials and RabbitMQ version,
+/// copies the definitions, and moves the messages with shovels while both keep serving clients.
+/// Streams and non-durable queues aren't moved, and the plan lists any settings that are left
+/// behind. If the new chart can reuse the volumes, mqctl instead prints the steps to switch in
+/// place, which involves downtime.
 ///
-/// Otherwise, or with --as, mqctl installs a new release beside the old one, with the same size,
-/// credentials and RabbitMQ version. It copies the definitions, and shovels move the messages of
-/// all durable queues. Both releases serve clients meanwhile. Streams and queues that are not
-/// durable are not moved.
-///
-/// mqctl translates the values of the old chart. The plan names each setting that is left behind.
-/// A release without a profile always moves side by side, with the settings of its live objects.
-/// With --as, the chart may stay the same: for quorum queues, or for another RabbitMQ version.
-///
-/// The same command resumes an interrupted migration; --chart is optional then. Exit code 75
-/// means that messages are left or that clients still use the old release. Exit code 3 means that
-/// queues or messages are missing in the new release.
-///
-/// --retire then stops and uninstalls the old release. Its volumes, Secret and profile are kept.
-/// A release without a profile is only stopped.
+/// Rerun the command to resume a migration, and finish with --retire. It exits with 75 while the
+/// old release still has messages or clients, and with 3 if queues or messages are missing from the
+/// new one.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  mqctl migrate prodmq --chart builtin --dry-run       show the plan only
+  mqctl migrate prodmq --chart builtin --dry-run       only show the plan
   mqctl migrate prodmq --chart builtin                 move to prodmq-next
   mqctl migrate prodmq --chart builtin --as shopmq     move to shopmq
   mqctl migrate prodmq --chart operator                move to a RabbitmqCluster
   mqctl migrate prodmq --retire                        uninstall prodmq")]
 pub struct MigrateArgs {
-    /// Name of a profile, or of a release in the cluster
+    /// Profile or release name
+    ///
+    /// A release without a profile is always migrated side by side, using the settings of its live
+    /// objects.
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Move to this chart; not needed to resume a migration
     #[arg(long = "chart", value_name = "CHART", value_parser = ["builtin", "operator"])]
     pub to_chart: Option<String>,
     /// Name the new profile and release (default: NAME-next)
+    ///
+    /// Forces a side-by-side migration. The chart can then stay the same, for example to move to
+    /// quorum queues or another RabbitMQ version.
     #[arg(long = "as", value_name = "NEW")]
     pub new: Option<String>,
     /// Run this image tag in the new release (default: the old version)
     #[arg(long, value_name = "TAG", requires = "to_chart")]
     pub image_tag: Option<String>,
-    /// Turn classic and mirrored queues into this type (default: keep)
+    /// Convert classic and mirrored queues to this type (default: keep)
     ///
-    /// The plan names the arguments and policy keys that quorum queues do not take. Clients can
-    /// declare their queues as before. The new release needs RabbitMQ 3.12 or newer.
+    /// The plan lists the arguments and policy keys that quorum queues don't support. Clients can
+    /// keep declaring their queues as before. Requires RabbitMQ 3.12 or later in the new release.
     #[arg(long, value_name = "TYPE", value_parser = ["quorum"], conflicts_with = "retire")]
     pub queues: Option<String>,
-    /// Uninstall the old release if no message and no client is left
+    /// Uninstall the old release if it has no messages or clients left
+    ///
+    /// Its volumes, Secret and profile are kept. A release without a profile is only stopped.
     #[arg(long)]
     pub retire: bool,
     #[command(flatten)]
@@ -91,7 +90,7 @@ pub struct MigrateArgs {
 }
 
 impl MigrateArgs {
-    /// Returns whether no flag asks for a second release.
+    /// True unless a flag calls for a second release.
     fn only_changes_chart(&self) -> bool {
         self.new.is_none() && self.queues.is_none() && self.image_tag.is_none()
     }
@@ -115,8 +114,8 @@ pub(crate) fn run(args: &MigrateArgs, context: &Context) -> Result<ExitCode> {
     let new = NewRelease::find(args, context, &old)?;
     let layouts = chart_change::compare_layouts(&release.profile, &new.release.profile);
 
-    // A second release is not needed if the new chart can use the volumes. Without a profile, the
-    // names of the brokers and the owner of their files would be guesses.
+    // There's no need for a second release if the new chart can reuse the volumes. Without a
+    // profile, though, the broker names and file ownership would be guesswork.
     let fits = old.live.is_none() && layouts.iter().all(LayoutComparison::fits);
     let has_begun = old.state.migration().is_some() || new.draft.is_none();
     if args.only_changes_chart() && !has_begun && fits {
@@ -124,7 +123,7 @@ pub(crate) fn run(args: &MigrateArgs, context: &Context) -> Result<ExitCode> {
         return Ok(in_place::show(context, &old, &new.release.profile, chart, &layouts));
     }
 
-    // The new release can only be planned when its operator is installed.
+    // The new release can't be planned until its operator is installed.
     let manifest = args.operator.install_operator.as_deref();
     if let Some(plan) = prerequisites::operator(context, &new.release, "migrate", manifest)? {
         if context.globals.dry_run {
@@ -139,13 +138,13 @@ pub(crate) fn run(args: &MigrateArgs, context: &Context) -> Result<ExitCode> {
     side_by_side(args, context, old, &new, &layouts)
 }
 
-/// Refuses a migration if the shovels could not connect to the old brokers.
+/// The error for old brokers that the shovels wouldn't be able to connect to.
 fn no_plain_listener(old: &str) -> Failure {
     let message = format!(
         "`{old}` has no plain AMQP listener (`listeners.tcp = none`), which mqctl needs to move \
          messages"
     );
-    let hint = "enable it during the migration, then run the same command again";
+    let hint = "enable it for the duration of the migration, then try again";
     Failure::before_changes(ErrorKind::Mismatch, message).hint(hint)
 }
 
@@ -161,10 +160,10 @@ fn side_by_side(
     let lease = old.lease();
     let external = old.external_service();
 
-    let about_users: Vec<Text> = if let Some(live) = &old.live {
+    let user_warnings: Vec<Text> = if let Some(live) = &old.live {
         without_profile::check_users(context, &old, live, profile)?.iter().map(Text::from).collect()
     } else {
-        // `SourceRelease::import_purpose` decides about `guest`.
+        // `guest` is handled by `SourceRelease::import_purpose`.
         Vec::from_iter(open_users::refuse(context, old.release, &old.state, &["guest"])?)
     };
     let local = new.credentials(context, &mut old)?;
@@ -176,7 +175,7 @@ fn side_by_side(
         OptIns::default(),
     )?;
 
-    // If an earlier run has installed the new release, find out what it lacks.
+    // If an earlier run installed the new release, find out what it's still missing.
     let endpoint = endpoint(&new.release, &new.release.names.pods[0]);
     let is_installed = installation.plan.steps.is_empty();
     let inventory = if is_installed { Some(fetch_inventory(context, &endpoint)?) } else { None };
@@ -213,26 +212,28 @@ fn side_by_side(
     })?;
 
     plan.warnings.extend(new.warnings.iter().map(Text::from));
-    plan.warnings.extend(about_users);
+    plan.warnings.extend(user_warnings);
     if !old.release.profile.users.is_empty() && profile.users.is_empty() {
         let path = profile.path.display();
-        let warning =
-            format!("all users move; to keep managing them, copy `users` to {path} afterwards");
+        let warning = format!(
+            "all users will be migrated; to keep managing them, copy `users` to {path} \
+                 afterward"
+        );
         plan.warnings.push(warning.into());
     }
     context.run_plan_with_secrets(&plan, &mut installation.credentials.secrets)
 }
 
-/// Ends the old release after its messages have moved. Its volumes stay.
+/// Shuts down the old release once its messages have moved. Its volumes are kept.
 fn retire(args: &MigrateArgs, context: &Context, release: &Release) -> Result<ExitCode> {
     let profile = &release.profile;
-    let (deletion, state) = plan_end(context, release)?;
+    let (deletion, state) = plan_shutdown(context, release)?;
     let release = state.release();
 
     let mut plan = match state.migration() {
         None if state.stateful_set.is_some() => {
             let name = &profile.name;
-            let message = format!("`{name}` was not migrated, so it cannot be retired");
+            let message = format!("cannot retire `{name}` because it has not been migrated");
             let hint = mqctl!["migrate", name, "--chart", "builtin"].comment("migrate it first");
             return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
         }
@@ -240,7 +241,7 @@ fn retire(args: &MigrateArgs, context: &Context, release: &Release) -> Result<Ex
             let new = new_release::load(context, profile, args.new.as_deref().unwrap_or(&mark.to))?;
             plan_checked_retirement(context, release, &state, new, deletion)?
         }
-        // An earlier run has counted the messages, and has begun to stop the brokers.
+        // An earlier run already counted the messages and started stopping the brokers.
         _ => planner::retire(deletion, profile, None),
     };
 
@@ -253,21 +254,25 @@ fn retire(args: &MigrateArgs, context: &Context, release: &Release) -> Result<Ex
     context.run_plan(&plan)
 }
 
-/// Without a profile, mqctl only stops the brokers. Their Helm release may contain applications.
-fn plan_end(context: &Context, release: &Release) -> Result<(Plan, Live)> {
+/// Without a profile, mqctl only stops the brokers, because their Helm release may also contain
+/// applications.
+fn plan_shutdown(context: &Context, release: &Release) -> Result<(Plan, Live)> {
     if release.profile.discovered.is_none() {
         return delete::plan(context, release, false);
     }
 
     let (state, warning) = if release.profile.is_deployment() {
         let state = SourceRelease::observe(context, release)?;
-        (state, "the old broker keeps running, because mqctl doesn't stop a Deployment")
+        (state, "the old broker will keep running, because mqctl doesn't stop Deployments")
     } else {
         let state = lifecycle::observe(context, release)?;
         if !state.claims.is_empty() {
             return Ok((stop::plan_stop(context, &state)?, state));
         }
-        (state, "the old brokers keep running, because they have no volume claims for their data")
+        (
+            state,
+            "the old brokers will keep running, because they have no PVCs to preserve their data",
+        )
     };
     let plan = Plan {
         warnings: vec![warning.into()],
@@ -276,7 +281,7 @@ fn plan_end(context: &Context, release: &Release) -> Result<(Plan, Live)> {
     Ok((plan, state))
 }
 
-/// Plans the retirement, if neither clients nor the new release need the old one any more.
+/// Plans the retirement, provided that neither clients nor the new release still need the old one.
 fn plan_checked_retirement(
     context: &Context,
     release: &Release,
@@ -305,8 +310,8 @@ fn plan_checked_retirement(
     Ok(plan)
 }
 
-/// Refuses to uninstall the old release together with a Secret or ConfigMap that the new profile
-/// names.
+/// Refuses to uninstall the old release if that would delete a Secret or ConfigMap that the new
+/// profile refers to.
 fn require_independent(context: &Context, old: &Release, new: &Profile) -> Result<()> {
     let reply = context.tools.run(&helm::manifest(&old.target))?;
     let manifest = helm::read_manifest(&reply)?;
@@ -321,13 +326,16 @@ fn require_independent(context: &Context, old: &Release, new: &Profile) -> Resul
         let keys = ["name", "secretName", "existingSecret", "tlsSecret"];
         if keys.iter().any(|key| values.contains(&format!("\"{key}\":{quoted_name}"))) {
             let message = format!(
-                "`{}` uses `{}`, which Helm would delete with `{}`",
+                "`{}` uses `{}`, which Helm would delete along with `{}`",
                 new.name,
                 object_name(&object),
                 old.name()
             );
             let hint = text![
-                format!("copy it to a new name, use that in {}, then: ", new.path.display()),
+                format!(
+                    "copy it under a new name, use the copy in {}, then run: ",
+                    new.path.display()
+                ),
                 mqctl!["upgrade", new.name]
             ];
             return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
@@ -336,7 +344,7 @@ fn require_independent(context: &Context, old: &Release, new: &Profile) -> Resul
     Ok(())
 }
 
-/// Returns how to turn on an Ingress that had to wait for the host name of the old release.
+/// Reminds the user to enable an Ingress that was left off while the old release held its hostname.
 fn ingress_reminder(new: &Profile) -> Option<Text> {
     let ingress = new.values.get("ingress")?;
     let is_waiting = ingress["enabled"] == false && ingress["host"].is_string();
@@ -345,7 +353,7 @@ fn ingress_reminder(new: &Profile) -> Option<Text> {
     }
 
     Some(text![
-        format!("set `values.ingress.enabled: true` in {}, then: ", new.path.display()),
+        format!("Set `values.ingress.enabled: true` in {}, then run: ", new.path.display()),
         mqctl!["upgrade", new.name]
     ])
 }

@@ -1,4 +1,4 @@
-//! The new release of a migration: its profile, which exists or is drafted from the old one, and
+//! The release that a migration moves to: its profile (existing, or drafted from the old one) and
 //! its secrets.
 
 use std::collections::BTreeMap;
@@ -28,21 +28,20 @@ use crate::system::yaml;
 use crate::text::{Text, mqctl, text};
 use crate::ui::prompt::Interactivity;
 
-/// The new release of a migration.
 pub(super) struct NewRelease {
     pub(super) release: Release,
-    /// The draft of the profile, if its file does not exist yet.
+    /// The draft profile, if the file doesn't exist yet.
     pub(super) draft: Option<ProfileDraft>,
-    /// The settings of the old release that the draft lacks.
+    /// Settings of the old release that aren't carried over.
     pub(super) warnings: Vec<String>,
 }
 
 impl NewRelease {
-    /// Loads the profile of the new release from the folder of the old profile, or drafts it.
+    /// Loads the new release's profile from the old profile's directory, or drafts one.
     ///
     /// # Errors
-    /// The chart is no target for a migration, the name is invalid, or the existing profile is for
-    /// something else.
+    /// The chart isn't a valid migration target, the name is invalid, or the existing profile
+    /// describes something else.
     pub(super) fn find(
         args: &MigrateArgs,
         context: &Context,
@@ -54,7 +53,7 @@ impl NewRelease {
 
         if args.to_chart.is_none() {
             if old.state.migration().is_none() {
-                let message = format!("--chart is required to start a migration of `{old_name}`");
+                let message = format!("--chart is required to start migrating `{old_name}`");
                 let hint = mqctl!["migrate", old_name, "--chart", "builtin"];
                 return Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).into());
             }
@@ -62,7 +61,8 @@ impl NewRelease {
             return Self::from_existing(context, old_profile, existing, &name);
         }
 
-        // The translation needs the names of the new release, which only a first draft tells.
+        // Translating the values requires the new release's object names, so make a first draft to
+        // get them.
         let first_draft =
             draft_profile(args, context, old, &name, &Translation::default())?.profile;
         if args.only_changes_chart() && old.state.migration().is_none() {
@@ -95,19 +95,19 @@ impl NewRelease {
         let mut warnings = Vec::new();
         if serves_tls(old) && !serves_tls(&new) {
             warnings.push(format!(
-                "`{}` has listeners with TLS and `{name}` has none; clients with TLS cannot \
-                 connect",
+                "`{}` has TLS listeners but `{name}` doesn't, so TLS clients won't be able \
+                 to connect",
                 old.name
             ));
         }
         Ok(Self { release: context.release(new)?, draft: None, warnings })
     }
 
-    /// Returns the credentials of the new release, which are those of the old one. A new
-    /// administrator gets a password of its own.
+    /// Returns the new release's credentials, which it inherits from the old one. A new
+    /// administrator gets its own password.
     ///
     /// # Errors
-    /// The new release already has other credentials: exit 78, nothing changed.
+    /// The new release already has different credentials (exit code 78).
     pub(super) fn credentials(
         &self,
         context: &Context,
@@ -128,10 +128,9 @@ impl NewRelease {
 
             if existing.fingerprint() != secret.fingerprint() {
                 let name = &profile.name;
-                let message =
-                    format!("the {kind} of `{name}` differs from that of the old release");
+                let message = format!("the {kind} for `{name}` does not match the old release's");
                 let hint = format!(
-                    "move {} away: mqctl writes it with the old credentials",
+                    "move {} aside, and mqctl will recreate it with the old credentials",
                     secrets_file_path(&profile.path, name).display()
                 );
                 return Err(Failure::before_changes(ErrorKind::Mismatch, message)
@@ -143,7 +142,7 @@ impl NewRelease {
     }
 }
 
-/// Returns the name from `--as`, from the migration in progress, or derived from the old profile's
+/// Takes the name from `--as` or the migration in progress, and otherwise derives it from the old
 /// name.
 fn new_name(args: &MigrateArgs, old: &SourceRelease<'_>) -> Result<String> {
     let old_name = &old.release.profile.name;
@@ -162,20 +161,18 @@ fn new_name(args: &MigrateArgs, old: &SourceRelease<'_>) -> Result<String> {
     let problem = match name.parse::<ReleaseName>() {
         Err(expected) => expected.to_string(),
         Ok(release) if release == old.release.profile.release || name == *old_name => {
-            "the old release has this name".to_owned()
+            "the old release already uses it".to_owned()
         }
         Ok(_) => return Ok(name),
     };
 
-    let message = format!(
-        "`--as`: `{}` cannot be the name of the new profile: {problem}",
-        yaml::sanitize(&name)
-    );
+    let message =
+        format!("`--as`: cannot name the new profile `{}`: {problem}", yaml::sanitize(&name));
     let hint = mqctl!["migrate", old_name, "--chart", "builtin", "--as", "NEW"];
     Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).into())
 }
 
-/// Drafts the new profile. It has the settings of the old one, on the other chart.
+/// Drafts a profile with the old settings and the new chart.
 fn draft_profile(
     args: &MigrateArgs,
     context: &Context,
@@ -215,7 +212,7 @@ fn draft_profile(
     Ok(draft.map_err(|error| invalid_draft(&error, chart))?)
 }
 
-/// Returns the values with which the chart of `new` serves the clients of the old release.
+/// Returns the values that `new`'s chart needs in order to serve the old release's clients.
 pub(super) fn new_values(old: &SourceRelease<'_>, new: &Profile, to_quorum: bool) -> Translation {
     let profile = old.settings();
     let active = &old.inventory.plugins;
@@ -226,7 +223,7 @@ pub(super) fn new_values(old: &SourceRelease<'_>, new: &Profile, to_quorum: bool
         if chart_change::keeps_community_plugins(profile, new) {
             plugins.push(plugin);
         } else {
-            let why = "use an image that contains it, and add it to `plugins`";
+            let why = "use an image that includes it, and add it to `plugins`";
             translation.warnings.push(format!("not carried over: plugin `{plugin}`: {why}"));
         }
     }
@@ -251,23 +248,24 @@ pub(super) fn new_values(old: &SourceRelease<'_>, new: &Profile, to_quorum: bool
     translation
 }
 
-/// Loads the profile of the new release, which must exist.
+/// Loads the new release's profile.
 ///
 /// # Errors
-/// The profile does not exist or has mistakes.
+/// The profile is missing or invalid.
 pub(super) fn load(context: &Context, old: &Profile, name: &str) -> Result<Profile> {
     if let Some(profile) = load_existing(context, old, name)? {
         return Ok(profile);
     }
 
     if old.discovered.is_some() {
-        let message = format!("`{}` moves to `{name}`, whose profile was not found", old.name);
-        let hint = "run the command in the folder in which the migration began";
+        let message =
+            format!("`{}` is being migrated to `{name}`, but that profile was not found", old.name);
+        let hint = "run the command from the directory where you started the migration";
         return Err(Failure::before_changes(ErrorKind::InvalidProfile, message).hint(hint).into());
     }
 
-    let message = format!("profile `{name}` was not found beside the profile of `{}`", old.name);
-    let hint = "pass the name of the new release: --as NEW";
+    let message = format!("could not find profile `{name}` next to profile `{}`", old.name);
+    let hint = "specify the new release with --as NEW";
     Err(Failure::before_changes(ErrorKind::InvalidProfile, message).hint(hint).into())
 }
 
@@ -283,7 +281,8 @@ fn load_existing(context: &Context, old: &Profile, name: &str) -> Result<Option<
     }
 }
 
-/// The new profile is beside the old one, or else where the other commands look for it.
+/// The new profile goes next to the old one or, if there isn't one, where other commands will look
+/// for it.
 fn profile_path(context: &Context, old: &Profile, name: &str) -> PathBuf {
     let file = format!("{name}.yaml");
     if old.discovered.is_none() {
@@ -302,10 +301,10 @@ fn chart_lookup(context: &Context) -> ChartLookup<'_> {
     }
 }
 
-/// Reports mistakes by the names of the fields, because there is no file with line numbers yet.
+/// Reports errors by field name, because there's no file with line numbers yet.
 fn invalid_draft(error: &profile::InvalidProfile, chart: &str) -> Failure {
     let mut message = format!("cannot create a profile for chart `{chart}`");
-    for mistake in &error.mistakes {
+    for mistake in &error.errors {
         message.push_str(&format!("\n  `{}`: {}", mistake.path, mistake.message));
     }
     Failure::before_changes(ErrorKind::Usage, message)
@@ -318,30 +317,30 @@ fn require_another_chart(old: &Profile, new: &Profile) -> Result<()> {
 
     let name = &old.name;
     let message = format!("`{name}` already uses this chart: {}", old.chart_title());
-    let hint = text!["to change its settings, edit the profile, then: ", mqctl!["upgrade", name]];
+    let hint = text!["to change its settings, edit the profile and run: ", mqctl!["upgrade", name]];
     let chart = if new.uses_operator() { "operator" } else { "builtin" };
-    let beside = mqctl!["migrate", name, "--chart", chart, "--as", new.name]
-        .comment("moves to a second release");
-    Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).hint(beside).into())
+    let side_by_side = mqctl!["migrate", name, "--chart", chart, "--as", new.name]
+        .comment("to move to a second release");
+    Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).hint(side_by_side).into())
 }
 
-/// Checks that the existing profile has the requested chart and the namespace of the draft.
+/// Checks that the existing profile uses the same chart and namespace as the draft.
 fn require_same_place(existing: &Profile, draft: &Profile) -> Result<()> {
     let path = existing.path.display();
     let message = if existing.chart != draft.chart || existing.embedded != draft.embedded {
         format!("`{path}` uses {}, not {}", existing.chart_title(), draft.chart_title())
     } else if existing.namespace != draft.namespace {
-        format!("`{path}` is in namespace `{}`, not `{}`", existing.namespace, draft.namespace)
+        format!("`{path}` uses namespace `{}`, not `{}`", existing.namespace, draft.namespace)
     } else {
         return Ok(());
     };
     Err(Failure::before_changes(ErrorKind::Usage, message)
-        .hint("choose another name: --as NEW")
+        .hint("choose a different name with --as NEW")
         .into())
 }
 
-/// Refuses two releases if the Services of one would also select the pods of the other. The
-/// operator selects pods only by a label that most charts set to `rabbitmq`.
+/// Fails if one release's Services would also select the other's pods. The operator selects pods by
+/// a single label, which most charts set to `rabbitmq`.
 fn require_own_pods(old: &Profile, new: &Profile) -> Result<()> {
     for (selecting, other) in [(old, new), (new, old)] {
         let name = &selecting.release;
@@ -359,8 +358,8 @@ fn require_own_pods(old: &Profile, new: &Profile) -> Result<()> {
     Ok(())
 }
 
-/// Refuses selectors of the old release that also match the new pods. Clients, shovels and mqctl
-/// would then reach either cluster.
+/// Fails if the old release's selectors also match the new pods. Clients, shovels and mqctl could
+/// then end up on either cluster.
 fn require_own_selectors(old: &SourceRelease<'_>, new: &Profile) -> Result<(), Failure> {
     let Release { profile, target, .. } = old.release;
     let Some(set) = old.live.as_ref().and(old.state.stateful_set_spec()) else { return Ok(()) };
@@ -377,7 +376,7 @@ fn require_own_selectors(old: &SourceRelease<'_>, new: &Profile) -> Result<(), F
         let chart = if new.uses_operator() { "builtin" } else { "operator" };
         let other = mqctl!["migrate", profile.name, "--chart", chart, "--as", new.name];
         return Err(Failure::before_changes(ErrorKind::Mismatch, message)
-            .hint(other.comment("its pods have other labels")));
+            .hint(other.comment("uses different pod labels")));
     }
 
     if let Some(service) = &old.state.client_service
@@ -396,38 +395,35 @@ fn serves_tls(profile: &Profile) -> bool {
     Listeners::from_profile(profile).have_tls()
 }
 
-/// Refuses a new release that clients with TLS could not use.
+/// Rejects a new release that TLS clients couldn't use.
 fn require_tls(translation: &Translation, new: &Profile, old: &str) -> Result<()> {
     if !translation.loses_tls {
         return Ok(());
     }
 
     let message = format!(
-        "`{old}` has listeners with TLS, but its values name no Secret with a certificate and a \
-         plain key"
+        "`{old}` has TLS listeners, but its values do not refer to a Secret with a \
+         certificate and an unencrypted key"
     );
     Err(Failure::before_changes(ErrorKind::Mismatch, message)
         .hint(format!(
-            "put both into a Secret of type kubernetes.io/tls, and name it in the values of \
-             `{old}`"
+            "put both in a Secret of type kubernetes.io/tls, and refer to it in the values \
+             of `{old}`"
         ))
-        .hint(format!("or write {} yourself, with `tls`", new.path.display()))
+        .hint(format!("or write {} yourself and set `tls`", new.path.display()))
         .into())
 }
 
 fn require_tag(existing: &Profile, tag: Option<&str>) -> Result<()> {
     let Some(tag) = tag.filter(|tag| *tag != existing.image.tag) else { return Ok(()) };
-    let message = format!(
-        "`{}` has the image tag {}, not {tag}",
-        existing.path.display(),
-        existing.image.tag
-    );
+    let message =
+        format!("`{}` uses image tag {}, not {tag}", existing.path.display(), existing.image.tag);
     Err(Failure::before_changes(ErrorKind::Usage, message)
         .hint("change the profile, or omit --image-tag")
         .into())
 }
 
-/// Checks that the brokers of an existing profile can run the shovels that move the messages.
+/// Checks that an existing profile enables the shovel plugin, which moves the messages.
 fn require_shovel_plugin(profile: &Profile) -> Result<()> {
     if profile.builtin_plugins().contains(&shovels::PLUGIN) {
         return Ok(());
@@ -435,7 +431,7 @@ fn require_shovel_plugin(profile: &Profile) -> Result<()> {
 
     let path = profile.path.display();
     let message = format!(
-        "`{path}`: `values.plugins` lacks the plugin {}, which moves the messages",
+        "`{path}`: `values.plugins` is missing {}, which is needed to move the messages",
         shovels::PLUGIN
     );
     let values = Value::Object(chart_change::with_plugins(&[shovels::PLUGIN]));

@@ -1,4 +1,4 @@
-//! The old release of a migration, whose messages move to the new one.
+//! The release that a migration moves from.
 
 use anyhow::Result;
 
@@ -41,7 +41,7 @@ impl<'a> SourceRelease<'a> {
         Ok(live)
     }
 
-    /// Checks the credentials of the release against the brokers, and counts its messages.
+    /// Verifies the release's credentials against the brokers, and counts its messages.
     pub(super) fn read(
         context: &Context,
         release: &'a Release,
@@ -72,12 +72,12 @@ impl<'a> SourceRelease<'a> {
         Ok(old)
     }
 
-    /// Returns the profile from which the new one is drafted.
+    /// The profile that the new one is based on.
     pub(super) fn settings(&self) -> &Profile {
         self.live.as_ref().map_or(&self.release.profile, |live| &live.profile)
     }
 
-    /// Returns whether both releases have the same first user, and mqctl has its password.
+    /// Whether both releases have the same initial user, and mqctl knows its password.
     pub(super) fn shares_first_user(&self, new: &Profile) -> bool {
         self.release.profile.credentials.username == new.credentials.username
             && self.credentials.secrets.get(SecretKind::Password).is_some()
@@ -86,7 +86,7 @@ impl<'a> SourceRelease<'a> {
     pub(super) fn import_purpose(&self) -> ImportPurpose {
         let keeps_guest = match &self.live {
             Some(live) => live.open_users.iter().any(|user| user == "guest"),
-            // mqctl's charts create no `guest`, so it was added or has moved there on purpose.
+            // mqctl's charts don't create `guest`, so someone added or migrated it on purpose.
             None => self.release.profile.chart == ChartRef::Builtin,
         };
         if keeps_guest { ImportPurpose::MigrationWithGuest } else { ImportPurpose::Migration }
@@ -102,7 +102,7 @@ impl<'a> SourceRelease<'a> {
         has_service.then(|| self.release.names.external_service.clone())
     }
 
-    /// Returns the definitions that the new release gets.
+    /// Returns the definitions to import into the new release.
     pub(super) fn fetch_definitions(
         &self,
         context: &Context,

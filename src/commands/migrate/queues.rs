@@ -1,4 +1,4 @@
-//! The types that the queues get in the new release.
+//! Decides which type each queue gets in the new release.
 
 use anyhow::Result;
 use serde_json::{Map, Value};
@@ -17,12 +17,12 @@ use crate::rabbitmq::queues::QueueType;
 use crate::rabbitmq::versions::Series;
 use crate::system::units::named;
 
-/// The first series in which all versions have a default queue type and `RELAXED_CHECKS`.
-const CONVERTS: Series = Series(3, 12);
+/// The first series in which every version supports a default queue type and `RELAXED_CHECKS`.
+const SUPPORTS_CONVERSION: Series = Series(3, 12);
 /// The first series without mirrored queues.
 const NO_MIRRORS: Series = Series(4, 0);
 
-/// Returns whether this command, or the migration that it resumes, has `--queues quorum`.
+/// Whether `--queues quorum` was passed, either now or when the migration was started.
 pub(super) fn wants_quorum(args: &MigrateArgs, old: &SourceRelease<'_>) -> bool {
     args.queues.is_some() || old.state.migration().is_some_and(|mark| mark.to_quorum)
 }
@@ -46,10 +46,11 @@ pub(super) fn keep(
         let policies = queue_types::mirroring_policies(&definitions);
         if !policies.is_empty() {
             let message = format!(
-                "RabbitMQ 4 has no mirrored queues, but policies ask for them: {}",
+                "RabbitMQ 4 does not support mirrored queues, but these policies enable \
+                 mirroring: {}",
                 named(&policies)
             );
-            let hint = "add --queues quorum to turn them into quorum queues";
+            let hint = "add --queues quorum to convert the mirrored queues";
             return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
         }
     }
@@ -64,23 +65,23 @@ pub(super) fn keep(
     Ok(QueueChange { types, converted: 0, warnings: Vec::new() })
 }
 
-/// Plans the conversion to quorum queues. `existing` is the inventory of the new release, if it
-/// runs already.
+/// Plans the conversion to quorum queues. `existing` is the new release's inventory, if it's
+/// already running.
 ///
 /// # Errors
-/// The new version is too old, or the new release has some of the queues as classic queues.
+/// The new version is too old, or some of the queues already exist there as classic queues.
 pub(super) fn convert(
     context: &Context,
     old: &SourceRelease<'_>,
     new: &Profile,
     existing: Option<&ClusterInventory>,
 ) -> Result<QueueChange> {
-    if is_before(CONVERTS, old, new) {
+    if is_before(SUPPORTS_CONVERSION, old, new) {
         let message = format!(
-            "--queues quorum needs RabbitMQ {CONVERTS} or newer in `{}`, not {}",
+            "--queues quorum requires RabbitMQ {SUPPORTS_CONVERSION} or later, but `{}` uses {}",
             new.name, new.image.tag
         );
-        let hint = format!("choose a newer version: --image-tag {}", Image::TAG);
+        let hint = format!("choose a newer version with --image-tag {}", Image::TAG);
         return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
     }
 
@@ -95,31 +96,31 @@ pub(super) fn convert(
     }
     if !classic.is_empty() {
         let message = format!(
-            "`{}` has these queues as classic queues already: {}",
+            "these queues already exist in `{}` as classic queues: {}",
             new.name,
             named(&classic)
         );
-        let hint = "omit --queues: a queue cannot change its type";
+        let hint = "omit --queues, since a queue's type can't be changed";
         return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
     }
 
     let mut warnings = QueueTypes::Quorum.apply(&mut definitions);
-    warnings.push("quorum queues refuse consumers that use a global prefetch".to_owned());
+    warnings.push("quorum queues reject consumers that use global prefetch".to_owned());
     if !is_before(NO_MIRRORS, old, new) {
-        let warning = "quorum queues drop or dead-letter a message after 20 redeliveries; the \
-                       policy key is `delivery-limit`";
+        let warning = "quorum queues drop or dead-letter a message after 20 redeliveries; set \
+             `delivery-limit` in a policy to change that";
         warnings.push(warning.to_owned());
     }
     if !mentions(&new.values, RELAXED_CHECKS) {
         let path = new.path.display();
         warnings.push(format!(
-            "clients that declare the type `classic` need `{RELAXED_CHECKS}` in {path}"
+            "clients that explicitly declare `classic` queues need `{RELAXED_CHECKS}` in {path}"
         ));
     }
     Ok(QueueChange { types: QueueTypes::Quorum, converted: converted.len(), warnings })
 }
 
-/// Adds the values with which clients can declare their queues as before.
+/// Adds the values that let clients keep declaring their queues as before.
 pub(super) fn add_values(values: &mut Map<String, Value>, new: &Profile, to_quorum: bool) {
     if to_quorum {
         let path = BUILTIN_SHORTCUTS.configuration;
@@ -130,9 +131,8 @@ pub(super) fn add_values(values: &mut Map<String, Value>, new: &Profile, to_quor
     }
 
     if !mentions(values, "default_queue_type") {
-        // The migration converts the virtual hosts in any case. Quorum as the default of the
-        // brokers too would refuse some MQTT subscriptions, and does not work in all versions of
-        // RabbitMQ 3.
+        // The migration converts the virtual hosts either way. Making quorum the broker-wide
+        // default as well breaks some MQTT subscriptions, and doesn't work in every 3.x version.
         let supports_quorum = Series::parse(&new.image.tag)
             .is_some_and(|series| series >= NO_MIRRORS)
             && !mentions(values, "mqtt");
@@ -149,8 +149,8 @@ fn mentions(values: &Map<String, Value>, text: &str) -> bool {
     values.values().any(|value| value.to_string().contains(text))
 }
 
-/// Returns whether the new brokers are older than `series`. A tag without a version counts as the
-/// old version.
+/// Whether the new brokers are older than `series`. If the tag has no version, the old release's
+/// version is assumed.
 fn is_before(series: Series, old: &SourceRelease<'_>, new: &Profile) -> bool {
     Series::parse(&new.image.tag)
         .or(Series::parse(&old.inventory.version))

@@ -1,4 +1,5 @@
-//! An old release that has no profile. Its live objects and its brokers take the place of one.
+//! Supports migrating a release without a profile, by reading its settings from the live objects
+//! and brokers.
 
 use anyhow::{Context as _, Result};
 use serde_json::{Map, Value, json};
@@ -18,10 +19,10 @@ use crate::rabbitmq::open_users;
 use crate::system::secret::{Secret, SecretKind, SecretStore};
 use crate::system::units::named;
 
-/// The first user of the new release, if that of the old one cannot be it.
+/// The new release's initial user, if the old one can't be reused.
 const NEW_ADMINISTRATOR: &str = "mqctl-admin";
 
-/// The beginnings of the settings and variables that the new release gets in another way.
+/// Prefixes of the settings and variables that the new release configures some other way.
 const REPLACED: [&str; 14] = [
     "cluster_formation.",
     "default_user",
@@ -39,14 +40,14 @@ const REPLACED: [&str; 14] = [
     "RABBITMQ_PLUGINS",
 ];
 
-/// What the new release takes from the old one.
+/// What the new release inherits from the old one.
 pub(super) struct LiveSettings {
     /// The old release as a profile would describe it.
     pub(super) profile: Profile,
     pub(super) defaults_to_quorum: bool,
-    /// The users with a well-known password that may log in from other pods.
+    /// Users with a well-known password who can log in from other pods.
     pub(super) open_users: Vec<String>,
-    /// What is not carried over. They name keys, but never values.
+    /// What isn't carried over. These mention keys, but never values.
     pub(super) warnings: Vec<String>,
 }
 
@@ -64,7 +65,7 @@ impl LiveSettings {
         let open_users = open_users::list()
             .ask(&context.tools, target, &old.endpoint.pod)?
             .ok()
-            .with_context(|| format!("`{}` did not report its users", old.endpoint.pod))?;
+            .with_context(|| format!("could not list the users on `{}`", old.endpoint.pod))?;
 
         let mut settings = login::settings_in_files(&live.pod, &sources);
         if settings.get("listeners.tcp").map(Secret::reveal) == Some("none") {
@@ -97,20 +98,20 @@ impl LiveSettings {
     }
 }
 
-/// Returns the cookie of the brokers, from which the shovels derive their password. Also returns
-/// the password of the first user, if that user can be the administrator of the new release.
+/// Returns the Erlang cookie, which the shovels derive their password from. Also returns the
+/// initial user's password, if that user can be the new release's administrator.
 pub(super) fn fetch_secrets(
     context: &Context,
     release: &Release,
     state: &ClusterState,
-    of_pods: SecretStore,
+    pod_secrets: SecretStore,
 ) -> Result<SecretStore> {
     let Release { profile, target, .. } = release;
     let user = &profile.credentials.username;
-    let candidates = vec![Candidate { holder: Holder::Cluster, secrets: of_pods }];
+    let candidates = vec![Candidate { holder: Holder::Cluster, secrets: pod_secrets }];
     let mut checked = broker_check::check_candidates(context, target, user, state, candidates)?;
 
-    // The new release would make an administrator of a user that is none.
+    // Don't reuse a restricted user, because the new release would promote it to administrator.
     let mut secrets = SecretStore::default();
     let answers = broker_check::ask(context, target, user, state.ready().take(1), &secrets)?;
     let mut users = answers.into_iter().filter_map(|(_, answer)| answer.ok()?.users).flatten();
@@ -133,16 +134,16 @@ pub(super) fn fetch_secrets(
             profile.name
         );
         return Err(Failure::before_changes(ErrorKind::Mismatch, message)
-            .hint("give the brokers a cookie of letters and digits; the new release needs the same")
+            .hint("give the brokers an alphanumeric cookie, since the new release has to share it")
             .into());
     }
     Ok(secrets)
 }
 
-/// Returns what the user must know about the logins at the new release.
+/// Returns warnings about who can log in to the new release.
 ///
 /// # Errors
-/// The first user of the new release would replace the password of an old user.
+/// The new release's initial user would overwrite an existing user's password.
 pub(super) fn check_users(
     context: &Context,
     old: &SourceRelease<'_>,
@@ -156,7 +157,7 @@ pub(super) fn check_users(
     if !old.shares_first_user(new) {
         if old.export(context)?.entries("users").any(|entry| entry["name"] == user.as_str()) {
             let message = format!(
-                "user `{user}` of `{old_name}` would get another password in `{}`",
+                "user `{user}` from `{old_name}` would get a different password in `{}`",
                 new.name
             );
             let hint = format!("set an unused `credentials.username` in {}", new.path.display());
@@ -164,14 +165,16 @@ pub(super) fn check_users(
             return Err(failure.code(ErrorCode::CredMismatch).into());
         }
         warnings.push(format!(
-            "{} gets the new administrator `{user}`; the users of {old_name} keep their passwords",
+            "{} will get a new administrator, `{user}`; users from {old_name} keep their \
+             passwords",
             new.name
         ));
     }
 
     if !live.open_users.is_empty() {
         warnings.push(format!(
-            "everyone can log in to {old_name}, and then to {}, as {}: the password is well known",
+            "anyone can log in to {old_name} (and later {}) as {}, because the password is \
+             well known",
             new.name,
             named(&live.open_users)
         ));
@@ -185,12 +188,13 @@ fn require_service(old: &SourceRelease<'_>) -> Result<(), Failure> {
     }
 
     let name = old.release.name();
-    let message = format!("`{name}` has no Service through which the shovels could connect");
+    let message = format!("`{name}` has no Service for the shovels to connect to");
     let expose = old.release.target.expose(&old.endpoint.pod, &format!("{name}-amqp"));
     Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(expose))
 }
 
-/// Keeps a mirror of the official image, but no tag such as `4` that may mean a newer version by now.
+/// Keeps a mirror of the official image, but not a floating tag such as `4`, which may now point to
+/// a newer version.
 fn image(old: &Image, version: &str) -> Image {
     let is_official = old.repository.rsplit('/').next() == Some("rabbitmq");
     let is_exact = is_official && old.tag.starts_with(version);
@@ -200,7 +204,7 @@ fn image(old: &Image, version: &str) -> Image {
     }
 }
 
-/// The parts of the pod template that are values of the new chart too.
+/// The parts of the pod template that map directly to the new chart's values.
 fn pod_values(state: &ClusterState, container: &str) -> Map<String, Value> {
     let Some(set) = &state.stateful_set else { return Map::new() };
     let pod = &set.manifest["spec"]["template"]["spec"];
@@ -217,7 +221,7 @@ fn pod_values(state: &ClusterState, container: &str) -> Map<String, Value> {
     values
 }
 
-/// The values that the translation of a profile does not know for an unknown chart.
+/// Adds the values that `translate` can't derive for an unknown chart.
 pub(super) fn add_values(values: &mut Map<String, Value>, old: &SourceRelease<'_>) {
     let Some((live, set)) = old.live.as_ref().zip(old.state.stateful_set.as_ref()) else { return };
 
@@ -236,9 +240,7 @@ fn left_behind(live: &Discovered, mut settings: Vec<String>) -> Vec<String> {
 
     let mut parts = Vec::new();
     if settings.iter().any(|key| key.contains("listeners.ssl")) {
-        parts.push(
-            "TLS: clients with TLS cannot connect until the new profile has `tls`".to_owned(),
-        );
+        parts.push("TLS: clients can't use it until you set `tls` in the new profile".to_owned());
     }
     for (what, names) in [("settings", settings), ("sidecars", sidecars)] {
         if !names.is_empty() {

@@ -1,5 +1,4 @@
-//! Flags that several commands share. This is the only folder that a command may import from its
-//! neighbors.
+//! Flags shared by several commands. This is the only sibling module that a command may import.
 
 pub(crate) mod operator;
 pub(crate) mod sampling;

@@ -1,4 +1,4 @@
-//! The flag of the commands that can install the RabbitMQ Cluster Operator.
+//! The `--install-operator` flag.
 
 use clap::Args;
 
@@ -6,11 +6,11 @@ use crate::kube::operator::MANIFEST;
 
 #[derive(Debug, Args)]
 pub struct OperatorArgs {
-    /// Install the RabbitMQ Cluster Operator if the cluster lacks it
+    /// Install the RabbitMQ Cluster Operator if it's missing
     ///
-    /// Only for `chart: operator`. mqctl applies the manifest of version 2.20.0 from the operator's
-    /// release page, or this file or URL. At a terminal, mqctl offers this without the flag, unless
-    /// you pass --yes. The plan shows a checksum; append it to MANIFEST to refuse other content.
+    /// Only for `chart: operator`. Applies the official 2.20.0 manifest, or the file or URL you
+    /// give. The plan shows a checksum that you can append to MANIFEST to pin its contents. In a
+    /// terminal, mqctl offers this automatically unless you pass --yes.
     #[arg(
         long,
         value_name = "MANIFEST",

@@ -1,4 +1,4 @@
-//! The flags and the loop of the commands that show traffic.
+//! The flags and refresh loop for commands that show traffic.
 
 use std::time::Duration;
 
@@ -15,17 +15,17 @@ use crate::system::units;
 // A doc comment would replace the help of the commands that flatten these arguments.
 #[derive(Debug, Args)]
 pub struct SamplingArgs {
-    /// Keep the page up to date until Ctrl-C
+    /// Keep refreshing until you press Ctrl-C
     #[arg(short, long)]
     pub watch: bool,
-    /// Measure rates for this time, up to 1m; 0s measures none
+    /// How long to measure rates, up to 1m (0s to skip)
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = window)]
     pub sample: Duration,
 }
 
 fn window(text: &str) -> Result<Duration, String> {
     let time = units::duration(text).ok().filter(|time| *time <= Duration::from_secs(60));
-    time.ok_or_else(|| "expected a time from 0s to 1m".to_owned())
+    time.ok_or_else(|| "expected a duration between 0s and 1m".to_owned())
 }
 
 impl SamplingArgs {

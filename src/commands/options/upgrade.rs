@@ -1,4 +1,4 @@
-//! The arguments of `upgrade`, which `plan` takes too.
+//! The arguments shared by `upgrade` and `plan`.
 
 use anyhow::Result;
 use clap::Args;
@@ -17,34 +17,34 @@ pub struct UpgradeOptions {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Upgrade to this version of RabbitMQ, and write it to the profile
+    /// Upgrade to this RabbitMQ version and save it in the profile
     ///
-    /// VERSION is a series (4.3), a version (4.3.6) or an image tag. The plan contains the
-    /// intermediate versions and enables the feature flags that they need. This cannot be undone.
+    /// VERSION is a series (4.3), a full version (4.3.6) or an image tag. The plan includes any
+    /// intermediate versions and the feature flags they need. This can't be undone.
     #[arg(long, value_name = "VERSION")]
     pub to: Option<String>,
-    /// Enable all stable feature flags; cannot be undone
+    /// Enable all stable feature flags (can't be undone)
     ///
-    /// mqctl enables them before each version step and at the end. At a terminal, the plan enables
-    /// those that a version step needs without this flag, unless you pass --yes.
+    /// They're enabled before each version step and again at the end. In a terminal, the plan
+    /// enables the required ones automatically unless you pass --yes.
     #[arg(long)]
     pub enable_feature_flags: bool,
-    /// Image tag of an intermediate version; can be repeated
+    /// Image tag to use for an intermediate version (repeatable)
     #[arg(long, value_name = "TAG")]
     pub via: Vec<String>,
-    /// Recreate the StatefulSet to change immutable fields; pods keep running
+    /// Recreate the StatefulSet to change immutable fields (pods keep running)
     ///
-    /// This can change the pod management policy. At a terminal, the plan contains this step
-    /// without the flag, unless you pass --yes.
+    /// Use this to change the pod management policy, for example. Only needed in scripts or with
+    /// --yes; otherwise the plan includes this step automatically.
     #[arg(long)]
     pub recreate_statefulset: bool,
-    /// Adopt existing objects that Helm does not manage yet
+    /// Adopt existing objects that Helm doesn't manage yet
     ///
-    /// The chart replaces their content. At a terminal, the plan contains this step without the
-    /// flag, unless you pass --yes.
+    /// The chart overwrites their contents. Only needed in scripts or with --yes; otherwise the
+    /// plan includes this step automatically.
     #[arg(long)]
     pub adopt_objects: bool,
-    /// Delete definitions that the profile's `definitions` file lacks
+    /// Delete definitions that aren't in the profile's `definitions` file
     ///
     /// See `mqctl definitions sync --help` for what is never deleted.
     #[arg(long)]
@@ -52,7 +52,7 @@ pub struct UpgradeOptions {
 }
 
 impl UpgradeOptions {
-    /// `mqctl plan` passes no `operation`.
+    /// `operation` is `None` for `mqctl plan`.
     pub(crate) fn prepare(
         &self,
         operation: Option<DeployCommand>,

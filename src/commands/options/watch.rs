@@ -1,4 +1,4 @@
-//! `--watch`: shows a result again and again until Ctrl-C.
+//! `--watch`: keeps refreshing a result until Ctrl-C.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::ui::screen::{self, Stream};
 
 const PAUSE: Duration = Duration::from_secs(3);
 
-/// What one round of reads has to show.
+/// The output of one refresh.
 #[derive(PartialEq)]
 pub(crate) enum Frame {
     Page(Page),
@@ -23,9 +23,9 @@ pub(crate) enum Frame {
     Error(Page),
 }
 
-/// Reads and shows a frame until Ctrl-C. On a screen, each page replaces the last one. In a pipe
-/// and as JSON, a frame is printed if it differs from the last one. While the cluster does not
-/// answer, the error takes the place of the result.
+/// Reads and shows frames until Ctrl-C. In a terminal, each frame replaces the previous one. Piped
+/// and JSON output get a new frame only when something changes. While the cluster is unreachable,
+/// the error is shown instead.
 pub(crate) fn watch(context: &Context, read: &dyn Fn() -> Result<Frame>) -> Result<ExitCode> {
     let redraws = !context.json() && can_redraw(Stream::Stdout);
     let mut last = None;
@@ -34,7 +34,7 @@ pub(crate) fn watch(context: &Context, read: &dyn Fn() -> Result<Frame>) -> Resu
         let frame = match read() {
             _ if context.interrupted() => break,
             Ok(frame) => frame,
-            Err(error) if may_pass(&error) => Frame::Error(output::error_page(&error)),
+            Err(error) if is_transient(&error) => Frame::Error(output::error_page(&error)),
             Err(error) => return Err(error),
         };
 
@@ -42,11 +42,12 @@ pub(crate) fn watch(context: &Context, read: &dyn Fn() -> Result<Frame>) -> Resu
             screen::scroll_away();
         }
         let is_open = match &frame {
-            Frame::Page(page) | Frame::Error(page) if redraws => {
-                screen::redraw(page, &format!("read at {:.0}; Ctrl-C ends", context.now()))
-            }
+            Frame::Page(page) | Frame::Error(page) if redraws => screen::redraw(
+                page,
+                &format!("Updated {:.0}. Press Ctrl-C to quit.", context.now()),
+            ),
             _ if last.as_ref() == Some(&frame) => true,
-            // An empty line separates a result from the next one.
+            // Separate results with a blank line.
             Frame::Page(_) | Frame::Json(_) => frame.print() && output::print_verbatim(""),
             Frame::Error(_) => frame.print(),
         };
@@ -74,6 +75,6 @@ impl Frame {
     }
 }
 
-fn may_pass(error: &anyhow::Error) -> bool {
+fn is_transient(error: &anyhow::Error) -> bool {
     matches!(kind_of(error), ErrorKind::Unreachable | ErrorKind::TimedOut | ErrorKind::Failed)
 }

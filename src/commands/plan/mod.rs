@@ -1,4 +1,4 @@
-//! `mqctl plan NAME`: shows the plan of `install` or `upgrade` without running it.
+//! `mqctl plan NAME`: previews `install` or `upgrade`.
 
 use anyhow::Result;
 use clap::Args;
@@ -13,15 +13,14 @@ use crate::ui::output;
 
 pub(crate) mod without_profile;
 
-/// Show what install or upgrade would do without changing anything
+/// Preview an installation or upgrade without changing anything
 ///
-/// Shows what has changed in the profile, the effect on clients and messages, and known risks.
-/// --diff adds the changed objects, and -v shows the steps. The flags are those of `upgrade`.
+/// Shows what changed in the profile, how clients and messages will be affected, and any known
+/// risks. Use --diff to see the manifests, or -v to see the steps. Takes the same flags as
+/// `upgrade`, and exits with 78 if the change would be refused or needs another flag.
 ///
-/// With --to, it also shows which queues, policies and applications the new version of RabbitMQ
-/// will refuse. That works without a profile too, for any RabbitMQ in the cluster.
-///
-/// Exit code 78 means that the change is refused, or that it needs a flag that the error names.
+/// With --to, it also shows which queues, policies and applications will break on the new RabbitMQ
+/// version. This works for any RabbitMQ in the cluster, even without a profile.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -53,7 +52,7 @@ pub(crate) fn run(args: &PlanArgs, context: &Context) -> Result<ExitCode> {
     if context.json() {
         output::print_json(plan.document());
     } else {
-        output::print_result(plan.page());
+        output::print_result(context.plan_page(&plan, true));
         if !plan.steps.is_empty() {
             output::print_next_command(command_to_run(&plan, &args.upgrade, context));
         }

@@ -29,13 +29,13 @@ pub(crate) struct UpgradeCheck<'a> {
 
 impl Document for UpgradeCheck<'_> {}
 
-/// Returns `ChangesFound` if there is an upgrade to make.
+/// Returns `ChangesFound` if `to` is a newer series than the one running.
 pub(super) fn run(context: &Context, name: Option<&str>, to: &str) -> Result<ExitCode> {
     let series = upgrade_path::requested_series(to)?;
     let release = discovery::load(context, name)?;
     let applications = Applications::fetch(context, &release, &compatibility::QUERY)?;
 
-    // During an upgrade, the path begins with the oldest broker.
+    // If the brokers are mid-upgrade, start from the oldest version.
     let brokers = applications.traffic.habits.iter();
     let running: Vec<Series> = brokers.filter_map(|it| Series::parse(&it.version)).collect();
     for from in &running {
@@ -79,10 +79,13 @@ pub(super) fn run(context: &Context, name: Option<&str>, to: &str) -> Result<Exi
 fn how_to_upgrade(release: &Release, to: &str) -> Text {
     if release.profile.discovered.as_ref().is_some_and(|found| found.is_managed) {
         let upgrade = mqctl!["upgrade", release.target.release, "--to", to];
-        return text!["mqctl manages this release. In the folder with its profile, run: ", upgrade];
+        return text![
+            "mqctl manages this release. From the directory with its profile, run: ",
+            upgrade
+        ];
     }
 
-    "Take one step at a time with the tool that deploys this release, and enable all feature flags \
-     after each. No step can be undone."
+    "Upgrade one version at a time with the tool that deploys this release, and enable all \
+     feature flags after each step. None of the steps can be undone."
         .into()
 }

@@ -1,4 +1,4 @@
-//! The commands below `mqctl profile`.
+//! The `mqctl profile` subcommands.
 
 use clap::{Args, Subcommand};
 
@@ -7,7 +7,7 @@ use schema::SchemaArgs;
 
 mod schema;
 
-/// Print the JSON Schema of profiles
+/// Print the profile schema for your editor
 #[derive(Debug, Args)]
 pub struct ProfileArgs {
     #[command(subcommand)]

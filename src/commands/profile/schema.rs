@@ -6,10 +6,10 @@ use crate::error::exit_code::ExitCode;
 use crate::profile;
 use crate::ui::output;
 
-/// Print the JSON Schema of profiles for editors
+/// Print the JSON Schema for profiles
 ///
-/// With the schema, an editor completes fields, describes them and marks mistakes. The YAML
-/// language server (VS Code, Neovim, Helix) uses it if this is the first line of the profile:
+/// The schema gives your editor completion, documentation and validation. To use it with the YAML
+/// language server (VS Code, Neovim, Helix), make this the first line of your profile:
 ///
 /// `# yaml-language-server: $schema=mqctl.schema.json`
 #[derive(Debug, Args)]

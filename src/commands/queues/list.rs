@@ -25,35 +25,39 @@ use crate::ui::document::Document;
 use crate::ui::output::{format_age, format_bytes};
 use crate::ui::page::{Page, Table};
 
-/// The readings in a curve. With the default `--sample`, they span about a minute.
-const CURVE_LENGTH: usize = 12;
+/// The number of readings in a sparkline. With the default `--sample`, they span about a minute.
+const SPARKLINE_LENGTH: usize = 12;
 
-/// List the queues with their messages, consumers and rates
+/// Shown instead of a time for a queue that isn't draining.
+pub(super) const NEVER: &str = "never";
+
+/// List queues with their message counts, consumers and rates
 ///
-/// The largest queue comes first. Queues without messages and consumers are left out, unless you
-/// pass --all. `out/s` counts the messages that consumers have acknowledged.
+/// The largest queue comes first. The table hides idle queues (no messages and no consumers) unless
+/// you pass --all, but JSON output always includes them. `out/s` is the rate at which consumers
+/// acknowledge messages.
 ///
-/// Exit code 69 means that a broker did not answer, so the list is incomplete.
+/// Exits with 69 if the list is incomplete because a broker didn't respond.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   mqctl queues list prodmq             show the queues that are in use
-  mqctl queues list prodmq --watch     add a curve of each queue's messages")]
+  mqctl queues list prodmq --watch     watch queue depths over time")]
 pub struct QueuesListArgs {
-    /// Name of a profile, or of a release in the cluster
+    /// Profile or release name
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// List unused queues too
+    /// Include idle queues (implied by -o json)
     #[arg(long)]
     pub all: bool,
-    /// Look in this virtual host (default: all)
+    /// Show only this virtual host (default: all)
     #[arg(long, value_name = "VHOST")]
     pub vhost: Option<String>,
     #[command(flatten)]
     pub sampling: SamplingArgs,
 }
 
-/// A number is `None` if the queue has not answered, or no rates were measured.
+/// Numbers are `None` if the queue didn't respond or rates weren't measured.
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct QueueSummary<'a> {
@@ -67,7 +71,7 @@ pub(super) struct QueueSummary<'a> {
     pub(super) in_per_second: Option<f64>,
     pub(super) out_per_second: Option<f64>,
     seconds_until_empty: Option<u64>,
-    /// What the queue takes on its leader's disk. Only the longest queues are measured.
+    /// Disk usage on the queue's leader. Only the longest queues are measured.
     disk_bytes: Option<u64>,
 }
 
@@ -86,19 +90,20 @@ impl<'a> QueueSummary<'a> {
         }
     }
 
-    /// Empty if no message waits. A stream keeps its messages.
+    /// The estimated time to drain. Blank if no messages are waiting, and for streams, which retain
+    /// their messages.
     pub(super) fn empty_in(&self) -> String {
         match (self.ready, self.seconds_until_empty) {
-            (None, _) => "no answer".to_owned(),
+            (None, _) => "no response".to_owned(),
             (Some(0), _) => String::new(),
             _ if self.kind == QueueType::Stream || self.in_per_second.is_none() => String::new(),
             (_, Some(seconds)) => format_age(seconds),
-            (_, None) => "never".to_owned(),
+            (_, None) => NEVER.to_owned(),
         }
     }
 }
 
-/// The last numbers of messages of each queue.
+/// Each queue's recent message counts.
 type History = BTreeMap<QueueName, VecDeque<u64>>;
 
 /// The result of `queues list`.
@@ -106,7 +111,7 @@ type History = BTreeMap<QueueName, VecDeque<u64>>;
 #[serde(rename_all = "camelCase")]
 pub(crate) struct QueueList<'a> {
     target: &'a Target,
-    /// The number of all queues, including those that aren't listed.
+    /// The total number of queues, including any that aren't listed.
     total: usize,
     queues: Vec<QueueSummary<'a>>,
     failed_reads: &'a [FailedRead],
@@ -115,7 +120,9 @@ pub(crate) struct QueueList<'a> {
 impl Document for QueueList<'_> {}
 
 pub(super) fn run(args: &QueuesListArgs, context: &Context) -> Result<ExitCode> {
-    let queues = if args.all { QueueSelection::All } else { QueueSelection::Active };
+    // A script would assume that a queue missing from the JSON doesn't exist.
+    let includes_idle = args.all || context.json();
+    let queues = if includes_idle { QueueSelection::All } else { QueueSelection::Active };
     let query = TrafficQuery { window: args.sampling.sample, queues, parts: &[] };
     let history = RefCell::new(History::new());
 
@@ -148,7 +155,7 @@ fn extended(earlier: &mut History, queues: &[&QueueTraffic]) -> History {
     for queue in queues {
         let mut readings = earlier.remove(&queue.id).unwrap_or_default();
         readings.extend(queue.counts.map(|_| queue.messages()));
-        if readings.len() > CURVE_LENGTH {
+        if readings.len() > SPARKLINE_LENGTH {
             readings.pop_front();
         }
         history.insert(queue.id.clone(), readings);
@@ -172,9 +179,9 @@ fn page(
         page.table(table(queues, args.sampling.watch.then_some(history)).indent(2).gap(2));
     }
 
-    let unused = total.saturating_sub(applications.traffic.queues.len());
-    if unused > 0 && !args.all && applications.failed.is_empty() {
-        page.line(format!("  {} not shown; --all lists them", count(unused, "unused queue")));
+    let idle = total.saturating_sub(applications.traffic.queues.len());
+    if idle > 0 && !args.all && applications.failed.is_empty() {
+        page.line(format!("  {} hidden; use --all to list every queue", count(idle, "idle queue")));
     }
     page.append(applications.gaps());
     page
@@ -204,7 +211,7 @@ fn table(queues: &[QueueSummary<'_>], history: Option<&History>) -> Table {
         row.extend(has_vhosts.then(|| queue.id.vhost.clone()));
         row.push(queue.kind.to_string());
         row.extend(numbers.map(|number| number.unwrap_or_else(|| "-".to_owned())));
-        row.extend(history.map(|history| curve(&history[queue.id])));
+        row.extend(history.map(|history| sparkline(&history[queue.id])));
         row.push(queue.empty_in());
         rows.push(row);
     }
@@ -213,8 +220,8 @@ fn table(queues: &[QueueSummary<'_>], history: Option<&History>) -> Table {
     Table::new(rows).align_right(first_number..first_number + 6)
 }
 
-/// The lowest reading has the lowest bar, so that the growth of a large queue shows too.
-fn curve(readings: &VecDeque<u64>) -> String {
+/// Scales from the lowest reading rather than zero, so growth is visible even in a large queue.
+fn sparkline(readings: &VecDeque<u64>) -> String {
     const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
     let lowest = readings.iter().min().copied().unwrap_or_default();
@@ -232,8 +239,8 @@ mod tests {
 
     #[test]
     fn draws_growth_and_rest() {
-        assert_eq!(curve(&[200_000, 200_300, 200_700].into()), "▁▄█");
-        assert_eq!(curve(&[5, 5].into()), "▄▄");
-        assert_eq!(curve(&[0, 0].into()), "▁▁");
+        assert_eq!(sparkline(&[200_000, 200_300, 200_700].into()), "▁▄█");
+        assert_eq!(sparkline(&[5, 5].into()), "▄▄");
+        assert_eq!(sparkline(&[0, 0].into()), "▁▁");
     }
 }

@@ -1,4 +1,4 @@
-//! Reads the queues whose messages a command reads or changes.
+//! Looks up the queues that `peek`, `move` and `purge` work on.
 
 use anyhow::Result;
 
@@ -15,12 +15,12 @@ use crate::rabbitmq::queues::QueueName;
 use crate::rabbitmq::queues::QueueType;
 use crate::text::mqctl;
 
-/// A classic queue or a quorum queue that answers.
+/// A classic or quorum queue that is responding.
 pub(super) struct LiveQueue {
     pub(super) name: QueueName,
     pub(super) facts: QueueFacts,
     pub(super) depth: Depth,
-    /// The pod of its leader, from which messages need not cross the network.
+    /// The leader's pod. Working there avoids sending messages across the network.
     pub(super) pod: String,
 }
 
@@ -32,7 +32,7 @@ pub(super) struct Candidates<'a> {
 }
 
 impl<'a> Candidates<'a> {
-    /// Reads the queues that have one of these names.
+    /// Fetches every queue with one of these names.
     pub(super) fn fetch(
         context: &Context,
         release: &'a Release,
@@ -41,7 +41,7 @@ impl<'a> Candidates<'a> {
     ) -> Result<Self> {
         require_permissions(state, &release.target)?;
 
-        // With the probes of some charts, no pod is ready during the alarm that a purge would end.
+        // With some charts' probes, no pod is ready during the very alarm that a purge would clear.
         let running = state.pods.iter().find(|pod| matches!(pod.state, PodState::Booting(_)));
         let pod =
             require_ready_pod(&release.profile, state).or_else(|error| running.ok_or(error))?;
@@ -61,15 +61,18 @@ impl<'a> Candidates<'a> {
         let name = select(names, name, vhost)?;
 
         let silent = || {
-            Failure::new(ErrorKind::Unreachable, format!("queue {name} does not answer"))
+            Failure::new(ErrorKind::Unreachable, format!("queue {name} is not responding"))
                 .hint(mqctl!["doctor", self.release.profile.name])
         };
         let facts = queues.iter().find(|queue| queue.id == name);
         let facts = facts.ok_or_else(silent)?.clone();
         if !matches!(facts.kind, QueueType::Classic | QueueType::Quorum) {
-            let kind =
-                if facts.kind == QueueType::Stream { "a stream" } else { "of a special type" };
-            let message = format!("{name} is {kind}; this command needs a classic or quorum queue");
+            let kind = if facts.kind == QueueType::Stream {
+                "a stream"
+            } else {
+                "a special type of queue"
+            };
+            let message = format!("{name} is {kind}; only classic and quorum queues are supported");
             return Err(Failure::new(ErrorKind::Usage, message));
         }
         let depth = facts.depth.ok_or_else(silent)?;

@@ -11,7 +11,7 @@ use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::engine::execution::Execution;
 use crate::engine::report::{ReportSection, Section, TaskOutput};
-use crate::engine::{Loss, Plan, Step, Task, lease};
+use crate::engine::{Loss, Plan, Step, Task, Verb, lease};
 use crate::error::exit_code::ExitCode;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -25,10 +25,10 @@ use crate::rabbitmq::messages::{self, PurgeResult};
 use crate::system::units::count;
 use crate::ui::page::Page;
 
-/// Delete all ready messages of a queue
+/// Delete all ready messages in a queue
 ///
-/// The queue, its bindings and its unacknowledged messages stay. The deleted messages do not become
-/// dead letters. You must confirm with the name of the release.
+/// The queue, its bindings and its unacknowledged messages are kept. Purged messages aren't
+/// dead-lettered. You must confirm with the release name.
 #[derive(Debug, Args)]
 #[command(mut_args = require_name)]
 #[command(after_help = "Example:
@@ -55,20 +55,20 @@ pub(super) fn run(args: &PurgeArgs, context: &Context) -> Result<ExitCode> {
 fn plan(release: &Release, state: &ClusterState, queue: &LiveQueue) -> Plan {
     let LiveQueue { name, depth, pod, .. } = queue;
     let ready = count(depth.ready, "ready message");
-    let mut effects = vec![format!("deletes {ready} of {name}, and any that arrive until then")];
+    let mut effects =
+        vec![format!("{ready} in {name} will be deleted, plus any that arrive before the purge")];
     if depth.unacked > 0 {
-        effects.push(format!("keeps {}", count(depth.unacked, "unacknowledged message")));
+        effects.push(format!("{} will be kept", count(depth.unacked, "unacknowledged message")));
     }
 
-    let step = Step::destroys("purge the queue", "")
+    let step = Step::destroys(Verb::PURGE, "the queue", "")
         .effects(effects)
         .loses([Loss::MessagesOf(name.clone())])
-        .action(Purge { call: messages::purge(name), pod: pod.clone() })
-        .done("queue purged");
+        .action(Purge { call: messages::purge(name), pod: pod.clone() });
     let steps = if depth.ready == 0 { Vec::new() } else { vec![step] };
 
     Plan {
-        summary: format!("purge {name}"),
+        summary: format!("Purge {name}"),
         no_change_message: format!("{name} has no ready messages").into(),
         ..Plan::new("queues purge", release, state, steps)
     }
@@ -95,7 +95,7 @@ impl Task for Purge {
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct PurgeCount {
     purged: u64,
-    /// The ready messages that remain. `None` if the queue did not answer.
+    /// The number of ready messages left. `None` if the queue didn't respond.
     left: Option<u64>,
 }
 
@@ -112,11 +112,11 @@ impl TaskOutput for PurgeResult {
     fn result(&self) -> Option<Page> {
         let left = match self.left {
             Some(depth) if depth.unacked > 0 => {
-                format!("; {} left, and {} unacknowledged", depth.ready, depth.unacked)
+                format!(" ({} left, plus {} unacknowledged)", depth.ready, depth.unacked)
             }
-            Some(depth) => format!("; {} left", depth.ready),
+            Some(depth) => format!(" ({} left)", depth.ready),
             None => String::new(),
         };
-        Some(format!("deleted {}{left}", count(self.purged, "message")).into())
+        Some(format!("Deleted {}{left}", count(self.purged, "message")).into())
     }
 }

@@ -1,4 +1,4 @@
-//! Finds the queue that the command line names.
+//! Resolves the queue specified on the command line.
 
 use clap::error::ErrorKind::MissingRequiredArgument;
 use clap::{Arg, ArgMatches, Args, FromArgMatches};
@@ -17,14 +17,15 @@ pub struct QueueArgs {
     pub vhost: Option<String>,
 }
 
-// A single word arrives as NAME. clap's `allow_missing_positional` would refuse `NAME --flag QUEUE`.
+// A lone argument is parsed as NAME. clap's `allow_missing_positional` would reject `NAME --flag
+// QUEUE`.
 #[derive(Args)]
 struct Words {
-    /// Name of a profile, or of a release in the cluster
+    /// Profile or release name
     name: Option<String>,
-    /// Name of the queue (required)
+    /// Queue name (required)
     queue: Option<String>,
-    /// Look in this virtual host (default: the only one that has the queue)
+    /// Look in this virtual host (default: the only one that contains the queue)
     #[arg(long)]
     vhost: Option<String>,
 }
@@ -42,7 +43,7 @@ impl Args for QueueArgs {
 impl FromArgMatches for QueueArgs {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let Words { mut name, queue, vhost } = Words::from_arg_matches(matches)?;
-        let missing = || clap::Error::raw(MissingRequiredArgument, "no queue name given");
+        let missing = || clap::Error::raw(MissingRequiredArgument, "a queue name is required");
         let queue = queue.or_else(|| name.take()).ok_or_else(missing)?;
         Ok(Self { name, queue, vhost })
     }
@@ -53,15 +54,15 @@ impl FromArgMatches for QueueArgs {
     }
 }
 
-/// Makes both NAME and QUEUE required, as `#[command(mut_args = require_name)]`.
+/// Makes both NAME and QUEUE required. Use it as `#[command(mut_args = require_name)]`.
 pub(super) fn require_name(argument: Arg) -> Arg {
     if argument.is_positional() { argument.required(true) } else { argument }
 }
 
-/// Selects one of `queues`, which are pairs of a virtual host and a name.
+/// Selects one of `queues`, given as (virtual host, name) pairs.
 ///
 /// # Errors
-/// No queue has the name, or several have it and `vhost` does not say which one is meant.
+/// No queue has that name, or several do and `vhost` doesn't narrow it down.
 pub(super) fn select<'a>(
     queues: impl IntoIterator<Item = (&'a str, &'a str)>,
     name: &str,
@@ -74,8 +75,11 @@ pub(super) fn select<'a>(
         [vhost] => Ok(QueueName { vhost: (*vhost).to_owned(), name: name.to_owned() }),
         [] => Err(not_found(name, vhost, &candidates, &vhosts_with(&elsewhere, name))),
         several => {
-            let message =
-                format!("queue `{}` is in the virtual hosts {}", one_line(name), quoted(several));
+            let message = format!(
+                "queue `{}` exists in several virtual hosts: {}",
+                one_line(name),
+                quoted(several)
+            );
             Err(Failure::new(ErrorKind::Usage, message).hint("select one with --vhost"))
         }
     }
@@ -98,7 +102,7 @@ fn not_found(
     let failure = Failure::new(ErrorKind::Usage, message);
 
     if !other_vhosts.is_empty() {
-        return failure.hint(format!("a queue of this name is in {}", quoted(other_vhosts)));
+        return failure.hint(format!("a queue with that name exists in {}", quoted(other_vhosts)));
     }
     let names: Vec<&str> = candidates.iter().map(|(_, name)| *name).collect();
     match nearest(name, &names) {

@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::list::QueueSummary;
+use super::list::{NEVER, QueueSummary};
 use super::selection::{QueueArgs, select};
 use crate::commands::options::sampling::SamplingArgs;
 use crate::commands::options::watch::Frame;
@@ -29,16 +29,16 @@ use crate::ui::document::Document;
 use crate::ui::output::{format_age, format_bytes};
 use crate::ui::page::{Page, Table};
 
-/// Show a queue with its publishers, consumers and settings
+/// Show a queue's publishers, consumers and settings
 ///
-/// Names the pods that publish to the queue and consume from it. `settings` are the arguments of
-/// the queue together with its policies.
+/// Identifies the pods that publish to the queue and consume from it. `settings` combines the
+/// queue's arguments and policies.
 ///
-/// Exit code 69 means that a broker did not answer, so clients may be missing.
+/// Exits with 69 if a broker didn't respond, in which case some clients may be missing.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  mqctl queues show prodmq orders                  find out why it grows
+  mqctl queues show prodmq orders                  find out why it's growing
   mqctl queues show prodmq orders --sample 10s     measure slow traffic")]
 pub struct QueuesShowArgs {
     #[command(flatten)]
@@ -176,7 +176,7 @@ impl<'a> QueueReport<'a> {
         participants
     }
 
-    /// Without the binding to the default exchange, which every queue has.
+    /// Omits the default exchange binding, which every queue has.
     fn bindings(&self) -> impl Iterator<Item = &(String, String)> {
         self.queue.bindings.iter().filter(|(exchange, _)| !exchange.is_empty())
     }
@@ -242,7 +242,7 @@ impl<'a> QueueReport<'a> {
 
     fn messages(&self, summary: &QueueSummary<'_>) -> String {
         let (Some(ready), Some(unacked)) = (summary.ready, summary.unacked) else {
-            return "unknown: the queue does not answer".to_owned();
+            return "unknown (the queue is not responding)".to_owned();
         };
         let size = format_bytes(self.queue.size.bytes);
         format!("{} ready, {} unacknowledged, {size}", format_number(ready), format_number(unacked))
@@ -269,11 +269,11 @@ impl<'a> QueueReport<'a> {
         let mut lines = Vec::new();
         for consumer in self.consumers() {
             let mut facts = vec![match (consumer.consumers, consumer.prefetch) {
-                (0, _) => "fetches single messages".to_owned(),
+                (0, _) => "polls for single messages".to_owned(),
                 (number, 0) => format!("{}, no prefetch limit", count(number, "consumer")),
                 (number, limit) => format!("{}, prefetch {limit}", count(number, "consumer")),
             }];
-            facts.push(format!("holds {}", format_number(consumer.unacked)));
+            facts.push(format!("{} unacked", format_number(consumer.unacked)));
             facts.extend(consumer.per_second.map(|rate| format!("{}/s", format_rate(rate))));
 
             lines.push(format!("{}: {}", consumer.description, facts.join(", ")));
@@ -281,7 +281,7 @@ impl<'a> QueueReport<'a> {
         }
 
         if unnamed > 0 {
-            lines.push(format!("{} of unknown clients", count(unnamed, "consumer")));
+            lines.push(format!("{} from unknown clients", count(unnamed, "consumer")));
         }
         lines
     }
@@ -295,6 +295,7 @@ fn rates(summary: &QueueSummary<'_>) -> String {
     let rates = format!("in {}/s, out {}/s", format_rate(incoming), format_rate(outgoing));
     match summary.empty_in() {
         time if time.is_empty() => rates,
-        time => format!("{rates}; empty in: {time}"),
+        time if time == NEVER => format!("{rates}; not draining"),
+        time => format!("{rates}; empty in {time}"),
     }
 }

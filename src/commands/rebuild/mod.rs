@@ -15,7 +15,7 @@ use crate::live::credentials::{self, ResolvedCredentials, broker_check};
 use crate::live::journal::{self, Rebuild};
 use crate::live::preview::quota;
 use crate::operations::backup::offer;
-use crate::operations::definitions::backup_folder::BackupFolder;
+use crate::operations::definitions::backup_dir::BackupDir;
 use crate::operations::definitions::export_first::Exporter;
 use crate::operations::reinstall::rebuild::{self, RebuildInput};
 use crate::operations::reinstall::{fetch_release, finish, plan_installation};
@@ -28,29 +28,28 @@ use source::SourceInput;
 
 mod source;
 
-/// Replace a cluster with a new one that has the same definitions
+/// Start over with empty volumes and the same definitions
 ///
-/// This is the last resort if `mqctl recover` cannot help: all messages are lost. mqctl counts the
-/// messages, saves the definitions, deletes the release and its volumes, installs the profile,
-/// imports the definitions and compares the brokers with them. The Erlang cookie, the password and
-/// the Service of `mqctl expose` stay the same.
+/// This is the last resort when `mqctl recover` can't help: all messages will be lost. mqctl saves
+/// the definitions, deletes the release and its volumes, reinstalls, then imports and verifies the
+/// definitions. The Erlang cookie, password and external Service stay the same.
 ///
-/// If no broker answers, mqctl imports the last backup. The plan shows its age. A rebuild needs the
-/// release name, typed or as --confirm RELEASE. The same command finishes an interrupted rebuild,
-/// with the same backup.
+/// If no broker responds, the latest definitions backup is used, and the plan shows its age. You
+/// must type the release name or pass --confirm RELEASE. If interrupted, rerun the command to
+/// resume with the same backup.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  mqctl rebuild prodmq --dry-run              show the plan and the loss
+  mqctl rebuild prodmq --dry-run              show what would be lost
   mqctl rebuild prodmq                        ask for the release name
   mqctl rebuild prodmq --file backup.json     import these definitions")]
 pub struct RebuildArgs {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Import this file (default: a new export, or the last backup)
+    /// Import this file (default: a fresh export, or the latest backup)
     #[arg(short, long, value_name = "PATH", group = "source")]
     pub file: Option<PathBuf>,
-    /// Import no backup; only what the profile declares comes back
+    /// Don't import a backup; recreate only what the profile declares
     #[arg(long, group = "source")]
     pub no_import: bool,
 }
@@ -61,7 +60,7 @@ pub(crate) fn run(args: &RebuildArgs, context: &Context) -> Result<ExitCode> {
 
     let local = credentials::local(context, &release.profile)?;
     let mut state = fetch_release(context, &release)?;
-    // The user repeats the command to finish that rebuild, and does not want another one.
+    // The user is rerunning the command to finish that rebuild, not to start another.
     if state.journal.operation == Some(journal::Operation::Rebuilt)
         || state.was_killed_after("rebuild")
     {
@@ -83,18 +82,17 @@ pub(crate) fn plan(
     let interrupted = state.journal.rebuild().cloned();
     let is_replaced = interrupted.as_ref().is_some_and(|note| rebuild::is_replaced(&state, note));
 
-    // After an interruption, only an old cluster that is still whole has better definitions than
-    // the noted backup.
-    let is_whole =
+    // After an interruption, the recorded backup is the best source of definitions unless the old
+    // cluster is still intact.
+    let is_complete =
         state.stateful_set.as_ref().is_some_and(|set| set.all_ready() && set.replicas > 0);
-    let may_export = interrupted.is_none() || (is_whole && !is_replaced);
+    let may_export = interrupted.is_none() || (is_complete && !is_replaced);
     let pods: Vec<&str> = if may_export { state.running().collect() } else { Vec::new() };
     let exporter = Exporter::find(context, &release.target, &pods)?;
 
-    let folder = BackupFolder::of(context, &release.target)?;
-    let source =
-        SourceInput { release, state: &state, folder: &folder, exporter: exporter.as_ref() }
-            .select(args)?;
+    let dir = BackupDir::of(context, &release.target)?;
+    let source = SourceInput { release, state: &state, dir: &dir, exporter: exporter.as_ref() }
+        .select(args)?;
     let inventory = match &exporter {
         Some(exporter) => ask_broker(context, release, &exporter.pod, credentials)?,
         None => None,
@@ -117,7 +115,7 @@ pub(crate) fn plan(
         quota::require_room_to_replace(&context.tools, release, &state.claims, &[])?;
     }
 
-    // The installation is planned for the cluster as the deletion leaves it.
+    // Plan the installation as if the old release were already deleted.
     let old = (!is_replaced).then(|| state.take_release(&note, &release.profile.image.tag));
     let mut install = plan_installation(context, release, state, credentials, old.is_some())?;
 
@@ -131,7 +129,7 @@ pub(crate) fn plan(
         release,
         old: old.as_ref(),
         inventory: inventory.as_ref(),
-        export: exporter.as_ref().map(|exporter| (exporter.pod.as_str(), folder.new_file())),
+        export: exporter.as_ref().map(|exporter| (exporter.pod.as_str(), dir.new_file())),
         import: source.import,
         overridden: source.overridden,
         note: &note,
@@ -139,8 +137,8 @@ pub(crate) fn plan(
     }))
 }
 
-/// Counts the messages. Checks the password too: the new brokers get mqctl's, so clients with
-/// another would be locked out.
+/// Counts the messages. Also checks the password, because the new brokers will get mqctl's copy,
+/// which would lock out clients that use a different one.
 fn ask_broker(
     context: &Context,
     release: &Release,

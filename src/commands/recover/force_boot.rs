@@ -18,38 +18,34 @@ use crate::operations::recovery::start_first::ForceBootMethod;
 use crate::text::mqctl;
 use crate::ui::output;
 
-/// The duration of one restart in a rollout. A force boot of three brokers through stable/rabbitmq
-/// took 336 s with its three restarts.
+/// The estimated time per restart in a rollout. Force-booting three brokers through stable/rabbitmq
+/// took 336 s, including three restarts.
 const RESTART_SECONDS: u32 = 90;
 
 /// Force one Mnesia broker to start from its own data
 ///
-/// Use this command only if `mqctl recover` offers no other strategy. Queues, users and messages
-/// that this broker does not have are lost. A force boot needs the release name, typed or as
-/// --confirm RELEASE.
+/// Use this only if `mqctl recover` offers no other strategy: any queues, users and messages that
+/// this broker doesn't have will be lost. You must type the release name or pass --confirm RELEASE.
+/// mqctl refuses a force boot that can't help or would lose more than another strategy. In a
+/// terminal, or with --yes or --confirm, it plans the safer strategy instead.
 ///
-/// The other brokers wait until this one accepts clients. Then they join it. If mqctl is not
-/// certain which broker stopped last, it first copies the data directories on their volumes. The
-/// copies need as much free space as the originals.
-///
-/// mqctl reads the volumes of stopped pods through temporary helper pods, which you confirm first.
-///
-/// mqctl refuses a force boot if it cannot help or if another strategy loses less. At a terminal,
-/// or with --yes or --confirm, it plans that strategy instead.
+/// The other brokers join once this one accepts clients. mqctl asks before it creates temporary
+/// helper pods to read stopped pods' volumes. If it isn't sure which broker stopped last, it first
+/// copies each data directory on its own volume, which takes as much free space as the original.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   mqctl force-boot prodmq --dry-run                       show the plan only
-  mqctl force-boot prodmq --broker 2                      ask for the name
+  mqctl force-boot prodmq --broker 2                      confirm at a prompt
   mqctl force-boot prodmq --broker 2 --confirm prodmq     for scripts
   mqctl force-boot prodmq --broker 2 --method file        restart the container")]
 pub struct ForceBootArgs {
-    /// Name of a profile, or of a release in the cluster
+    /// Profile or release name
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Force the broker in this pod (default: the one that stopped last)
+    /// Force-boot this broker (default: the one that stopped last)
     #[arg(long, value_name = "POD")]
     pub broker: Option<String>,
-    /// Use this method to force the boot
+    /// How to force the boot
     #[arg(long = "method", value_name = "METHOD", value_enum, default_value_t = MethodChoice::Live)]
     pub method: MethodChoice,
     /// Do not create helper pods to read or copy volumes
@@ -57,7 +53,7 @@ pub struct ForceBootArgs {
     pub no_helper_pods: bool,
 }
 
-/// How mqctl makes a broker load its own copy.
+/// How mqctl makes a broker load its own copy of the data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum MethodChoice {
     /// Tell the waiting broker to continue, without a restart
@@ -67,7 +63,7 @@ pub enum MethodChoice {
     /// Add a command to the StatefulSet for one start
     #[value(name = "statefulset")]
     StatefulSet,
-    /// Use the force boot value of the chart; may restart all brokers once more
+    /// Use the chart's force boot value; may restart all brokers an extra time
     Chart,
 }
 
@@ -86,8 +82,8 @@ pub(crate) fn run(args: &ForceBootArgs, context: &Context) -> Result<ExitCode> {
     }
     show_evidence(context, &outage, &options, false)?;
 
-    // If the user cannot confirm, the reason for the refusal helps more than a plan that is not
-    // carried out.
+    // If the user can't confirm, the reason for the refusal is more useful than a plan that won't
+    // run.
     let selected = match select_requested(&outage, Strategy::ForceBoot, requested_pod, method) {
         Ok(selected) => selected,
         Err(refusal) if context.can_confirm() => select_safer(&options, refusal)?,
@@ -96,17 +92,22 @@ pub(crate) fn run(args: &ForceBootArgs, context: &Context) -> Result<ExitCode> {
     run_recovery(context, &mut outage, &selected, "force-boot")
 }
 
-/// Selects a less harmful strategy if one is allowed, because the user wants a running cluster.
+/// Falls back to a safer strategy if there is one, since what the user really wants is a running
+/// cluster.
 fn select_safer(options: &[StrategyOption], refusal: Error) -> Result<SelectedStrategy> {
     let Some(safer) = recommended(options) else { return Err(refusal) };
     let Ok(details) = safer.details.clone() else { return Err(refusal) };
 
     let force_boot = options.iter().find(|option| option.strategy == Strategy::ForceBoot);
     let why = match force_boot.map(|option| &option.details) {
-        Some(Err(why)) => format!("a force boot is refused: {why}"),
+        Some(Err(why)) => format!("Refusing to force-boot: {why}"),
         _ => refusal.to_string(),
     };
-    output::print_status(format!("{why}\ninstead: {} ({})\n", safer.title(), safer.risk));
+    output::print_status(format!(
+        "{why}\nUsing a safer strategy: {} ({})\n",
+        safer.title(),
+        safer.risk
+    ));
 
     Ok(SelectedStrategy::new(safer.strategy, details))
 }

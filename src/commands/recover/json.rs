@@ -17,7 +17,7 @@ use crate::live::journal::recovery::{Strategy, StrategyDetails};
 use crate::system::timestamp::Timestamp;
 use crate::ui::document::Document;
 
-/// What `recover` has read from the brokers, and what it concludes.
+/// What `recover` read from the brokers, and what it concluded.
 #[derive(Serialize, JsonSchema)]
 #[serde(rename = "Evidence", rename_all = "camelCase")]
 pub(crate) struct EvidenceDocument<'a> {
@@ -26,24 +26,24 @@ pub(crate) struct EvidenceDocument<'a> {
     pub(super) verdict: Verdict,
     pub(super) healthy: bool,
     pub(super) failed_reads: &'a [FailedRead],
-    pub(super) nodes: Vec<ReadBroker<'a>>,
-    /// The ConfigMap in which the first readings are saved.
-    pub(super) kept_in: &'a str,
-    /// The pods that were created to read volumes, and deleted again.
+    pub(super) nodes: Vec<BrokerEntry<'a>>,
+    /// The ConfigMap that stores the initial readings.
+    pub(super) saved_in: &'a str,
+    /// The temporary pods that were used to read volumes.
     pub(super) helper_pods: &'a [String],
     pub(super) warnings: Vec<String>,
     pub(super) message: Option<String>,
     pub(super) evidence: ExplainedConclusion<'a>,
     /// Only with `--evidence-only`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) strategies: Option<Vec<JudgedStrategy<'a>>>,
+    pub(super) strategies: Option<Vec<EvaluatedStrategy<'a>>>,
 }
 
 impl Document for EvidenceDocument<'_> {}
 
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct ReadBroker<'a> {
+pub(super) struct BrokerEntry<'a> {
     pod: &'a str,
     state: &'a str,
     running: bool,
@@ -51,12 +51,12 @@ pub(super) struct ReadBroker<'a> {
     origin: ReadingSource,
     reading: Option<&'a BrokerReading>,
     /// Why there is no reading.
-    unread: Option<&'a str>,
-    /// The brokers that know this one as a member.
-    counted_by: Option<Vec<&'a str>>,
+    read_error: Option<&'a str>,
+    /// The brokers that list this one as a member.
+    known_to: Option<Vec<&'a str>>,
 }
 
-impl<'a> ReadBroker<'a> {
+impl<'a> BrokerEntry<'a> {
     pub(super) fn new(node: &'a BrokerEvidence, evidence: &'a Evidence) -> Self {
         Self {
             pod: &node.pod,
@@ -65,8 +65,8 @@ impl<'a> ReadBroker<'a> {
             started_at: node.started,
             origin: node.origin,
             reading: node.reading.as_ref(),
-            unread: node.unread.as_deref(),
-            counted_by: evidence.known_as_member_by(&node.pod),
+            read_error: node.unread.as_deref(),
+            known_to: evidence.known_as_member_by(&node.pod),
         }
     }
 }
@@ -75,7 +75,7 @@ impl<'a> ReadBroker<'a> {
 pub(super) struct ExplainedConclusion<'a> {
     #[serde(flatten)]
     details: ConclusionDetails<'a>,
-    why: Reason,
+    reason: Reason,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -98,7 +98,7 @@ enum ConclusionDetails<'a> {
     Khepri {
         members: &'a BTreeSet<String>,
         /// The members that have data.
-        there: &'a [String],
+        with_data: &'a [String],
         majority: bool,
         confidence: Confidence,
         winner: Option<&'a String>,
@@ -109,16 +109,16 @@ enum ConclusionDetails<'a> {
     Unread,
 }
 
-/// Two brokers in the order in which they stopped.
+/// Two brokers, in the order they stopped.
 #[derive(Serialize, JsonSchema)]
 struct StopPair<'a> {
     first: &'a str,
-    then: &'a str,
+    second: &'a str,
 }
 
 impl<'a> From<&'a Evidence> for ExplainedConclusion<'a> {
     fn from(evidence: &'a Evidence) -> Self {
-        let pair = |(first, then): &'a (String, String)| StopPair { first, then };
+        let pair = |(first, second): &'a (String, String)| StopPair { first, second };
         let details = match &evidence.conclusion {
             Conclusion::Running(nodes) => ConclusionDetails::Running { nodes },
             Conclusion::Mnesia(order) => ConclusionDetails::Mnesia {
@@ -134,7 +134,7 @@ impl<'a> From<&'a Evidence> for ExplainedConclusion<'a> {
             },
             Conclusion::Khepri(quorum) => ConclusionDetails::Khepri {
                 members: &quorum.members,
-                there: &quorum.with_data,
+                with_data: &quorum.with_data,
                 majority: quorum.majority(),
                 confidence: quorum.confidence(),
                 winner: quorum.with_data.first(),
@@ -144,32 +144,32 @@ impl<'a> From<&'a Evidence> for ExplainedConclusion<'a> {
             Conclusion::Mixed => ConclusionDetails::Mixed,
             Conclusion::Unread => ConclusionDetails::Unread,
         };
-        Self { details, why: Reason::of(evidence) }
+        Self { details, reason: Reason::of(evidence) }
     }
 }
 
 /// A strategy, and whether the evidence allows it.
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct JudgedStrategy<'a> {
+pub(super) struct EvaluatedStrategy<'a> {
     strategy: Strategy,
     allowed: bool,
     destroys: bool,
-    way: Option<&'a StrategyDetails>,
-    /// What the strategy loses. Empty if it is refused.
+    details: Option<&'a StrategyDetails>,
+    /// What the strategy would lose. Empty if it is refused.
     data_risk: &'a str,
     /// The estimated duration.
     seconds: u32,
     refusal: Option<&'a String>,
 }
 
-impl<'a> From<&'a StrategyOption> for JudgedStrategy<'a> {
+impl<'a> From<&'a StrategyOption> for EvaluatedStrategy<'a> {
     fn from(option: &'a StrategyOption) -> Self {
         Self {
             strategy: option.strategy,
             allowed: option.details.is_ok(),
             destroys: option.strategy.destroys(),
-            way: option.details.as_ref().ok(),
+            details: option.details.as_ref().ok(),
             data_risk: &option.risk,
             seconds: option.seconds,
             refusal: option.details.as_ref().err(),

@@ -29,7 +29,8 @@ pub(super) fn select(
         return select_requested(outage, strategy, pod, ForceBootMethod::Live).map(Some);
     }
 
-    // An interrupted recovery continues, unless a strategy did not help and this one is refused.
+    // Resume an interrupted recovery, unless an earlier attempt didn't help and its strategy is now
+    // refused.
     if let Some(interrupted) = resumable(outage) {
         let evidence = &outage.readings.evidence;
         let has_not_helped = outage.tried().is_some_and(|tried| {
@@ -52,8 +53,8 @@ pub(super) fn select(
     }
 
     // The evidence may have been saved, so this is not `before_changes`.
-    let message =
-        "no strategy given, and mqctl runs non-interactively; no broker was started or stopped";
+    let message = "`--strategy` is required when running non-interactively; no broker was started or \
+         stopped";
     let auto = mqctl!["recover", outage.release.profile.name, "--strategy", "auto", "--yes"];
     Err(Failure::new(ErrorKind::Usage, message).hint(auto).into())
 }

@@ -30,56 +30,48 @@ pub mod queues;
 
 /// Recover from a full shutdown or a lost broker, or repair queues
 ///
-/// Finds out which broker stopped last, and shows each recovery strategy with what it would lose.
-/// You choose one, and mqctl runs it. On Mnesia, only the broker that stopped last is sure to have
-/// all queues and users. On Khepri, any majority of the brokers has them.
+/// Works out which broker has the newest data, shows what each strategy would lose, and runs the
+/// one you choose. If all brokers are running, it repairs queues, members, virtual hosts and
+/// damaged files instead. It also resumes an interrupted recovery, and restores metadata after a
+/// failed upgrade to RabbitMQ 4.3. Run it before you restart any pod, because every start
+/// overwrites some of the evidence.
 ///
-/// Run this command before you restart any pod, because each start overwrites part of the evidence.
-/// mqctl saves the first evidence in a ConfigMap. It reads the volumes of stopped pods through
-/// temporary helper pods. You confirm these first: at the prompt, with --yes or with --confirm
-/// RELEASE.
-///
-/// If all brokers run, mqctl repairs queues, members, virtual hosts and damaged files. The plan
-/// says if a repair can lose messages.
-///
-/// The same command resumes an interrupted recovery. It also restores metadata that is missing
-/// after a failed upgrade to RabbitMQ 4.3.
-///
-/// Strategies that can lose data need the release name, typed or as --confirm RELEASE. Exit code 3
-/// means that queues are missing or do not run after the recovery, 69 that the state is unknown,
-/// and 78 that the strategy cannot work.
+/// mqctl saves the initial evidence in a ConfigMap, and asks before it creates helper pods to read
+/// volumes. If a plan can lose data, you must type the release name or pass --confirm RELEASE.
+/// Exits with 3 if queues are missing or down afterward, 69 if the state is unknown, and 78 if the
+/// strategy can't work.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  mqctl recover prodmq                                   ask for the strategy
-  mqctl recover prodmq --strategy auto --yes             do not ask
+  mqctl recover prodmq                                   choose a strategy
+  mqctl recover prodmq --strategy auto --yes             run without prompts
   mqctl recover prodmq --strategy auto --dry-run         show the plan only
-  mqctl recover prodmq --strategy replace --broker 2     give up prodmq-2's data
+  mqctl recover prodmq --strategy replace --broker 2     discard prodmq-2's data
   mqctl recover prodmq --evidence-only                   show the evidence only")]
 pub struct RecoverArgs {
-    /// Name of a profile, or of a release in the cluster
+    /// Profile or release name
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Recovery strategy; skips the prompt
+    /// Use this strategy instead of prompting for one
     #[arg(long, value_enum, value_name = "STRATEGY")]
     pub strategy: Option<StrategyChoice>,
     /// Replace this broker, or start it first (default: the one that stopped last)
     ///
-    /// Takes the name of its pod, or its number.
+    /// Accepts a pod name or number.
     #[arg(long, value_name = "POD", requires = "strategy", conflicts_with = "evidence_only")]
     pub broker: Option<String>,
     /// Save and show the evidence without starting or stopping brokers
     ///
-    /// Exit code 3 means that some brokers could not be read. Without a terminal, helper pods need
-    /// --yes.
+    /// Exits with 3 if some brokers couldn't be read. Outside a terminal, pass --yes to allow
+    /// helper pods.
     #[arg(long, conflicts_with = "strategy")]
     pub evidence_only: bool,
     /// Do not create helper pods to read the volumes of stopped pods
     #[arg(long)]
     pub no_helper_pods: bool,
-    /// Start queues empty that cannot read their files and have no other copy
+    /// Start damaged queues empty if they have no other copy
     ///
-    /// Applies to classic queues, their virtual hosts, and other queues with one member, while all
-    /// brokers run. Their bindings stay, and so do the damaged files.
+    /// Applies to classic queues, their virtual hosts and other single-member queues that can't
+    /// read their files. All brokers must be running. The bindings and the damaged files are kept.
     #[arg(long, conflicts_with_all = ["strategy", "evidence_only"])]
     pub empty_damaged: bool,
 }
@@ -89,17 +81,17 @@ pub struct RecoverArgs {
 pub enum StrategyChoice {
     /// Use the least disruptive strategy that can work
     Auto,
-    /// Start all brokers at once
+    /// Start all brokers together
     Together,
     /// Start the broker that stopped last, then the others
     NewestFirst,
-    /// Remove a member whose volume is lost and let it join again
+    /// Remove a member that lost its volume, and let it rejoin
     Forget,
-    /// Give up the data of one broker, and let it join again
+    /// Discard one broker's data, and let it rejoin
     Replace,
     /// Force one broker to start from its own data (Mnesia)
     ForceBoot,
-    /// Continue with the only volume that is left (Khepri)
+    /// Continue with the only remaining volume (Khepri)
     KhepriStandalone,
     /// Start on Khepri after a failed upgrade to RabbitMQ 4.3
     Repair,
@@ -134,7 +126,7 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
     let requested_pod = requested_pod.as_deref();
     outage.read_queues(context, requested_pod)?;
 
-    // The broker to replace may run, or not answer. The plan checks all others.
+    // The broker being replaced may be running or unresponsive. The plan checks all the others.
     if args.strategy == Some(StrategyChoice::Replace) {
         let selected = selection::select_requested(
             &outage,
@@ -190,15 +182,15 @@ fn save_evidence_only(args: &RecoverArgs, context: &Context) -> Result<ExitCode>
     let mut outage = Outage::read(context, args.name.as_deref(), !args.no_helper_pods, &[])?;
     outage.read_volumes(context, true)?;
 
-    // The evidence must be saved even if no broker lists the queues. `replace` then shows as
-    // refused, with that reason.
+    // Save the evidence even if no broker can list the queues. `replace` is then shown as refused
+    // for that reason.
     outage.read_queues(context, None).ok();
     let evidence = &outage.readings.evidence;
 
     let report = EvidenceReport::new(&outage);
     if context.json() {
         let options = outage.strategies(None);
-        let strategies = Some(options.iter().map(json::JudgedStrategy::from).collect());
+        let strategies = Some(options.iter().map(json::EvaluatedStrategy::from).collect());
         output::print_json(json::EvidenceDocument { strategies, ..report.document() });
     } else {
         output::print_result(report.page());
@@ -209,14 +201,13 @@ fn save_evidence_only(args: &RecoverArgs, context: &Context) -> Result<ExitCode>
         return Ok(outcome);
     }
 
-    // Scripts save the evidence before they continue, so this succeeds although the release is
-    // down.
+    // Scripts save the evidence before moving on, so this succeeds even though the release is down.
     let is_complete = evidence.unknown().next().is_none();
     let if_unhealthy = if is_complete { ExitCode::Success } else { ExitCode::PartialFailure };
     Ok(report.verdict().outcome(if_unhealthy))
 }
 
-/// Prints that the release is healthy, or that its state is unknown.
+/// Prints the verdict when there is no recovery to run.
 fn print_verdict(context: &Context, outage: &Outage) -> ExitCode {
     let report = EvidenceReport::new(outage);
     if context.json() {
@@ -227,7 +218,8 @@ fn print_verdict(context: &Context, outage: &Outage) -> ExitCode {
     report.verdict().outcome(ExitCode::Failed)
 }
 
-/// Shows the evidence and the strategies. Saves the evidence at once if that replaces nothing.
+/// Shows the evidence and the strategies. Saves the evidence right away, unless that would
+/// overwrite something.
 fn show_evidence(
     context: &Context,
     outage: &Outage,
@@ -236,8 +228,18 @@ fn show_evidence(
 ) -> Result<()> {
     let mut page = EvidenceReport::new(outage).page();
     page.blank();
-    page.append(table::page(options, shows_menu));
-    page.blank();
+
+    // If one reason rules out every strategy, the table would only repeat the error that follows.
+    // `replace` always has reasons of its own, and an interrupted recovery may resume regardless.
+    let mut refusals = options
+        .iter()
+        .filter(|option| option.strategy != Strategy::Replace || option.details.is_ok())
+        .map(|option| option.details.as_ref().err());
+    let first = refusals.next().flatten();
+    if first.is_none() || refusals.any(|why| why != first) || outage.state.recovery().is_some() {
+        page.append(table::page(options, shows_menu));
+        page.blank();
+    }
     output::print_status(page);
 
     let save = outage.plan_to_save_readings();

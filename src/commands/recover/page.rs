@@ -1,10 +1,10 @@
-//! The page that `recover` prints about an outage: the order in which the brokers stopped, and what
-//! was read.
+//! The outage report that `recover` prints: the order the brokers stopped in, and the evidence for
+//! it.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::json::{EvidenceDocument, ReadBroker};
+use super::json::{BrokerEntry, EvidenceDocument};
 use crate::diagnosis::evidence::broker_reading::MetadataStore;
 use crate::diagnosis::evidence::reason::Reason;
 use crate::diagnosis::evidence::shutdown_order::{Confidence, ShutdownOrder, StopRecord};
@@ -15,6 +15,7 @@ use crate::kube::target::Target;
 use crate::live::failed_read::Read;
 use crate::live::failed_read::{self, FailedRead};
 use crate::operations::recovery::outage::Outage;
+use crate::system::units::count;
 use crate::text::{Style, Text, text};
 use crate::ui::page::{Page, Table};
 
@@ -24,17 +25,16 @@ pub(crate) struct EvidenceReport<'a> {
     /// Chart and version.
     pub(crate) chart_title: String,
     pub(crate) evidence: &'a Evidence,
-    /// The ConfigMap in which the first readings are saved.
+    /// The ConfigMap that stores the initial readings.
     pub(crate) saved_in: &'a str,
-    /// What is wrong although all brokers run.
+    /// Problems that remain even though all brokers are running.
     pub(crate) problems: &'a [Finding],
-    /// Reads without a usable answer.
     pub(crate) failed: &'a [FailedRead],
-    /// Helper pods that were created to read volumes, and deleted again.
+    /// The temporary helper pods that were used to read volumes.
     pub(crate) readers: &'a [String],
 }
 
-/// A row below the table of brokers.
+/// A row under the broker table.
 struct Fact {
     label: &'static str,
     text: Text,
@@ -63,7 +63,8 @@ impl<'a> EvidenceReport<'a> {
         }
     }
 
-    /// A broker that is ready for Kubernetes but did not answer mqctl counts as a failed read.
+    /// A broker that Kubernetes considers ready but that didn't respond to mqctl counts as a failed
+    /// read.
     pub(crate) fn verdict(&self) -> Verdict {
         Verdict::new(!self.evidence.healthy() || !self.problems.is_empty(), self.failed)
     }
@@ -75,8 +76,8 @@ impl<'a> EvidenceReport<'a> {
         let mut page = Page::new();
         match verdict {
             Verdict::Healthy => {
-                let brokers = self.evidence.nodes.len();
-                page.line(text![headline, format!(" · all {brokers} brokers run")]);
+                let brokers = count(self.evidence.nodes.len(), "broker");
+                page.line(text![headline, format!(" · {brokers} running")]);
             }
             Verdict::Unknown => {
                 let summary = ": no broker is known to have stopped; nothing was changed";
@@ -84,7 +85,7 @@ impl<'a> EvidenceReport<'a> {
                 page.append(failed_read::page(self.failed));
             }
             Verdict::Unhealthy if self.evidence.healthy() => {
-                page.line(text![headline, ", although all brokers run"]);
+                page.line(text![headline, ", although all brokers are running"]);
                 for problem in self.problems {
                     page.lines(
                         std::iter::once(&problem.title)
@@ -93,7 +94,7 @@ impl<'a> EvidenceReport<'a> {
                     );
                 }
                 if let Some(first) = self.problems.first() {
-                    page.labeled(Style::Label, "next:", &first.fix);
+                    page.labeled(Style::Label, "Next:", &first.fix);
                 }
             }
             Verdict::Unhealthy => {
@@ -113,8 +114,8 @@ impl<'a> EvidenceReport<'a> {
             verdict: self.verdict(),
             healthy: self.verdict() == Verdict::Healthy,
             failed_reads: self.failed,
-            nodes: evidence.nodes.iter().map(|node| ReadBroker::new(node, evidence)).collect(),
-            kept_in: self.saved_in,
+            nodes: evidence.nodes.iter().map(|node| BrokerEntry::new(node, evidence)).collect(),
+            saved_in: self.saved_in,
             helper_pods: self.readers,
             warnings: self.warnings().iter().map(Fact::in_one_line).collect(),
             message: self.conclusion().first().map(Fact::in_one_line),
@@ -123,12 +124,12 @@ impl<'a> EvidenceReport<'a> {
         }
     }
 
-    /// Such as `down · CHART · Mnesia · 3 of 3 brokers read`.
+    /// For example, `down · CHART · Mnesia · 3 of 3 brokers read`.
     fn summary(&self) -> String {
         let nodes = &self.evidence.nodes;
         let state = match &self.evidence.conclusion {
             Conclusion::Running(running) => {
-                format!("{} of {} brokers run", running.len(), nodes.len())
+                format!("{} of {} brokers running", running.len(), nodes.len())
             }
             _ => "down".to_owned(),
         };
@@ -166,16 +167,16 @@ impl<'a> EvidenceReport<'a> {
         let first_read = saved.filter_map(|node| Some(node.reading.as_ref()?.taken)).min();
         match first_read {
             Some(at) => {
-                format!("evidence (first read at {at}, saved in ConfigMap {})", self.saved_in)
+                format!("Evidence (first read at {at}, saved in ConfigMap {})", self.saved_in)
             }
-            None => "evidence".to_owned(),
+            None => "Evidence".to_owned(),
         }
     }
 
     fn brokers(&self) -> Table {
         let position = match self.evidence.conclusion {
             Conclusion::Khepri(_) => "end of log",
-            Conclusion::Mnesia(_) => "saw stop",
+            Conclusion::Mnesia(_) => "outlived",
             _ => "saw running",
         };
         let header = ["broker", "state", "store", "last change", position, "read"];
@@ -214,7 +215,7 @@ impl<'a> EvidenceReport<'a> {
 
         if !self.readers.is_empty() {
             let readers = self.readers.join(", ");
-            let text = format!("{readers}: created to read volumes, deleted again");
+            let text = format!("{readers} (created to read volumes, then deleted)");
             warnings.push(Fact::new("helper pods", text));
         }
 
@@ -222,14 +223,14 @@ impl<'a> EvidenceReport<'a> {
         for node in &self.evidence.nodes {
             let Some(why) = &node.unread else { continue };
             warnings.push(Fact::new("not read", format!("{}: {why}", node.pod)));
-            // That line already names the failed reads of this broker.
+            // That line already covers this broker's failed reads.
             failed.retain(|failed| failed.read != Read::Broker(node.pod.clone()));
         }
         for FailedRead { read, reason, .. } in failed {
             warnings.push(Fact::new("not read", format!("{read}: {reason}")));
         }
 
-        // Each hint once, in alphabetical order.
+        // Deduplicate and sort the hints.
         let hints = self.failed.iter().flat_map(|failed| &failed.hints);
         let hints: BTreeMap<String, &Text> = hints.map(|hint| (hint.to_string(), hint)).collect();
         warnings.extend(hints.into_values().map(|hint| Fact::new("fix", hint)));
@@ -237,7 +238,7 @@ impl<'a> EvidenceReport<'a> {
     }
 }
 
-/// What the volumes contain that changes or prevents the next start.
+/// Warns about anything on the volumes that would affect or prevent the next start.
 fn volume_warnings(evidence: &Evidence) -> Vec<Fact> {
     let mut warnings = Vec::new();
 
@@ -251,15 +252,16 @@ fn volume_warnings(evidence: &Evidence) -> Vec<Fact> {
         .pods_where(|node| node.reading.as_ref().is_some_and(|reading| reading.force_load))
         .join(", ");
     if !forced.is_empty() {
-        let text = format!("{forced}: the file force_load makes the next start load its own copy");
+        let text =
+            format!("{forced} will force-boot on the next start because of a `force_load` file");
         warnings.push(Fact::new("force boot", text));
     }
 
     let locked = evidence.pods_where(BrokerEvidence::has_upgrade_lock).join(", ");
     if !locked.is_empty() {
         let text = format!(
-            "{locked}: a schema upgrade was interrupted, and its lock file prevents each start; \
-             a recovery removes it"
+            "{locked} can't start because an interrupted schema upgrade left a lock file, \
+             which the recovery will remove"
         );
         warnings.push(Fact::new("lock file", text));
     }
@@ -273,20 +275,20 @@ fn volume_warnings(evidence: &Evidence) -> Vec<Fact> {
     warnings
 }
 
-/// Describes a blank volume. On Mnesia, a broker that others still list as a member must not start
-/// on such a volume.
+/// Describes a blank volume. With Mnesia, a broker must not start on one while the others still
+/// list it as a member.
 fn describe_blank_volume(pod: &str, evidence: &Evidence) -> String {
     let membership = match evidence.known_as_member_by(pod).as_deref() {
         None => String::new(),
-        Some([]) => "; no broker that was read lists it as a member".to_owned(),
+        Some([]) => "; none of the brokers that could be read list it as a member".to_owned(),
         Some([other]) => format!("; {other} still lists it as a member"),
         Some(others) => format!("; {} still list it as a member", others.join(", ")),
     };
-    format!("{pod}: its volume is empty{membership}")
+    format!("{pod} has an empty volume{membership}")
 }
 
-/// Draws the order in which the brokers stopped: in one line if they stopped group by group, or
-/// else one line per known pair.
+/// Draws the shutdown order on one line if the brokers stopped group by group, and otherwise as one
+/// line per known pair.
 fn draw_order(order: &ShutdownOrder) -> Vec<String> {
     let mut oldest_first: Vec<&str> = order.rank.iter().map(String::as_str).collect();
     oldest_first.sort_by_key(|pod| (Reverse(order.outlived_by(pod)), *pod));
@@ -306,7 +308,7 @@ fn draw_order(order: &ShutdownOrder) -> Vec<String> {
         order.before.iter().map(|(first, then)| format!("{first} ──► {then}")).collect();
     for pod in &order.rank {
         if !order.before.iter().any(|(first, then)| first == pod || then == pod) {
-            lines.push(format!("{pod} ···     when it stopped is unknown"));
+            lines.push(format!("{pod} ···     stop time unknown"));
         }
     }
     lines
@@ -321,7 +323,7 @@ fn broker_row(node: &BrokerEvidence, conclusion: &Conclusion) -> [String; 6] {
         Some(at) => at.to_string(),
         None => "-".to_owned(),
     };
-    // What decides the order: on Khepri the end of the log, on Mnesia the recorded stops.
+    // The order is determined by the end of the log on Khepri, and by the recorded stops on Mnesia.
     let position = match (reading.raft(), conclusion) {
         (Some(raft), _) => vec![format!("term {}, index {}", raft.term, raft.last_index)],
         (None, Conclusion::Mnesia(order)) => {
@@ -345,9 +347,9 @@ fn order_facts(order: &ShutdownOrder, why: String, nodes: &[BrokerEvidence]) -> 
     let newest = if order.newest.is_empty() {
         Style::Warning.text("unknown")
     } else if order.confidence == Confidence::Tie {
-        format!("{}: a tie", order.newest.join(" or ")).into()
+        format!("{} (tied)", order.newest.join(" or ")).into()
     } else {
-        format!("{}: {}", order.newest.join(", "), order.confidence.word()).into()
+        format!("{} ({})", order.newest.join(", "), order.confidence.word()).into()
     };
 
     let mut facts = vec![Fact::new("newest", newest), Fact::new("why", why)];
@@ -356,7 +358,7 @@ fn order_facts(order: &ShutdownOrder, why: String, nodes: &[BrokerEvidence]) -> 
             let time = at.map(|at| format!(" at {at}")).unwrap_or_default();
             facts.push(Fact::new(
                 "record",
-                format!("{witness} saw {stopped} stop{time}, in {place}"),
+                format!("{witness} saw {stopped} stop{time}, according to {place}"),
             ));
         }
     }
@@ -371,21 +373,19 @@ fn order_facts(order: &ShutdownOrder, why: String, nodes: &[BrokerEvidence]) -> 
 
 fn describe_start_together(order: &ShutdownOrder, nodes: &[BrokerEvidence]) -> String {
     if nodes.iter().any(|node| node.is_blank() && order.rank.contains(&node.pod)) {
-        return "not before the lost member is forgotten: it may start as a separate, empty broker"
+        return "unsafe until the lost member is forgotten, because it could start as a \
+             separate, empty broker"
             .to_owned();
     }
 
     let copy = if !order.together_is_safe() {
-        &format!(
-            "the copy of {}: queues and users declared after it stopped would be lost",
-            order.lowest
-        )
+        &format!("{}'s copy, losing any queues and users declared after it stopped", order.lowest)
     } else if order.newest.len() == 1 {
         "the newest copy"
     } else {
         "one of the newest copies"
     };
-    format!("starting all brokers together loads {copy}")
+    format!("starting all brokers together would load {copy}")
 }
 
 fn quorum_facts(quorum: &Quorum, why: String) -> Vec<Fact> {
@@ -397,9 +397,12 @@ fn quorum_facts(quorum: &Quorum, why: String) -> Vec<Fact> {
     let newest = if quorum.with_data.len() == 1 {
         format!("{first}, the only volume left")
     } else if quorum.ranked {
-        format!("{first}, whose log goes furthest")
+        format!("{first}, whose log is furthest ahead")
     } else {
-        format!("{}: their logs can be compared while they wait", quorum.with_data.join(" or "))
+        format!(
+            "{} (their logs can be compared once they're waiting to boot)",
+            quorum.with_data.join(" or ")
+        )
     };
     vec![Fact::new("newest", newest), Fact::new("why", why)]
 }

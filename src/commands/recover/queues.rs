@@ -1,5 +1,4 @@
-//! The part of `mqctl recover` for a release whose brokers all run: it repairs the queues that do
-//! not.
+//! The part of `mqctl recover` that repairs broken queues while all brokers are running.
 
 use anyhow::Result;
 
@@ -29,15 +28,16 @@ pub(crate) fn run(context: &Context, mut outage: Outage, may_empty: bool) -> Res
 
     let reply = context.tools.run(&queues::list(&release.target, &pods[0]))?;
     context.stop_if_interrupted()?;
-    let cluster = match queues::read(&reply).and_then(|cluster| cluster.require_answers_of(pods)) {
-        Ok(cluster) => cluster,
-        Err(reason) => {
-            let read = FailedRead::new(Read::Other("queues".to_owned()), reason)
-                .hint(mqctl!["doctor", release.profile.name]);
-            outage.readings.failed.push(read);
-            return Ok(print_verdict(context, &outage));
-        }
-    };
+    let cluster =
+        match queues::read(&reply).and_then(|cluster| cluster.require_responses_from(pods)) {
+            Ok(cluster) => cluster,
+            Err(reason) => {
+                let read = FailedRead::new(Read::Other("queues".to_owned()), reason)
+                    .hint(mqctl!["doctor", release.profile.name]);
+                outage.readings.failed.push(read);
+                return Ok(print_verdict(context, &outage));
+            }
+        };
 
     let timeout = context.timeout_or(release.profile.timeouts.boot);
     let health = &outage.health;
@@ -50,11 +50,11 @@ pub(crate) fn run(context: &Context, mut outage: Outage, may_empty: bool) -> Res
     }
 
     let faults = queue_faults::find(&cluster, &state.expected_pods(&release.names));
-    let mut page = Page::from("all brokers run, but need a repair");
-    let of_brokers = health.problems.iter().filter(|problem| {
+    let mut page = Page::from("All brokers are running, but repairs are needed:");
+    let broker_problems = health.problems.iter().filter(|problem| {
         problem.code != ErrorCode::NotReady && !QUEUE_CODES.contains(&problem.code)
     });
-    page.lines(of_brokers.map(|problem| format!("  {}", problem.title)));
+    page.lines(broker_problems.map(|problem| format!("  {}", problem.title)));
     for line in queue_faults::describe_vhosts(&cluster).chain(queue_faults::describe(&faults)) {
         page.line(format!("  {line}"));
     }

@@ -48,7 +48,7 @@ pub(crate) struct StatusDocument<'a> {
     recovery: Option<String>,
     rebuild_interrupted: bool,
     last_backup: &'a LastBackup,
-    /// The objects in Helm's record whose API version Kubernetes has removed.
+    /// The objects in the Helm release record that use a removed Kubernetes API version.
     outdated_record: Vec<String>,
     drift: Vec<DriftEntry<'a>>,
     queues: Option<u64>,
@@ -80,17 +80,17 @@ struct HelmRevision<'a> {
 #[serde(rename_all = "camelCase")]
 struct BrokerState<'a> {
     pod: &'a str,
-    /// The Kubernetes node of the pod.
+    /// The Kubernetes node that the pod runs on.
     node: Option<&'a str>,
     zone: Option<&'a str>,
     /// Whether the cluster and its replicated queues keep their majorities without this broker.
     safe_to_stop: Option<bool>,
-    /// What a stop would interrupt.
+    /// What stopping this broker would interrupt.
     stop_effect: Option<String>,
     state: String,
     restarts: Option<u64>,
     broker: Option<&'a BrokerStatus>,
-    /// Why the broker did not answer.
+    /// Why the broker didn't respond.
     message: Option<&'a String>,
 }
 
@@ -114,10 +114,10 @@ struct LockHolder<'a> {
     holder: &'a str,
     since: &'a str,
     /// The holder has stopped renewing the lock.
-    dead: bool,
+    expired: bool,
 }
 
-/// A script could take a partial sum for the total, so both are `None` unless every queue was
+/// A script could mistake a partial sum for the total, so both are `None` unless every queue was
 /// counted.
 #[derive(Serialize, JsonSchema)]
 struct MessageTotals {
@@ -159,7 +159,7 @@ impl StatusReport<'_> {
         let locked_by = state.lease.as_ref().map(|lease| LockHolder {
             holder: &lease.holder,
             since: &lease.acquired,
-            dead: lease.is_expired,
+            expired: lease.is_expired,
         });
         let is_complete = self.uncounted_queues() == 0;
         let messages = MessageTotals {
@@ -185,7 +185,7 @@ impl StatusReport<'_> {
             recovery: state.recovery(),
             rebuild_interrupted: state.journal.rebuild().is_some(),
             last_backup: &self.last_backup,
-            outdated_record: self.objects_of_removed_apis(),
+            outdated_record: self.objects_with_removed_apis(),
             drift: self.drift.iter().map(DriftEntry::from).collect(),
             queues: self.queues.total,
             queue_states: self.queues.states.as_ref(),

@@ -1,4 +1,4 @@
-//! The row of `status` about the last backup.
+//! The "last backup" row in `status`.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -6,8 +6,8 @@ use serde::Serialize;
 use crate::context::Context;
 use crate::kube::target::Target;
 use crate::live::state::ClusterState;
-use crate::live::state::backup::BackupNote;
-use crate::operations::definitions::backup_folder::{BackupFolder, SavedDefinitions};
+use crate::live::state::backup::BackupRecord;
+use crate::operations::definitions::backup_dir::{BackupDir, SavedDefinitions};
 use crate::profile::Profile;
 use crate::system::units::count;
 use crate::text::{Style, Text, mqctl, text};
@@ -18,19 +18,20 @@ use crate::ui::output::format_age;
 pub(super) enum LastBackup {
     WithMessages {
         #[serde(flatten)]
-        note: BackupNote,
+        note: BackupRecord,
         age_seconds: u64,
     },
-    /// The last export of the definitions on this computer, if there is one.
+    /// The latest definitions export on this machine, if any.
     Definitions(Option<SavedDefinitions>),
-    /// The folder of these exports could not be read.
+    /// The export directory could not be read.
     Unknown { message: String },
 }
 
 impl LastBackup {
     pub(super) fn of(context: &Context, target: &Target, state: &ClusterState) -> Self {
-        let Some(note) = state.journal.last_backup.as_ref().map(BackupNote::without_lineage) else {
-            return match BackupFolder::of(context, target).and_then(|folder| folder.last()) {
+        let Some(note) = state.journal.last_backup.as_ref().map(BackupRecord::without_lineage)
+        else {
+            return match BackupDir::of(context, target).and_then(|dir| dir.last()) {
                 Ok(backup) => Self::Definitions(backup),
                 Err(error) => Self::Unknown { message: error.to_string() },
             };
@@ -47,14 +48,14 @@ impl LastBackup {
                     .into()
             }
             Self::Definitions(Some(backup)) => {
-                text![format_age(backup.age_seconds), " ago (definitions, no messages)"]
+                text![format_age(backup.age_seconds), " ago (definitions only)"]
             }
             Self::Definitions(None) => {
                 let mut create = mqctl!["backup", "create", profile.name];
                 if profile.backup.repository.is_none() {
                     create = create.args(["--repository", "backups"]);
                 }
-                text!["none: ", create]
+                text!["none; run ", create]
             }
             Self::Unknown { message } => {
                 text![Style::Warning.text("unknown"), format!(": {message}")]

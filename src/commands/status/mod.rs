@@ -23,24 +23,25 @@ pub(crate) mod last_backup;
 mod page;
 pub(crate) mod report;
 
-/// Show the state of a release on one page
+/// Show the state of a release at a glance
 ///
-/// Asks Helm, Kubernetes and every broker, and compares the release with the profile. Each queue
-/// counts for the broker that has its leader. The page also says where each broker runs, and whether
-/// it is safe to stop right now.
+/// Queries Helm, Kubernetes and every broker, and compares the release with its profile. Also shows
+/// where each broker is running and whether it's safe to stop right now. Queues are counted on the
+/// broker that hosts their leader.
 ///
-/// Exit code 0 means healthy, 1 unhealthy, stopped or not installed, and 69 unknown because not
-/// everything could be read. Differences from the profile do not change the exit code.
+/// Exits with 0 if the release is healthy, 4 if it's unhealthy, stopped or not installed, and 69 if
+/// its health is unknown because something couldn't be read. Drift from the profile doesn't affect
+/// the exit code.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  mqctl status prodmq                           show the page
+  mqctl status prodmq                           show an overview
   mqctl status prodmq -o json | jq .verdict     print the verdict only")]
 pub struct StatusArgs {
-    /// Name of a profile, or of a release in the cluster
+    /// Profile or release name
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Keep the page up to date until Ctrl-C
+    /// Keep refreshing until you press Ctrl-C
     #[arg(short, long)]
     pub watch: bool,
 }
@@ -62,7 +63,7 @@ pub(crate) fn run(args: &StatusArgs, context: &Context) -> Result<ExitCode> {
 
     let report = fetch(&release)?;
     frame(context, &report).print();
-    Ok(report.verdict.outcome(ExitCode::Failed))
+    Ok(report.verdict.outcome(ExitCode::ErrorsFound))
 }
 
 fn fetch_report<'a>(
@@ -73,17 +74,17 @@ fn fetch_report<'a>(
     let definitions = DefinitionsFile::readable(&release.profile);
     let status = drift::status_query(&release.profile, definitions.as_ref());
 
-    // A person sees the page without the brokers while these are slow.
+    // If brokers are slow to respond, show an interactive user what we have so far.
     let show_interim: ShowInterim<'_> = &|so_far, awaited| {
         let mut page = StatusReport::new(context, so_far, secrets, None).ok()?.page();
-        page.line(format!("still waiting for {}", awaited.join(", ")));
+        page.line(format!("Still waiting for {}", awaited.join(", ")));
         InterimPage::show(&page)
     };
-    let is_for_person =
+    let is_interactive =
         Stream::Stdout.is_screen() && !context.json() && context.globals.verbose == 0;
 
     let checkup =
-        checkup::fetch(context, release, secrets, status, is_for_person.then_some(show_interim))
+        checkup::fetch(context, release, secrets, status, is_interactive.then_some(show_interim))
             .map_err(|error| unknown(context, &release.target, error))?;
     StatusReport::new(context, checkup, secrets, definitions)
 }
@@ -92,14 +93,14 @@ fn frame(context: &Context, report: &StatusReport<'_>) -> Frame {
     if context.json() { Frame::Json(report.document().into()) } else { Frame::Page(report.page()) }
 }
 
-/// Adds a command to an error that names none. An error with a code names `mqctl explain`.
+/// Suggests a command if the error doesn't already. Errors with a code point to `mqctl explain`.
 fn with_next_command(mut error: anyhow::Error, release: &Release) -> anyhow::Error {
     if let Some(failure) = error.downcast_mut::<Failure>()
         && failure.code.is_none()
         && !failure.hints.iter().any(Text::has_mqctl_command)
     {
         let verbose = mqctl!["status", release.profile.name, "-v"];
-        failure.hints.push(verbose.comment("shows each read"));
+        failure.hints.push(verbose.comment("shows every call"));
     }
     error
 }

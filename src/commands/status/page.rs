@@ -20,8 +20,8 @@ use crate::ui::page::{Page, Table};
 
 /// The indentation of everything below the first line.
 const INDENT: usize = 2;
-/// A longer error would widen the column for all rows. `-o json` and `doctor` show the whole text.
-const WIDEST_POD_STATE: usize = 70;
+/// A longer error would widen the column for every row. `-o json` and `doctor` show it in full.
+const MAX_POD_STATE_WIDTH: usize = 70;
 
 /// A heading and its text. The heading is empty if the text continues the fact above.
 type Fact = [Text; 2];
@@ -36,7 +36,7 @@ impl StatusReport<'_> {
         let mut body = Page::new();
 
         if let Some(chart) = self.state.foreign_chart(&self.release.profile) {
-            body.line(format!("the release has chart `{chart}`, which is not the profile's"));
+            body.line(format!("The release uses chart `{chart}`, which doesn't match the profile"));
             body.hint(profile_hint(chart));
         }
 
@@ -57,10 +57,10 @@ impl StatusReport<'_> {
         }
         body.append(failed_read::page(&self.failed));
 
-        // The page of a stopped or deleted release names its next command already.
+        // For a stopped or deleted release, the page already suggests a command.
         let has_next_command = matches!(phase, Phase::Stopped | Phase::NotInstalled);
         if self.verdict != Verdict::Healthy && !has_next_command {
-            body.labeled(Style::Label, "next:", mqctl!["doctor", self.release.profile.name]);
+            body.labeled(Style::Label, "Next:", mqctl!["doctor", self.release.profile.name]);
         }
 
         let mut page = Page::from(self.headline());
@@ -76,11 +76,11 @@ impl StatusReport<'_> {
         text![self.release.target.headline(), "     ", verdict, "     ", self.about()]
     }
 
-    /// Describes chart, version and revision.
+    /// Describes the chart, version and revision.
     fn about(&self) -> String {
         let profile = &self.release.profile;
 
-        // An interrupted upgrade leaves two versions.
+        // An interrupted upgrade leaves two versions running.
         let versions: BTreeSet<&str> =
             self.running().filter_map(|broker| broker.version.as_deref()).collect();
         let version = if versions.is_empty() {
@@ -89,7 +89,7 @@ impl StatusReport<'_> {
             Vec::from_iter(versions).join(" and ")
         };
 
-        // If one broker uses Mnesia, the cluster does.
+        // If any broker still uses Mnesia, so does the cluster.
         let store = match self.running().max_by_key(|broker| broker.khepri != Some(true)) {
             Some(broker) => format!(" ({})", broker.store()),
             None => String::new(),
@@ -103,7 +103,7 @@ impl StatusReport<'_> {
         format!("{} · RabbitMQ {version}{store} · {revision}", profile.chart_title())
     }
 
-    /// Lists what a deleted release has left, and suggests the next command.
+    /// Lists what a deleted release left behind, and suggests the next command.
     fn leftovers(&self) -> Page {
         let names = &self.release.names;
         let mut page = Page::new();
@@ -111,16 +111,16 @@ impl StatusReport<'_> {
         let claims: Vec<&str> =
             self.state.claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
         if !claims.is_empty() {
-            page.line(format!("kept volumes: {}", claims.join(", ")));
+            page.line(format!("Retained volumes: {}", claims.join(", ")));
         }
         if self.state.secret.is_some() {
-            page.line(format!("kept Secret: {}", names.secret));
+            page.line(format!("Retained Secret: {}", names.secret));
         }
         if self.external_service().is_some() {
-            page.line(format!("kept Service: {}", names.external_service));
+            page.line(format!("Retained Service: {}", names.external_service));
         }
         if let Some(holder) = self.lease_holder() {
-            page.line(format!("locked: {holder}"));
+            page.line(format!("Locked {holder}"));
         }
 
         let install = mqctl!["install", self.release.profile.name];
@@ -128,10 +128,15 @@ impl StatusReport<'_> {
         if let Some(unfinished) = self.state.unfinished(&self.release.profile) {
             page.line(unfinished.text());
         } else if is_deployed && !self.state.pods.is_empty() {
-            page.line(text!["the pods run without their StatefulSet: ", install]);
+            page.line("The pods are running without their StatefulSet");
+            page.labeled(Style::Label, "Next:", install);
         } else {
-            page.lines(self.correction.iter().map(|correction| text!["correct it: ", correction]));
-            page.line(text!["install it: ", install]);
+            page.lines(
+                self.correction
+                    .iter()
+                    .map(|correction| text!["To correct the profile: ", correction]),
+            );
+            page.line(text!["To install it: ", install]);
         }
         page
     }
@@ -145,6 +150,8 @@ impl StatusReport<'_> {
         for (name, answer) in self.release.names.pods.iter().zip(&self.answers) {
             let state = match self.pod_state(name) {
                 PodState::Missing if is_scaled_to_zero => "stopped".to_owned(),
+                // The usual prefix would push the image name out of the column.
+                PodState::ImagePullFailed(message) => shortened(&message),
                 state => shortened(&state.to_string()),
             };
 
@@ -157,7 +164,8 @@ impl StatusReport<'_> {
         Table::new(rows)
     }
 
-    /// Where the brokers run, and whether their nodes can be drained. `None` if no pod has a node.
+    /// Where the brokers are running, and whether their nodes can be drained. `None` if no pod is
+    /// scheduled.
     fn placement(&self) -> Option<Table> {
         let pods = &self.release.names.pods;
         let mut rows = vec![["broker", "node", "zone", "safe to stop"].map(str::to_owned)];
@@ -208,13 +216,12 @@ impl StatusReport<'_> {
         }
         facts.extend(self.drift_facts());
         if let Some(unusable) = self.records.unusable.first() {
-            let object = &self.objects_of_removed_apis()[0];
-            let problem =
-                format!("Helm cannot use it, because this cluster does not serve {object}");
+            let object = &self.objects_with_removed_apis()[0];
+            let problem = format!("Helm can't use it because this cluster doesn't serve {object}");
             facts.push(fact("record", text![problem, ": ", unusable.fix(&self.release.target)]));
         }
 
-        // The table of brokers shows which of them are not ready.
+        // The broker table already shows which ones aren't ready.
         for problem in self.problems.iter().filter(|problem| problem.code != ErrorCode::NotReady) {
             facts.push(fact(Style::Bad.text("problem"), &problem.title));
         }
@@ -232,7 +239,7 @@ impl StatusReport<'_> {
         let Some(scaled) = &self.scaled_to_zero else { return Vec::new() };
         vec![
             fact("brokers", scaled.to_string()),
-            fact("start them", self.state.start_command(profile)),
+            fact("to start", self.state.start_command(profile)),
         ]
     }
 
@@ -245,13 +252,13 @@ impl StatusReport<'_> {
         if let Some(service) = self.external_service() {
             facts.push(fact("exposed", external_service::describe(service, &self.state.nodes)));
         } else if profile.expose.is_some() {
-            facts.push(fact("exposed", text!["not yet: ", mqctl!["expose", profile.name]]));
+            facts.push(fact("exposed", text!["not yet; run ", mqctl!["expose", profile.name]]));
         }
 
         for service in &self.state.open_services {
             let address = external_service::describe(service, &self.state.nodes);
             let name = &service.metadata.name;
-            facts.push(fact("exposed", format!("{address}, by the chart's Service {name}")));
+            facts.push(fact("exposed", format!("{address}, through the chart's Service {name}")));
         }
         facts
     }
@@ -259,7 +266,7 @@ impl StatusReport<'_> {
     fn drift_facts(&self) -> Vec<Fact> {
         let mut facts = Vec::new();
         for difference in &self.drift {
-            // A missing Service for external clients has its own row.
+            // A missing external Service gets its own row.
             if difference.kind == DriftKind::Exposure && self.external_service().is_none() {
                 continue;
             }
@@ -276,7 +283,7 @@ impl StatusReport<'_> {
 
         Some(match self.uncounted_queues() {
             0 => counted,
-            queues => format!("at least {counted}   (not counted: {})", count(queues, "queue")),
+            queues => format!("at least {counted}   ({} not counted)", count(queues, "queue")),
         })
     }
 
@@ -292,28 +299,30 @@ impl StatusReport<'_> {
                 let user = one_line(&profile.credentials.username);
                 Text::from(match agree {
                     Some(true) => {
-                        format!("`{user}` logs in with the password that the pods are given")
+                        format!("`{user}` can log in with the password from the pod configuration")
                     }
-                    Some(false) => "the brokers have others than the pods are given".to_owned(),
+                    Some(false) => {
+                        "the brokers' credentials don't match the pod configuration".to_owned()
+                    }
                     None => "no login was tested".to_owned(),
                 })
             }
             (Some(false), _) => {
-                text!["they differ: ", mqctl!["credentials", "show", profile.name]]
+                text!["mismatch; run ", mqctl!["credentials", "show", profile.name]]
             }
             (_, Some(backends)) => rabbitmq::not_tested(&backends).into(),
             (Some(true), None) if self.running().next().is_none() => {
-                "profile and Secret agree; no broker answered".into()
+                "profile and Secret match; no broker responded".into()
             }
-            (Some(true), None) => "profile, Secret and broker agree".into(),
-            (None, None) => "not compared: no broker answered".into(),
+            (Some(true), None) => "profile, Secret and brokers match".into(),
+            (None, None) => "not compared because no broker responded".into(),
         }
     }
 
     fn lease_holder(&self) -> Option<String> {
         let lease = self.state.lease.as_ref()?;
         Some(if lease.is_expired {
-            format!("by {lease}; this process has ended, so the next command continues")
+            format!("by {lease}; the lock has expired, so the next command will take it over")
         } else {
             format!("by {lease}")
         })
@@ -337,8 +346,8 @@ fn or_dash(value: Option<String>) -> String {
 
 fn shortened(text: &str) -> String {
     let line = text.lines().next().unwrap_or_default();
-    if line.chars().count() <= WIDEST_POD_STATE && line == text {
+    if line.chars().count() <= MAX_POD_STATE_WIDTH && line == text {
         return line.to_owned();
     }
-    line.chars().take(WIDEST_POD_STATE - 1).chain(['…']).collect()
+    line.chars().take(MAX_POD_STATE_WIDTH - 1).chain(['…']).collect()
 }

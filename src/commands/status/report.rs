@@ -1,4 +1,4 @@
-//! What `status` has read, and the conclusions that its page and its JSON share.
+//! The data and conclusions shared by the text and JSON output of `status`.
 
 use std::collections::BTreeMap;
 
@@ -35,10 +35,10 @@ pub(crate) struct StatusReport<'a> {
     pub(super) release: Release,
     pub(super) state: ClusterState,
     pub(super) records: HelmRecords,
-    /// In the order of the pods' names.
+    /// In the same order as the pod names.
     pub(super) answers: Vec<Result<BrokerStatus, String>>,
     pub(super) queues: Queues,
-    /// The Kubernetes nodes of the brokers, if the user may read them.
+    /// The nodes that host the brokers, if the user is allowed to read them.
     nodes: BTreeMap<String, Node>,
     pub(super) secrets: &'a SecretStore,
     /// What keeps the release from being healthy.
@@ -47,9 +47,8 @@ pub(crate) struct StatusReport<'a> {
     pub(super) drift: Vec<Difference>,
     /// Who stopped the cluster by scaling it to zero.
     pub(super) scaled_to_zero: Option<ScaledToZero>,
-    /// Reads without a usable answer.
     pub(super) failed: Vec<FailedRead>,
-    /// The change of the profile that leads to a release which exists, if this one does not.
+    /// If the release doesn't exist, a profile change that would point to one that does.
     pub(super) correction: Option<Text>,
     pub(super) last_backup: LastBackup,
 }
@@ -60,23 +59,23 @@ pub(crate) struct StatusReport<'a> {
 #[serde(rename_all = "lowercase")]
 pub(super) enum Phase {
     Running,
-    /// Some brokers serve clients, or all do but something is wrong.
+    /// Only some brokers are serving clients, or all are but something is wrong.
     Degraded,
     Starting,
     /// Scaled to zero on purpose.
     Stopped,
     Down,
-    #[serde(rename = "not installed")]
+    #[serde(rename = "notInstalled")]
     #[strum(serialize = "not installed")]
     NotInstalled,
-    /// Another chart has installed the release, and its objects have other names.
-    #[serde(rename = "other chart")]
+    /// The release was installed from a different chart, so its objects have different names.
+    #[serde(rename = "otherChart")]
     #[strum(serialize = "other chart")]
     OtherChart,
 }
 
 impl<'a> StatusReport<'a> {
-    /// Adds what only the page of `status` shows.
+    /// Extends a checkup with the details that only `status` shows.
     pub(super) fn new(
         context: &Context,
         checkup: Checkup,
@@ -87,7 +86,7 @@ impl<'a> StatusReport<'a> {
             checkup;
         let Release { target, names, .. } = &release;
 
-        // Only a release that is not running needs further reads.
+        // These only make extra calls if the release isn't running.
         let scaled_to_zero = fetch_scaled_to_zero(context, &release, &state)?;
         fetch_boot_phases(context, &state.reachable(target), &mut state.pods)?;
         let correction =
@@ -114,7 +113,7 @@ impl<'a> StatusReport<'a> {
         })
     }
 
-    /// The sum of the running brokers. `None` unless each of them has reported its part.
+    /// The total across running brokers. `None` unless all of them reported their activity.
     pub(super) fn activity(&self) -> Option<Activity> {
         let parts: Option<Vec<Activity>> = self.running().map(|broker| broker.activity).collect();
         parts?.into_iter().reduce(|sum, part| Activity {
@@ -125,7 +124,7 @@ impl<'a> StatusReport<'a> {
     }
 
     pub(super) fn phase(&self) -> Phase {
-        // An operation may have deleted the StatefulSet for a while, and left the brokers running.
+        // An operation may have temporarily deleted the StatefulSet and left the brokers running.
         let is_interrupted = self.state.unfinished(&self.release.profile).is_some();
         if self.state.stateful_set.is_none() && !(is_interrupted && self.running().next().is_some())
         {
@@ -146,7 +145,7 @@ impl<'a> StatusReport<'a> {
         }
     }
 
-    /// The answers of the brokers that have booted.
+    /// The responses from brokers that have finished booting.
     pub(super) fn running(&self) -> impl Iterator<Item = &BrokerStatus> {
         self.answers.iter().flatten().filter(|broker| broker.running == Some(true))
     }
@@ -179,14 +178,14 @@ impl<'a> StatusReport<'a> {
         (!agreements.is_empty()).then(|| !agreements.contains(&false))
     }
 
-    /// Adds up a number of all running brokers. `None` if no broker reported it, which does not
-    /// mean zero.
+    /// Sums a metric across running brokers. `None` if no broker reported it, which isn't the same
+    /// as zero.
     pub(super) fn sum(&self, number: fn(&BrokerStatus) -> Option<u64>) -> Option<u64> {
         self.running().filter_map(number).reduce(|sum, number| sum + number)
     }
 
-    /// How many queues have not reported their messages: their leader is changing, or their broker
-    /// is down.
+    /// How many queues didn't report a message count, because their leader is changing or their
+    /// broker is down.
     pub(super) fn uncounted_queues(&self) -> u64 {
         let countable = self.running().filter_map(|broker| broker.countable).max().unwrap_or(0);
         let counted = self.sum(|broker| broker.counted).unwrap_or(countable);
@@ -199,12 +198,12 @@ impl<'a> StatusReport<'a> {
     }
 
     /// The objects in Helm's release records whose API the cluster does not serve.
-    pub(super) fn objects_of_removed_apis(&self) -> Vec<String> {
+    pub(super) fn objects_with_removed_apis(&self) -> Vec<String> {
         self.records
             .unusable
             .iter()
             .flat_map(|record| &record.removed)
-            .map(|removed| format!("{} of {}", removed.object, removed.api))
+            .map(|removed| format!("{} in {}", removed.object, removed.api))
             .collect()
     }
 
@@ -226,11 +225,11 @@ impl<'a> StatusReport<'a> {
         let report = reports.next().filter(|_| reports.next().is_none());
         let uses_khepri = self.running().any(|broker| broker.khepri == Some(true));
 
-        // A broker that waits in its preStop hook still counts for every majority.
+        // A broker waiting in its preStop hook still counts toward every majority.
         let mut others = self.state.pods.iter().filter(|other| other.name != pod);
         let stopping = others.find(|other| other.state == PodState::Terminating);
         match (StopSafety::of(pod, report, uses_khepri), stopping) {
-            (StopSafety::Safe(_), Some(other)) => StopSafety::AnotherStops(other.name.clone()),
+            (StopSafety::Safe(_), Some(other)) => StopSafety::AnotherIsStopping(other.name.clone()),
             (safety, _) => safety,
         }
     }
@@ -239,14 +238,14 @@ impl<'a> StatusReport<'a> {
         self.pod(name).map_or(PodState::Missing, |pod| pod.state.clone())
     }
 
-    /// The command that gives queues their missing members.
+    /// The command that restores missing queue members.
     pub(super) fn add_members_command(&self) -> Command {
         mqctl!["recover", self.release.profile.name]
     }
 }
 
-/// Fetches who scaled the release to zero. An operation that is half done has its own line on the
-/// page.
+/// Finds out who scaled the release to zero. Unfinished operations are skipped, since they get
+/// their own row.
 fn fetch_scaled_to_zero(
     context: &Context,
     release: &Release,
@@ -263,7 +262,7 @@ fn fetch_scaled_to_zero(
         .and_then(|set| ScaledToZero::read(set, state.journal.stop.as_ref())))
 }
 
-/// Reads from the logs how far the booting brokers have come. Without the logs, their phase is
+/// Reads each booting broker's progress from its log. If the logs are unavailable, the phase is
 /// `starting`.
 fn fetch_boot_phases(context: &Context, target: &Target, pods: &mut [BrokerPod]) -> Result<()> {
     if !pods.iter().any(|pod| matches!(pod.state, PodState::Booting(_))) {

@@ -1,19 +1,19 @@
-# Messages of kubectl, Helm, the API server, the scheduler, registries and the kubelet.
+# Messages from kubectl, Helm, the API server, the scheduler, registries and the kubelet.
 # `KnownMessage` in mod.rs describes the fields. The first message that matches a line is used.
 
-- cause: the API server does not answer
+- cause: the API server is not responding
   code: UNREACHABLE
   origin: pasted
   patterns:
     - Unable to connect to the server
     - '[Kk]ubernetes cluster unreachable'
     - was refused - did you specify
-  fix: check the network and the kubeconfig
+  fix: check your network connection and kubeconfig
   risk: none
   source: Kubernetes documentation, Troubleshooting kubectl
   example: 'Unable to connect to the server: dial tcp 10.0.0.1:6443: i/o timeout'
 
-- cause: the kubeconfig has no context of this name
+- cause: the context is not in your kubeconfig
   code: CONTEXT
   origin: pasted
   patterns:
@@ -24,22 +24,22 @@
   source: client-go, `tools/clientcmd`
   example: 'error: context "prod" does not exist'
 
-- cause: you lack a permission in the cluster
+- cause: you're missing a Kubernetes permission
   code: RIGHTS
   origin: pasted
   patterns:
     - 'is forbidden: User .*cannot'
-  fix: ask an administrator for the permission that the message names
+  fix: ask an administrator for the permission in the error message
   risk: none
   source: Kubernetes documentation, Authorization
   example: 'pods is forbidden: User "ann" cannot list resource "pods" in API group ""'
 
-- cause: the chart's Role grants a permission that you lack yourself
+- cause: the chart's Role grants a permission that you don't have yourself
   code: RIGHTS
   origin: pasted
   patterns:
     - is attempting to grant RBAC permissions not currently held
-  fix: ask an administrator for the permissions that the message lists
+  fix: ask an administrator for the permissions in the error message
   risk: none
   source: operate-first/support issue 266
   example: 'roles.rbac.authorization.k8s.io "q-endpoint-reader" is forbidden: user "ann" (groups=["system:authenticated"]) is attempting to grant RBAC permissions not currently held'
@@ -50,43 +50,43 @@
   patterns:
     - because it is being terminated
   fix: wait until it is gone, or use another namespace
-  risk: the deletion includes the volume claims
+  risk: its volume claims will be deleted too
   source: Kubernetes, the admission plugin `NamespaceLifecycle`
   example: unable to create new content in namespace shop because it is being terminated
 
-- cause: a quota rejects an object
+- cause: a resource quota rejected an object
   code: ADMISSION
   origin: pasted
   patterns:
     - exceeded quota
     - failed quota
-  fix: request less, or ask for a larger quota
+  fix: lower the resource requests, or ask for a larger quota
   risk: none
   source: Kubernetes documentation, Resource Quotas
   example: 'pods "q-0" is forbidden: exceeded quota: small, requested: limits.cpu=2'
 
-- cause: no security context constraint of OpenShift allows the pod
+- cause: no OpenShift security context constraint allows the pod
   code: ADMISSION
   origin: pasted
   patterns:
     - unable to validate against any security context constraint
-  fix: remove the fields that the message names, usually `runAsUser` and `fsGroup`
+  fix: remove the fields listed in the error, usually `runAsUser` and `fsGroup`
   risk: none
   source: rabbitmq/cluster-operator issues 1135, 1692
   example: 'pods "q-0" is forbidden: unable to validate against any security context constraint: [provider "anyuid": Forbidden: not usable by user or serviceaccount]'
 
-- cause: a policy rejects an object
+- cause: a policy rejected an object
   code: ADMISSION
   origin: pasted
   patterns:
     - violates PodSecurity
     - admission webhook.*denied
-  fix: change the field that the message names
+  fix: change the field mentioned in the error
   risk: none
   source: Kubernetes documentation, Pod Security Admission
   example: 'pods "q-0" is forbidden: violates PodSecurity "restricted:latest": runAsUser=0'
 
-- cause: another Helm process works on the release, or was interrupted
+- cause: another Helm operation is in progress or was interrupted
   code: HELM-PENDING
   origin: pasted
   patterns:
@@ -97,7 +97,7 @@
   source: helm/helm issues 4558, 7476
   example: 'Error: UPGRADE FAILED: another operation (install/upgrade/rollback) is in progress'
 
-- cause: the chart does not find the existing password or Erlang cookie
+- cause: the chart cannot find the existing password or Erlang cookie
   code: HELM-PASSWORDS
   origin: pasted
   patterns:
@@ -117,17 +117,17 @@
   source: Helm documentation, Deprecated Kubernetes APIs
   example: 'Error: UPGRADE FAILED: current release manifest contains removed kubernetes api(s) for this kubernetes version'
 
-- cause: an object of the chart exists, but does not belong to the release
+- cause: one of the chart's objects already exists but doesn't belong to the release
   code: OWNERSHIP
   origin: pasted
   patterns:
     - invalid ownership metadata
   run: mqctl plan {name}
-  risk: none; but a deleted Secret takes the Erlang cookie with it
+  risk: none; but deleting a Secret also deletes the Erlang cookie in it
   source: helm/charts issue 8510
   example: 'Service "q" exists and cannot be imported into the current release: invalid ownership metadata'
 
-- cause: the change affects an immutable field of the StatefulSet
+- cause: the change affects an immutable StatefulSet field
   code: IMMUTABLE
   origin: pasted
   patterns:
@@ -137,12 +137,12 @@
   source: helm/charts issues 6885, 7070
   example: 'spec: Forbidden: updates to statefulset spec for fields other than ''replicas'' and ''template'' are forbidden'
 
-- cause: the chart refuses images that are not Bitnami's
+- cause: the chart rejects non-Bitnami images
   code: IMG
   origin: pasted
   patterns:
     - Original containers have been substituted
-  fix: set the value `global.security.allowInsecureImages` to true
+  fix: set `global.security.allowInsecureImages` to true in the chart values
   risk: none
   source: bitnami/charts issue 30850
   example: 'ERROR: Original containers have been substituted for unrecognized ones.'
@@ -157,7 +157,7 @@
   source: rabbitmq/cluster-operator issues 18, 512
   example: Cannot evict pod as it would violate the pod's disruption budget.
 
-- cause: the cluster has no StorageClass of this name
+- cause: the StorageClass does not exist
   code: STORAGE-CLASS
   origin: pasted
   patterns:
@@ -167,7 +167,7 @@
   source: Kubernetes documentation, Storage Classes
   example: storageclass.storage.k8s.io "fast" not found
 
-- cause: a claim gets no volume
+- cause: no volume is available for a claim
   code: PVC-PENDING
   origin: pasted
   patterns:
@@ -179,23 +179,23 @@
   source: bitnami/charts issues 2306, 4827
   example: no persistent volumes available for this claim and no storage class is set
 
-- cause: a claim waits for the provisioner {key}
+- cause: a volume claim is waiting for the provisioner {key}
   code: PVC-PENDING
   origin: pasted
   patterns:
     - 'for a volume to be created,? either by (the )?external provisioner \\?["''](?<key>[\w./-]+)'
-  fix: if the claim stays pending, check that {key} is installed and runs
+  fix: if the claim stays pending, check that {key} is installed and running
   risk: none
   source: Kubernetes, the event `ExternalProvisioning`
   example: Waiting for a volume to be created either by the external provisioner 'ebs.csi.aws.com' or manually by the system administrator.
 
-- cause: an admission webhook does not answer
+- cause: an admission webhook is not responding
   code: ADMISSION
   origin: admission
   patterns:
     - failed calling webhook "(?<key>[^"]+)"
   run: kubectl get validatingwebhookconfigurations,mutatingwebhookconfigurations
-  remark: names the Service behind {key}, which does not answer
+  remark: helps you find the unresponsive Service behind {key}
   risk: none
   source: Kubernetes, `k8s.io/apiserver/pkg/util/webhook`
   example: 'Internal error occurred: failed calling webhook "policy.example.com": connect: connection refused'
@@ -205,7 +205,7 @@
   origin: admission
   patterns:
     - serviceaccount "[^"]+" not found
-  fix: apply the release again
+  fix: reapply the release
   computed: reapply
   risk: none
   source: Kubernetes, `plugin/pkg/admission/serviceaccount`
@@ -216,7 +216,7 @@
   origin: scheduler
   patterns:
     - Insufficient (?<resource>cpu|memory|ephemeral-storage)
-  fix: request less, or add a node
+  fix: lower the resource requests, or add a node
   computed: smaller-request
   risk: none
   source: Kubernetes, `pkg/scheduler/framework/plugins`
@@ -231,18 +231,18 @@
     - PersistentVolume's node affinity
   fix: make room on a node that can reach it
   computed: node-of-volume
-  risk: none; but deleting the claim loses the data of this broker
+  risk: none; but deleting the claim loses this broker's data
   source: Kubernetes, `pkg/scheduler/framework/plugins`
   example: '0/3 nodes are available: 3 node(s) didn''t match PersistentVolume''s node affinity.'
 
-- cause: no free volume fits the pod's claim
+- cause: no available volume matches the pod's claim
   code: UNSCHEDULABLE
   origin: scheduler
   patterns:
     - didn't find available persistent volumes to bind
-  fix: create a PersistentVolume that fits the claim, on a node that can run the pod
+  fix: create a matching PersistentVolume on a node that can run the pod
   risk: none
-  source: Kubernetes, the volume binding of the scheduler
+  source: Kubernetes, the scheduler's volume binding
   example: '0/3 nodes are available: 3 node(s) didn''t find available persistent volumes to bind.'
 
 - cause: the nodes are cordoned
@@ -257,25 +257,25 @@
   source: Kubernetes, `pkg/scheduler/framework/plugins`
   example: '0/3 nodes are available: 3 node(s) were unschedulable.'
 
-- cause: a node has the condition {taint}
+- cause: a node has the {taint} condition
   code: UNSCHEDULABLE
   origin: scheduler
   patterns:
     - taint\S* \{node\.kubernetes\.io/(?<taint>not-ready|unreachable|(disk|memory|pid)-pressure|network-unavailable)
   run: kubectl describe nodes
-  remark: shows the node with the condition {taint}
+  remark: shows which node has the {taint} condition
   risk: none
   source: Kubernetes, `pkg/scheduler/framework/plugins`, until kubernetes/kubernetes pull request 134740
   example: '0/3 nodes are available: 3 node(s) had untolerated taint {node.kubernetes.io/disk-pressure: }.'
 
-- cause: each broker demands a node of its own
+- cause: each broker requires its own node
   code: UNSCHEDULABLE
   origin: scheduler
   patterns:
     - anti-affinity
-  fix: add a node, or allow two brokers on one
+  fix: add a node, or let brokers share one
   computed: any-node
-  risk: two brokers on one node fail together
+  risk: brokers on the same node fail together
   source: Kubernetes, `pkg/scheduler/framework/plugins`
   example: '0/3 nodes are available: 3 node(s) didn''t match pod anti-affinity rules.'
 
@@ -286,24 +286,24 @@
     - topology spread constraints
   fix: add a node to the missing zone, or stop spreading the brokers
   computed: any-zone
-  risk: brokers in one zone fail together
+  risk: brokers in the same zone fail together
   source: Kubernetes, `pkg/scheduler/framework/plugins`
   example: '0/3 nodes are available: 3 node(s) didn''t match pod topology spread constraints.'
 
-- cause: no node has the labels that the pod demands
+- cause: no node has the labels that the pod requires
   code: UNSCHEDULABLE
   origin: scheduler
   patterns:
     - node selector
     - node affinity
   run: kubectl get pod {pod} --output jsonpath={.spec.nodeSelector}{.spec.affinity.nodeAffinity}
-  remark: shows the labels that a node needs
+  remark: shows the required node labels
   computed: label-node
   risk: none
   source: Kubernetes, `pkg/scheduler/framework/plugins`
   example: '0/3 nodes are available: 3 node(s) didn''t match Pod''s node affinity/selector.'
 
-- cause: the nodes have reached a limit of pods, volumes or ports
+- cause: the nodes have reached their pod, volume or port limit
   code: UNSCHEDULABLE
   origin: scheduler
   patterns:
@@ -336,7 +336,7 @@
   source: Kubernetes, `pkg/scheduler/framework/plugins`
   example: '0/3 nodes are available: persistentvolumeclaim "data-q-0" not found.'
 
-- cause: the scheduler finds no node for the pod
+- cause: the pod cannot be scheduled on any node
   code: UNSCHEDULABLE
   origin: scheduler
   patterns:
@@ -346,37 +346,37 @@
   source: Kubernetes, `pkg/scheduler/framework/types.go`
   example: '0/3 nodes are available: 3 node(s) had untolerated taint(s).'
 
-- cause: the storage has no room for the volume
+- cause: the storage backend has no room for the volume
   code: PVC-PENDING
   origin: claim
   patterns:
     - '(?i:resourceexhausted|not enough|insufficient|no space|quota|capacity)'
-  fix: free space in the storage behind the StorageClass, or delete the pending claim and take a smaller `storage.size`
+  fix: free up space in the storage backend, or delete the pending claim and use a smaller `storage.size`
   computed: edit
   risk: none
   source: kubernetes-csi/external-provisioner pull request 675; kadalu/kadalu issue 1066
   example: 'failed to provision volume with StorageClass "fast": rpc error: code = ResourceExhausted'
 
-- cause: the registry limits the number of pulls
+- cause: the registry is rate-limiting image pulls
   code: IMG
   origin: registry
   patterns:
     - toomanyrequests
     - '429 Too Many Requests'
     - rate limit
-  fix: use a registry of your own for the image, or add a pull Secret
+  fix: host the image in your own registry, or add a pull Secret
   computed: edit
   risk: none
   source: containerd, `remotes/docker`; Kubernetes documentation, Images
   example: 'Failed to pull image "rabbitmq:4": 429 Too Many Requests'
 
-- cause: the image does not exist for the architecture of the node
+- cause: the image is not available for the node's architecture
   code: IMG
   origin: registry
   patterns:
     - no match for platform
     - no matching manifest
-  fix: use an `image` for the architecture of the nodes
+  fix: use an `image` built for the nodes' architecture
   computed: edit
   risk: none
   source: containerd, `core/images`
@@ -388,7 +388,7 @@
   patterns:
     - x509
     - certificate
-  fix: add the registry's certificate authority to the container runtime of each node
+  fix: add the registry's CA certificate to the container runtime on each node
   risk: none
   source: Go, `crypto/x509`, in the container runtime
   example: 'Failed to pull image "rabbitmq:4": x509: certificate signed by unknown authority'
@@ -399,19 +399,19 @@
   patterns:
     - no such host|i/o timeout|deadline exceeded|TLS handshake timeout
     - connection refused|no route to host|connection reset
-  fix: take the image from a registry that the nodes can reach
+  fix: pull the image from a registry that the nodes can reach
   computed: other-registry
   risk: none
   source: Go, `net` and `net/http`, in the container runtime
   example: 'Failed to pull image "rabbitmq:4": dial tcp: lookup hub.example.com: no such host'
 
-- cause: the node lacks the image, and may not pull it
+- cause: the node doesn't have the image and isn't allowed to pull it
   code: IMG
   origin: registry
   patterns:
     - ErrImageNeverPull
     - is not present with pull policy of Never
-  fix: set the pull policy `IfNotPresent`
+  fix: set the pull policy to `IfNotPresent`
   computed: pull-policy
   risk: none
   source: kubelet, `pkg/kubelet/images`
@@ -422,12 +422,12 @@
   origin: registry
   patterns:
     - no space left on device
-  fix: delete unused images on the node, or enlarge its disk
+  fix: delete unused images on the node, or expand its disk
   risk: none
   source: Linux, `ENOSPC`, in the container runtime
   example: 'Failed to pull image "rabbitmq:4": write /var/lib/containerd/data: no space left on device'
 
-- cause: the registry demands a login
+- cause: the registry requires a login
   code: IMG
   origin: registry
   patterns:
@@ -445,47 +445,47 @@
   patterns:
     - ImagePullBackOff|ErrImagePull|Failed to pull image
     - Back-off pulling image
-  fix: correct the name and the tag of the image
+  fix: correct the image name and tag
   computed: edit
   risk: none
   source: kubelet, `pkg/kubelet/images`
   example: 'Failed to pull image "rabbitmq:4": not found'
 
-- cause: the probe gets no answer within its timeout, as happens on a slow or busy node
+- cause: the probe is timing out, which is common on a slow or busy node
   code: NOT-READY
   origin: probe
   patterns:
     - 'probe (failed|errored).*([Tt]imed out|i/o timeout|[Dd]eadline ?[Ee]xceeded|Client\.Timeout)'
-  fix: raise the probe's `timeoutSeconds`, or let it only connect to the AMQP port
+  fix: raise the probe's `timeoutSeconds`, or use a TCP probe on the AMQP port
   computed: longer-timeout
   risk: none
   source: RabbitMQ documentation, Monitoring, "Health Checks as Readiness Probes"
   example: 'Readiness probe failed: command timed out: "rabbitmq-diagnostics -q check_running" timed out after 1s'
 
-- cause: the probe logs in with a password that the broker refuses
+- cause: the broker rejects the probe's password
   code: NOT-READY
   origin: probe
   name: probe-refused
   patterns:
     - 'probe failed.*(error: 401|statuscode: 401|401 Unauthorized|not_authori[sz]ed)'
-  fix: use a probe that only connects to the AMQP port
+  fix: use a TCP probe on the AMQP port
   computed: simpler-probe
   risk: none
   source: seen with bitnami/rabbitmq 16.0.16
   example: 'Liveness probe failed: curl: (22) The requested URL returned error: 401'
 
-- cause: the probe uses a command or an endpoint that this image doesn't have
+- cause: the probe uses a command or endpoint that this image doesn't have
   code: NOT-READY
   origin: probe
   patterns:
     - 'probe (failed|errored).*(: (command )?not found|Command ''[^'']+'' not found|executable file not found|(error|statuscode): 404)'
-  fix: use a probe that only connects to the AMQP port
+  fix: use a TCP probe on the AMQP port
   computed: simpler-probe
   risk: none
   source: RabbitMQ documentation, Monitoring, "Health Checks as Readiness Probes"
   example: 'Readiness probe failed: sh: 1: curl: not found'
 
-- cause: Kubernetes cannot confirm that its user is not root
+- cause: Kubernetes cannot verify that it runs as a non-root user
   code: NOT-READY
   origin: pod
   patterns:
@@ -496,7 +496,7 @@
   source: kubelet, `pkg/kubelet/kuberuntime`
   example: container has runAsNonRoot and image will run as root
 
-- cause: a Secret that it needs does not exist
+- cause: a required Secret does not exist
   code: NOT-READY
   origin: pod
   patterns:
@@ -513,7 +513,7 @@
   origin: pod
   patterns:
     - couldn't find key (?<key>\S+) in Secret (?<secret>\S+)
-  fix: apply the release again
+  fix: reapply the release
   computed: reapply
   risk: none
   source: kubelet, `pkg/kubelet/kubelet_pods.go`
@@ -524,7 +524,7 @@
   origin: pod
   patterns:
     - configmap "(?<key>[^"]+)" not found
-  fix: apply the release again
+  fix: reapply the release
   computed: reapply
   risk: none
   source: kubelet, `pkg/kubelet/kubelet_pods.go` and `pkg/volume/configmap`
@@ -542,13 +542,13 @@
   source: Kubernetes, `pkg/controller/volume/attachdetach`; kubernetes/kubernetes pull request 138837
   example: Multi-Attach error for volume "pvc-1" Volume is already exclusively attached to one node
 
-- cause: the file system of its volume is damaged
+- cause: the file system on its volume is damaged
   code: NOT-READY
   origin: pod
   patterns:
     - '''fsck'' found errors on device'
     - UNEXPECTED INCONSISTENCY
-  fix: take a snapshot of the volume, and run `fsck` on its node
+  fix: take a volume snapshot, then run `fsck` on its node
   risk: '`fsck` may remove damaged files'
   source: kubernetes/kubernetes issue 94970; longhorn/longhorn issue 2644
   example: 'MountVolume.MountDevice failed for volume "pvc-1" : ''fsck'' found errors on device /dev/sdb but could not correct them'
@@ -559,23 +559,23 @@
   patterns:
     - driver name (?<key>[\w.-]+) not found in the list of registered CSI drivers
   run: kubectl get pods --all-namespaces --field-selector spec.nodeName={node}
-  remark: shows whether the driver runs there
+  remark: shows whether the driver is running there
   risk: none
   source: kubernetes-sigs/aws-efs-csi-driver issue 180; ceph/ceph-csi issue 710
   example: 'MountVolume.MountDevice failed for volume "pvc-1" : driver name rbd.csi.ceph.com not found in the list of registered CSI drivers'
 
-- cause: its volumes are not mounted in time
+- cause: mounting its volumes timed out
   code: NOT-READY
   origin: pod
   patterns:
     - Unable to attach or mount volumes
   run: kubectl get volumeattachments
-  remark: shows the node that has the volume
+  remark: shows which node the volume is attached to
   risk: none
   source: kubelet, `pkg/kubelet/kubelet.go` and `pkg/kubelet/volumemanager`
   example: 'Unable to attach or mount volumes: unmounted volumes=[data], unattached volumes=[data], failed to process volumes=[]: timed out waiting for the condition'
 
-- cause: its init container {key} fails
+- cause: its init container {key} is failing
   code: NOT-READY
   origin: pod
   patterns:
@@ -585,24 +585,24 @@
   source: mqctl, from the pod's `status.initContainerStatuses`
   example: 'init container chown failed: Error, exit code 1'
 
-- cause: the network of its node does not work
+- cause: networking is broken on its node
   code: NOT-READY
   origin: pod
   patterns:
     - Failed to create pod sandbox
   run: kubectl get pods --all-namespaces --field-selector spec.nodeName={node}
-  remark: shows whether its network plugin runs
+  remark: shows whether the network plugin is running
   risk: none
   source: kubelet, `pkg/kubelet/kuberuntime`; containerd, `internal/cri/server`
   example: 'Failed to create pod sandbox: rpc error: code = Unknown desc = failed to setup network for sandbox'
 
-- cause: its image does not contain the program that the chart starts
+- cause: its image does not contain the program that the chart runs
   code: NOT-READY
   origin: pod
   patterns:
     - OCI runtime create failed.* exec
     - 'executable file (`[^`]+` )?not found'
-  fix: use an `image` that is made for this chart
+  fix: use an `image` built for this chart
   computed: edit
   risk: none
   source: containerd, `cmd/containerd-shim-runc-v2`; opencontainers/runc issue 4713; containers/crun issue 1664
@@ -613,30 +613,30 @@
   origin: pod
   patterns:
     - '(AttachVolume|MountVolume|MountDevice|WaitForAttach)\S* failed for volume'
-  fix: check the storage behind the volume
+  fix: check the volume's storage backend
   computed: describe-volume
   risk: none
   source: Kubernetes, `pkg/volume/util/operationexecutor`
   example: 'AttachVolume.Attach failed for volume "pvc-1" : rpc error: code = Internal'
 
-- cause: its node lacked {resource} and evicted it
+- cause: its node ran low on {resource} and evicted it
   code: NOT-READY
   origin: pod
   patterns:
     - 'The node was low on resource: (?<resource>[\w-]+)'
-  fix: free {resource} on the node
+  fix: free up {resource} on the node
   run: kubectl delete pod {pod}
   risk: none
   source: kubernetes/kubernetes issue 91600
   example: 'The node was low on resource: ephemeral-storage. Threshold quantity: 1Gi, available: 777784Ki.'
 
-- cause: its node has too little {resource} and rejected it
+- cause: its node didn't have enough {resource} and rejected it
   code: NOT-READY
   origin: pod
   patterns:
     - 'Node didn''t have enough resource: (?<resource>[\w-]+)'
   run: kubectl delete pod {pod}
-  remark: lets the scheduler choose again
+  remark: reschedules the pod
   risk: none
   source: kubernetes/kubernetes issue 70618
   example: 'Node didn''t have enough resource: ephemeral-storage, requested: 10485760, used: 0, capacity: 0'
@@ -651,48 +651,48 @@
   source: k0sproject/k0s issue 8113
   example: 'failed to create fsnotify watcher: too many open files'
 
-- cause: has run out of memory, and its kernel has killed a process
+- cause: ran out of memory, and the kernel killed a process
   code: NODE-WARNING
   origin: node
   patterns:
     - 'System OOM encountered'
-  fix: give each pod there a memory limit, and request as much as the limit
+  fix: give every pod on the node a memory limit and an equal request
   run: kubectl describe node {node}
-  risk: a broker that is killed loses the messages that it has not confirmed
+  risk: a killed broker loses unconfirmed messages
   source: kubelet, `pkg/kubelet/oom`
   example: 'System OOM encountered, victim process: beam.smp, pid: 4711'
 
-- cause: is short of {resource}, and evicts pods
+- cause: is low on {resource} and is evicting pods
   code: NODE-WARNING
   origin: node
   patterns:
     - 'Attempting to reclaim (?<resource>[\w-]+)'
-  fix: free {resource} there
+  fix: free up {resource} on the node
   run: kubectl describe node {node}
-  risk: an evicted broker with a local volume stays away until then
+  risk: an evicted broker with a local volume stays down until this is fixed
   source: kubelet, `pkg/kubelet/eviction`
   example: 'Attempting to reclaim ephemeral-storage'
 
-- cause: has a full disk, although it has deleted unused images
+- cause: has a full disk, even after deleting unused images
   code: NODE-WARNING
   origin: node
   patterns:
     - '[Ff]ailed to garbage collect required amount of images'
     - 'Insufficient free disk space on the node'
-  fix: free or enlarge its disk
+  fix: free up space or expand the disk
   run: kubectl describe node {node}
-  risk: brokers whose volumes share that disk block their publishers
+  risk: brokers with volumes on that disk will block publishers
   source: kubelet, `pkg/kubelet/images`
   example: 'Failed to garbage collect required amount of images. Attempted to free 2147483648 bytes'
 
-- cause: has been restarted
+- cause: was rebooted
   code: NODE-WARNING
   origin: node
   patterns:
     - 'has been rebooted, boot id'
-  fix: drain a node before its restart
+  fix: drain nodes before rebooting them
   run: kubectl describe node {node}
-  risk: its brokers have lost the messages that they had not confirmed
+  risk: its brokers lost any unconfirmed messages
   source: kubelet, `pkg/kubelet/nodestatus`
   example: 'Node worker-1 has been rebooted, boot id: 7c1e'
 
@@ -716,17 +716,17 @@
     - OOMKilled
   fix: raise the memory limit
   run: mqctl doctor {name}
-  risk: each time, messages that were not confirmed are lost
+  risk: unconfirmed messages are lost each time
   source: Kubernetes documentation, Resource Management
   example: 'Reason: OOMKilled'
 
-- cause: the {probe} probe restarts the broker
+- cause: the {probe} probe is restarting the broker
   code: PROBE-KILL
   origin: pasted
   name: killed-by-probe
   patterns:
     - Container (?<container>\S+) failed (?<probe>liveness|startup) probe
-  fix: give the probe more time than a boot takes
+  fix: give the probe enough time for the broker to boot
   run: mqctl doctor {name}
   risk: none
   source: kubelet, `pkg/kubelet/kuberuntime`

@@ -1,5 +1,6 @@
-//! The known messages of RabbitMQ, Kubernetes and Helm, each with its cause and its fix. `doctor`,
-//! `explain` and the waits all use this catalogue. The messages are in the YAML files beside it.
+//! A catalog of known RabbitMQ, Kubernetes and Helm messages, each with its cause and fix. It's
+//! shared by `doctor`, `explain` and the wait steps. The entries are in the YAML files in this
+//! directory.
 
 use std::sync::{LazyLock, OnceLock};
 
@@ -21,14 +22,16 @@ const FILES: [&str; 4] = [
 ];
 
 /// All messages. Causes come before their consequences, and specific patterns before general ones.
-#[expect(clippy::expect_used, reason = "a test explains each message")]
+#[expect(clippy::expect_used, reason = "a test loads every message")]
 pub static MESSAGES: LazyLock<Vec<KnownMessage>> = LazyLock::new(|| {
-    let parse = |file| serde_yaml::from_str::<Vec<KnownMessage>>(file).expect("a file of ours");
+    let parse = |file| {
+        serde_yaml::from_str::<Vec<KnownMessage>>(file).expect("the embedded catalog is valid")
+    };
     FILES.into_iter().flat_map(parse).collect()
 });
 
-/// A message of the catalogue. Its texts may contain the named groups of its patterns, such as
-/// `{key}`, and the fields of `Subject`.
+/// A catalog entry. Its strings may refer to named groups in its patterns, such as `{key}`, and to
+/// the fields of `Subject`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct KnownMessage {
@@ -37,11 +40,11 @@ pub struct KnownMessage {
     pub code: ErrorCode,
     pub origin: Origin,
     pub(crate) name: Option<Name>,
-    /// Regular expressions for one line, of which one must match.
+    /// Regular expressions, any of which may match a line.
     patterns: Vec<String>,
-    /// What a person must do before `run`.
+    /// What the user must do before `run`.
     fix: Option<String>,
-    /// A command of mqctl or kubectl. Spaces separate its words.
+    /// An mqctl or kubectl command, which is split on spaces.
     run: Option<String>,
     remark: Option<String>,
     /// How `doctor` works out the exact fix. `explain` doesn't know the cluster, so it prints `fix`
@@ -50,11 +53,11 @@ pub struct KnownMessage {
     /// The kind of damaged file, if mqctl can repair it.
     pub(crate) file: Option<FileKind>,
     pub risk: String,
-    /// The next start may succeed without a change, for example because a peer runs by then.
+    /// The next boot may succeed on its own, for example because a peer is up by then.
     #[serde(default)]
     pub(crate) transient: bool,
-    /// The message also occurs while all is well: working applications or strangers cause it, or a
-    /// start that succeeds.
+    /// The message can be harmless: healthy applications, unrelated traffic or a successful boot
+    /// also cause it.
     #[serde(default)]
     pub(crate) minor: bool,
     /// Many causes lead to this message, so `explain` reports it only if it finds nothing better.
@@ -66,42 +69,43 @@ pub struct KnownMessage {
     compiled: OnceLock<Regex>,
 }
 
-/// Where a message appears, which decides when it counts.
+/// Where a message appears, which determines when it applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Origin {
-    /// The API server's reason to reject a pod.
+    /// The API server's reason for rejecting a pod.
     Admission,
     Scheduler,
-    /// An event of a volume claim.
+    /// A PVC event.
     Claim,
-    /// An event of the node of a pod. The cause continues "the node".
+    /// An event on a pod's node. The cause is worded to follow "the node".
     Node,
-    /// The reason why an image cannot be pulled.
+    /// An image pull error.
     Registry,
-    /// An event or the status of a pod. The cause continues "a broker does not start:".
+    /// A pod event or status. The cause is worded to follow "a broker cannot start:".
     Pod,
-    /// The event of a failed probe, with its output.
+    /// A probe failure event, including the probe's output.
     Probe,
-    /// The log of a broker that doesn't serve clients. The cause continues as for a pod.
+    /// The log of a broker that isn't serving clients. The cause is worded as for `Pod`.
     Start,
-    /// The same log, but a rule of `doctor` needs more evidence than the message.
+    /// Like `Start`, but a `doctor` rule needs more evidence than the message alone.
     Rule,
-    /// The log of a running broker. The message counts while it is recent.
+    /// A running broker's log. Only recent messages count.
     Broker,
-    /// The same log. The message only explains a finding with its code, as it may be overcome.
+    /// Like `Broker`, but the problem may be over, so the message only adds detail to an existing
+    /// finding with the same code.
     State,
-    /// The same log. The start has dropped data that it could not read.
+    /// A running broker's log, showing that it discarded unreadable data at startup.
     Loss,
-    /// The same, for data that other brokers have too.
+    /// Like `Loss`, but for replicated data.
     LossOfCopy,
-    /// The reason why a running broker has closed a connection or a channel.
+    /// A running broker's reason for closing a connection or channel.
     Client,
-    /// Any text that is pasted into `explain`. `doctor` reads the fact itself.
+    /// Text pasted into `explain`. `doctor` detects these problems directly.
     Pasted,
 }
 
-/// A message that a rule of `doctor` looks for.
+/// A message that a `doctor` rule looks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Name {
@@ -125,13 +129,13 @@ pub(crate) enum Name {
 }
 
 impl Name {
-    #[expect(clippy::expect_used, reason = "the tests of the rules use each name")]
+    #[expect(clippy::expect_used, reason = "the rule tests cover every name")]
     pub(crate) fn pattern(self) -> &'static Regex {
-        MESSAGES.iter().find(|message| message.name == Some(self)).expect("a name of ours").regex()
+        MESSAGES.iter().find(|message| message.name == Some(self)).expect("a known name").regex()
     }
 }
 
-/// A fix that depends on the chart or on the objects of the release.
+/// A fix that depends on the chart or the release's objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum ComputedFix {
@@ -140,9 +144,9 @@ pub(crate) enum ComputedFix {
     AnyZone,
     DescribeVolume,
     DetachVolume,
-    /// The user follows `fix`, wherever the release is defined.
+    /// The user applies `fix` by hand, wherever the release is defined.
     Edit,
-    /// The same for rabbitmq.conf.
+    /// Like `Edit`, but for rabbitmq.conf.
     EditConfiguration,
     LabelNode,
     LongerTimeout,
@@ -174,12 +178,12 @@ pub(crate) enum ComputedFix {
 #[strum(serialize_all = "kebab-case")]
 pub enum FileKind {
     FeatureFlags,
-    /// `meta.dets` and `recovery.dets`, which only shorten a start.
+    /// `meta.dets` and `recovery.dets`, which only speed up startup.
     Hints,
     MemberList,
     MetadataConfig,
     MetadataLog,
-    /// The index of a classic queue in the format of RabbitMQ 3.
+    /// A classic queue index in the RabbitMQ 3 format.
     QueueIndex,
     QueueLog,
     Segment,
@@ -206,24 +210,26 @@ impl KnownMessage {
     }
 }
 
-fn of_origins(origins: &[Origin]) -> impl Iterator<Item = &'static KnownMessage> {
+fn with_origins(origins: &[Origin]) -> impl Iterator<Item = &'static KnownMessage> {
     MESSAGES.iter().filter(|message| origins.contains(&message.origin))
 }
 
-/// Returns the first message of these origins that is in one of the lines.
+/// Returns the first message from these origins that matches any of the lines.
 pub(crate) fn find(origins: &[Origin], lines: &[String]) -> Option<Match> {
-    of_origins(origins).find_map(|message| lines.iter().find_map(|line| message.find_in(line)))
+    with_origins(origins).find_map(|message| lines.iter().find_map(|line| message.find_in(line)))
 }
 
-/// Returns the message with which the line begins. The rest of the line may come from a client.
+/// Only matches at the start of the line, because the rest may be client-controlled.
 pub(crate) fn find_at_start(origins: &[Origin], line: &str) -> Option<Match> {
-    of_origins(origins)
+    with_origins(origins)
         .find(|message| message.regex().find(line).is_some_and(|found| found.start() == 0))?
         .find_in(line)
 }
 
-/// Returns the message that explains why a start has failed, in a log that has passed `trusted`.
-/// Only all events together may name a damaged file. Other causes are taken from the reasons first.
+/// Returns the message that explains a failed boot. The log must have been filtered by `trusted`.
+///
+/// Identifying a damaged file can take all of the log's events. For other causes, the stated
+/// failure reasons take precedence.
 pub(crate) fn explain_start(origins: &[Origin], log: &str) -> Option<Match> {
     let reasons = events::reasons(log);
     let anywhere = find(origins, &events::all(log));
@@ -242,13 +248,13 @@ pub(crate) struct Subject<'a> {
     pub(crate) name: &'a str,
     pub(crate) pod: &'a str,
     pub(crate) node: &'a str,
-    /// `{conf}`: the place of RabbitMQ's configuration in the profile.
+    /// `{conf}`: where the RabbitMQ configuration is in the profile.
     pub(crate) conf: &'a str,
     pub(crate) target: Option<&'a Target>,
 }
 
 impl Subject<'_> {
-    /// Has placeholders for the user to replace.
+    /// Placeholders for the user to fill in.
     pub(crate) const UNKNOWN: Self =
         Self { name: "NAME", pod: "POD", node: "NODE", conf: "the configuration", target: None };
 }
@@ -266,7 +272,7 @@ impl Match {
         self.groups.iter().find(|(group, _)| *group == name).map_or("", |(_, text)| text)
     }
 
-    /// Returns the match with `…` for each text that a pattern has taken from the line.
+    /// Replaces everything captured from the line with `…`.
     pub(crate) fn without_names(&self) -> Self {
         let groups = self.groups.iter().map(|(group, _)| (*group, "…".to_owned())).collect();
         Self { groups, ..self.clone() }
@@ -276,7 +282,7 @@ impl Match {
         self.fill(&self.message.cause, &Subject::UNKNOWN, str::to_owned)
     }
 
-    /// What a person must do, without a command.
+    /// The manual part of the fix, without the command.
     pub(crate) fn instruction(&self, subject: &Subject<'_>) -> String {
         self.fill(self.message.fix.as_deref().unwrap_or_default(), subject, str::to_owned)
     }
@@ -300,7 +306,7 @@ impl Match {
         fix
     }
 
-    /// A name stays one quoted word, because the template is split before it is filled.
+    /// Splits the template before filling it in, so that each name stays a single quoted argument.
     fn command(&self, template: &str, subject: &Subject<'_>) -> Command {
         let words: Vec<String> =
             template.split(' ').map(|word| self.fill(word, subject, str::to_owned)).collect();

@@ -1,14 +1,14 @@
 # What people paste into `mqctl explain` when they haven't found the cause yet: the last lines of a
-# failed boot, the status of a pod, or the error of a client library. There is one entry for each
+# failed boot, a pod status, or an error from a client library. There is one entry for each
 # kind of failure, with the wording of several programs.
 #
 # All of them are symptoms, so `explain` reports only the first one that matches. An error often
-# wraps a more telling one, which is why the vaguest entries come last in each section.
+# wraps a more specific one, which is why the vaguest entries come last in each section.
 # tests/scenarios/pasted-lines.txt has lines from public reports.
 
 # The last lines of a failed boot
 
-- cause: a broker does not start, because its configuration is invalid
+- cause: a broker cannot start because its configuration is invalid
   code: NOT-READY
   origin: pasted
   symptom: true
@@ -21,20 +21,20 @@
   source: bitnami/containers issue 50258
   example: 'Error during startup: {error,failed_to_prepare_configuration}'
 
-- cause: a broker does not start, because Erlang cannot set up its node name or its distribution port
+- cause: a broker cannot start because Erlang failed to set up its node name or distribution port
   code: NOT-READY
   origin: pasted
   symptom: true
   patterns:
     - \bnodistribution\b
     - Can't set (long|short) node name
-  fix: check that the pod can resolve its own host name and reach epmd on port 4369
+  fix: check that the pod can resolve its own hostname and reach epmd on port 4369
   run: mqctl doctor {name}
   risk: none
   source: docker-library/rabbitmq issue 628; rabbitmq-server issue 5475
   example: '{failed_to_start_child,net_kernel,{''EXIT'',nodistribution}}'
 
-- cause: a broker has crashed or failed to boot; the reason is usually earlier in its log
+- cause: a broker crashed or failed to boot; the reason is usually earlier in its log
   code: NOT-READY
   origin: pasted
   symptom: true
@@ -62,11 +62,11 @@
     - '(?i:exit(ed)?( with)?[ _]?(code|status)?)\W{1,12}137\b'
   run: mqctl doctor {name}
   remark: shows which of the two it was
-  risk: each kill loses the messages that were not confirmed
+  risk: unconfirmed messages are lost each time
   source: Kubernetes documentation, Assign Memory Resources to Containers and Pods
   example: 'Exit Code:    137'
 
-- cause: an init container fails or does not finish, so the broker has not started
+- cause: an init container is failing or stuck, so the broker hasn't started
   code: NOT-READY
   origin: pasted
   symptom: true
@@ -78,7 +78,7 @@
   source: Kubernetes documentation, Debug Init Containers
   example: mq-0   0/1   Init:Error   3   2m
 
-- cause: Kubernetes cannot create a container, usually because a Secret, a ConfigMap or a key in one is missing
+- cause: Kubernetes cannot create a container, usually because a Secret, ConfigMap or key is missing
   code: MISSING-OBJECT
   origin: pasted
   symptom: true
@@ -89,7 +89,7 @@
   source: kubelet, `pkg/kubelet/kuberuntime`
   example: mq-0   0/1   CreateContainerConfigError   0   2m
 
-- cause: a pod was evicted, usually because its node ran short of memory or disk space
+- cause: a pod was evicted, usually because its node ran low on memory or disk space
   code: NODE-WARNING
   origin: pasted
   symptom: true
@@ -97,7 +97,7 @@
     - \bEvicted\b
     - ephemeral local storage usage exceeds
   run: mqctl doctor {name}
-  risk: a broker without a persistent volume has lost its data
+  risk: if the broker had no persistent volume, its data is lost
   source: Kubernetes documentation, Node-pressure Eviction
   example: mq-0   0/1   Evicted   0   3d
 
@@ -130,7 +130,7 @@
   source: bitnami/charts issue 5564; rabbitmq-server, `rabbitmq_cli`
   example: 'Error: this command requires the ''rabbit'' app to be running on the target node.'
 
-- cause: a RabbitMQ command cannot reach the broker, which is down or has another node name or Erlang cookie
+- cause: a RabbitMQ command cannot reach the broker, which is down or has a different node name or Erlang cookie
   code: NOT-READY
   origin: pasted
   symptom: true
@@ -145,7 +145,7 @@
   source: bitnami/bitnami-docker-rabbitmq issues 98, 158
   example: 'Error: unable to perform an operation on node ''rabbit@mq-0''. Please see diagnostics information and suggestions below.'
 
-- cause: a probe fails, because the broker is still booting, is overloaded or has a problem
+- cause: a probe is failing because the broker is still booting, overloaded or unhealthy
   code: NOT-READY
   origin: pasted
   symptom: true
@@ -190,7 +190,7 @@
     - (\b[0-9]+/[0-9]+|Status:)\s+Terminating\b
     - FailedPreStopHook|FailedKillPod
   run: mqctl doctor {name}
-  risk: none; but a pod that is deleted by force may keep writing to its volume
+  risk: none; but a force-deleted pod may keep writing to its volume
   source: Kubernetes documentation, Pod Lifecycle
   example: mq-0   1/1   Terminating   0   3d
 
@@ -217,15 +217,15 @@
   patterns:
     - couldn't get current server API group list
     - dial tcp \S+:6443\b
-  fix: check the network and the kubeconfig
+  fix: check your network connection and kubeconfig
   run: mqctl doctor {name}
   risk: none
   source: Kubernetes documentation, Troubleshooting kubectl
   example: 'Get "https://10.0.0.1:6443/version": dial tcp 10.0.0.1:6443: connect: connection refused'
 
-# Crash reports of a running broker
+# Crash reports from a running broker
 
-- cause: a broker is responding too slowly, usually because it is short of CPU or its disk is slow
+- cause: a broker is responding too slowly, usually because of insufficient CPU or a slow disk
   code: BROKER-WARNING
   origin: pasted
   symptom: true
@@ -236,9 +236,9 @@
   source: bitnami/charts issue 11181
   example: '{timeout,{gen_server,call,[aten_sink,get_failure_probabilities]}}'
 
-# Client libraries: the broker has answered
+# Client libraries: the broker responded
 
-- cause: a client uses the feature `{feature}`, which this version of RabbitMQ denies
+- cause: a client is using the feature `{feature}`, which this RabbitMQ version denies
   code: DEPRECATED
   origin: pasted
   symptom: true
@@ -260,7 +260,7 @@
     - resource alarm\(s\) in effect
   run: mqctl doctor {name}
   remark: shows which alarm it is
-  risk: none; but a publisher that gives up must send its message again
+  risk: none; but a publisher that gives up must resend its message
   source: RabbitMQ documentation, Blocked Connection Notifications
   example: 'pika.exceptions.ConnectionBlockedTimeout: Blocked connection timeout expired.'
 
@@ -272,9 +272,9 @@
     - CONNECTION[_-]FORCED|connection_forced
     - broker forced connection closure
     - Node was put into maintenance mode
-  fix: make sure that the client reconnects; this happens at every restart. If you didn't expect one
+  fix: make sure that the client reconnects, since this happens at every restart; if you didn't expect one
   run: mqctl doctor {name}
-  risk: unacknowledged messages are delivered again, and unconfirmed ones may be lost
+  risk: unacknowledged messages are redelivered, and unconfirmed ones may be lost
   source: onebeyond/rascal issue 156; jxsl13/amqpx issue 55
   example: CONNECTION_FORCED - broker forced connection closure with reason 'shutdown'
 
@@ -288,7 +288,7 @@
     - Received frame (type )?[0-9]+ while expecting type
   fix: give each thread its own channel, or its own connection if the library isn't thread-safe
   run: mqctl doctor {name}
-  risk: messages that were not confirmed may be lost
+  risk: unconfirmed messages may be lost
   source: streadway/amqp issue 283
   example: 'Exception (505) Reason: "UNEXPECTED_FRAME - expected content body, got non content body frame instead"'
 
@@ -305,7 +305,7 @@
   source: RabbitMQ documentation, Channels
   example: 'org.springframework.amqp.AmqpResourceNotAvailableException: The channelMax limit is reached. Try later.'
 
-- cause: the broker returned a message, because no queue is bound for its routing key
+- cause: the broker returned a message because no binding matches its routing key
   code: UNROUTABLE
   origin: pasted
   symptom: true
@@ -313,7 +313,7 @@
     - \bNO_ROUTE\b|UnroutableError
   fix: correct the routing key, or bind a queue to the exchange
   run: mqctl doctor {name}
-  risk: the message is lost unless the publisher sends it again
+  risk: the message is lost unless the publisher resends it
   source: RabbitMQ documentation, Publishers
   example: 'pika.exceptions.UnroutableError: 1 unroutable message(s) returned'
 
@@ -324,11 +324,11 @@
   patterns:
     - NackError|MessageNacked|(?i:message (was )?nacked|nacks received)
   run: mqctl doctor {name}
-  risk: the message is lost unless the publisher sends it again
+  risk: the message is lost unless the publisher resends it
   source: RabbitMQ documentation, Consumer Acknowledgements and Publisher Confirms
   example: 'pika.exceptions.NackError: 0 message(s) NACKed'
 
-- cause: the broker refused a virtual host; it is missing or at a limit, or the user has no permissions in it
+- cause: the broker refused access to a virtual host; it is missing or at a limit, or the user has no permissions in it
   code: CLIENT-REFUSED
   origin: pasted
   symptom: true
@@ -354,7 +354,7 @@
     - QueuesNotAvailableException|Failed to declare queue
   run: mqctl doctor {name}
   remark: reads the reason from the broker's log
-  risk: messages that are published on the closed channel are lost
+  risk: messages published on the closed channel are lost
   source: RabbitMQ documentation, Channels, "Channels and Error Handling"
   example: PRECONDITION_FAILED - exchange 'orders' in vhost '/' in use
 
@@ -368,13 +368,13 @@
     - Port could not be cast to integer
     - parse \\?"?amqps?://
     - AMQP scheme must be either|Expected amqp. or amqps. as the protocol|Wrong scheme in AMQP URI
-  fix: begin the URL with `amqp://` or `amqps://`, and percent-encode the user and the password
+  fix: start the URL with `amqp://` or `amqps://`, and percent-encode the username and password
   run: mqctl doctor {name}
   risk: none
   source: RabbitMQ documentation, URI Specification
   example: AMQP scheme must be either 'amqp://' or 'amqps://'
 
-- cause: a client cannot resolve the broker's host name
+- cause: a client cannot resolve the broker's hostname
   code: NO-CONNECTION
   origin: pasted
   symptom: true
@@ -383,7 +383,7 @@
     - (?i:no such host|name or service not known|temporary failure in name resolution)
     - nodename nor servname|No address associated with hostname|Name does not resolve
     - failed to resolve broker hostname|dial tcp:? lookup
-  fix: check the host name; from another namespace, it is SERVICE.NAMESPACE.svc
+  fix: check the hostname (from another namespace, use SERVICE.NAMESPACE.svc)
   run: mqctl doctor {name}
   risk: none
   source: pika/pika issue 1397; rabbitmq/rabbitmq-perf-test issue 346
@@ -399,7 +399,7 @@
     - (?i:self.signed certificate|unable to (get local issuer|verify the first) certificate)
     - (?i:unknown[ _]ca\b|bad[ _]certificate|certificate[ _](unknown|required|has[ _]expired))
     - ERR_TLS_CERT_ALTNAME_INVALID|does not match certificate's altnames
-  fix: give the client the CA certificate, and connect to a name that the broker's certificate lists
+  fix: give the client the CA certificate, and connect to a hostname listed in the broker's certificate
   run: mqctl doctor {name}
   risk: none; don't turn off verification
   source: streadway/amqp issues 384, 533; rabbitmq/cluster-operator issue 796
@@ -421,20 +421,20 @@
   source: pika/pika issue 922; RabbitMQ documentation, Troubleshooting TLS
   example: 'Connection to 10.0.0.7:5672 failed: [SSL: WRONG_VERSION_NUMBER] wrong version number (_ssl.c:590)'
 
-- cause: the port that a client connects to answers in another protocol, such as HTTP or TLS
+- cause: a client connected to a port that speaks a different protocol, such as HTTP or TLS
   code: NO-CONNECTION
   origin: pasted
   symptom: true
   patterns:
     - Frame size exceeds frame max|Invalid frame type|MalformedFrameException|InvalidFrameError
     - while expecting 0xce|frame could not be parsed|ProtocolVersionMismatch
-  fix: use `amqp://` with port 5672, or `amqps://` with port 5671; 15672 is the management UI
+  fix: use `amqp://` with port 5672, or `amqps://` with port 5671 (15672 is the management UI)
   run: mqctl doctor {name}
   risk: none
   source: amqp-node/amqplib issue 699; mautic/mautic-documentation issue 365
   example: 'Error: Frame size exceeds frame max'
 
-- cause: the connection was closed during login, usually because of a wrong user name or password
+- cause: the connection was closed during login, usually because the username or password is wrong
   code: LOGIN-REFUSED
   origin: pasted
   symptom: true
@@ -443,12 +443,12 @@
     - Possibly caused by authentication failure|Couldn't log in
   fix: check both in the application's settings
   run: mqctl doctor {name}
-  remark: names the refused user
+  remark: shows which user was refused
   risk: none
   source: ruby-amqp/amqp issue 226; kobotoolbox/kobo-docker issue 31
   example: 'com.rabbitmq.client.PossibleAuthenticationFailureException: Possibly caused by authentication failure'
 
-- cause: the connection ended during the AMQP handshake; the port may expect TLS, or a proxy has no broker behind it
+- cause: the connection was closed during the AMQP handshake; the port may expect TLS, or a proxy has no broker behind it
   code: NO-CONNECTION
   origin: pasted
   symptom: true
@@ -458,13 +458,13 @@
     - connection\.start was never received
     - Cannot connect to amqp.*(Socket closed|Server unexpectedly closed|Connection reset)
     - (?i:connect|dial).*Exception \(501\) Reason:\W+EOF
-  fix: check the port and the client's TLS setting, and update an old library
+  fix: check the port and the client's TLS setting, and update the client library if it's old
   run: mqctl doctor {name}
   risk: none
   source: pika/pika issues 830, 1247; MassTransit/MassTransit issue 2072
   example: 'Error: Socket closed abruptly during opening handshake'
 
-- cause: a client looks for the broker on localhost, where nothing is listening
+- cause: a client is trying to connect to localhost, where nothing is listening
   code: NO-CONNECTION
   origin: pasted
   symptom: true
@@ -477,7 +477,7 @@
   source: langgenius/dify issue 14810; amqp-node/amqplib issue 382
   example: 'Error: connect ECONNREFUSED 127.0.0.1:5672'
 
-- cause: a client's connection is refused; no broker is ready, or the host or the port is wrong
+- cause: a client's connection was refused; no broker is ready, or the host or port is wrong
   code: NO-CONNECTION
   origin: pasted
   symptom: true
@@ -490,9 +490,9 @@
   source: celery/kombu issue 1582; okteto/math issue 2
   example: ConnectionRefusedError(111, 'Connection refused') (host='mq', port=5672)
 
-# Client libraries: the connection has ended
+# Client libraries: the connection was closed
 
-- cause: a client gave up its connection, because the broker's heartbeats stopped arriving
+- cause: a client closed its connection because the broker's heartbeats stopped arriving
   code: DISCONNECTED
   origin: pasted
   symptom: true
@@ -500,25 +500,25 @@
     - (?i:heartbeats? ?(missed|missing|timeout)|missed ?(server )?heartbeat)|heartbeat_timeout
     - No activity or too many missed|No frames were received in|not received a heartbeat
     - Exception \(501\) Reason:\W+read tcp .* i/o timeout
-  fix: keep long work off the connection's thread, and check the network
+  fix: keep long-running work off the connection's thread, and check the network
   run: mqctl doctor {name}
-  risk: unacknowledged messages are delivered again, and unconfirmed ones may be lost
+  risk: unacknowledged messages are redelivered, and unconfirmed ones may be lost
   source: celery/py-amqp issue 6; php-amqplib/php-amqplib issue 793
   example: 'amqp.exceptions.ConnectionForced: Too many heartbeats missed'
 
-- cause: a client has closed its socket without closing the AMQP connection first
+- cause: a client closed its socket without closing the AMQP connection first
   code: DISCONNECTED
   origin: pasted
   symptom: true
   patterns:
     - client unexpectedly closed TCP connection
-  fix: check whether the application crashes or exits without closing its connection
+  fix: check whether the application is crashing or exiting without closing its connection
   run: mqctl doctor {name}
-  risk: unacknowledged messages are delivered again
+  risk: unacknowledged messages are redelivered
   source: RabbitMQ documentation, Logging, "Connection Lifecycle Events"
   example: client unexpectedly closed TCP connection
 
-- cause: a connection was cut by a broker restart, missed heartbeats, or a proxy's idle timeout
+- cause: a connection was dropped because of a broker restart, missed heartbeats or a proxy's idle timeout
   code: DISCONNECTED
   origin: pasted
   symptom: true
@@ -530,13 +530,13 @@
     - a (socket|SSL) error occurred
   fix: make sure that the client sends heartbeats and reconnects
   run: mqctl doctor {name}
-  risk: unacknowledged messages are delivered again, and unconfirmed ones may be lost
+  risk: unacknowledged messages are redelivered, and unconfirmed ones may be lost
   source: php-amqplib/php-amqplib issue 679; mosquito/aiormq issue 96; celery/celery issue 6183
   example: 'StreamLostError: ConnectionResetError(104, ''Connection reset by peer'')'
 
-# Client libraries: errors that say little more than that something has failed
+# Client libraries: generic errors
 
-- cause: a client gets no answer; a network policy or a firewall may be dropping its traffic, or the broker is overloaded
+- cause: a client is getting no response; a network policy or firewall may be dropping its traffic, or the broker is overloaded
   code: NO-CONNECTION
   origin: pasted
   symptom: true
@@ -545,7 +545,7 @@
     - (?i:connect(ion)? (timed out|timeout))|dial tcp .* i/o timeout|socket\.timeout
     - SocketTimeoutException|(?i:amqp\w*timeout)|ClientTimeout|IO timeout when reading
     - did not properly respond after a period of time|Cannot connect to amqp.*timed out
-  fix: check the client's host and port, and the network policies between the two
+  fix: check the client's host and port, and any network policies between it and the broker
   run: mqctl doctor {name}
   risk: none
   source: vyuldashev/laravel-queue-rabbitmq issue 405; bitnami/charts issue 84
@@ -567,7 +567,7 @@
   source: rabbitmq/rabbitmq-dotnet-client issue 416; ruby-amqp/bunny issue 329
   example: 'RabbitMQ.Client.Exceptions.BrokerUnreachableException: None of the specified endpoints were reachable'
 
-- cause: a client is using a channel or a connection that an earlier error has closed
+- cause: a client is using a channel or connection that was closed by an earlier error
   code: DISCONNECTED
   origin: pasted
   symptom: true
@@ -578,6 +578,6 @@
     - (?i:\b(channel|connection) (is |was )?(already )?closed)|through a closed connection
   fix: find the first error in the client's log, and open a new channel after each error
   run: mqctl doctor {name}
-  risk: messages that are published on a closed channel are lost
+  risk: messages published on a closed channel are lost
   source: rabbitmq/amqp091-go issue 102; amqp-node/amqplib issue 521
   example: 'Exception (504) Reason: "channel/connection is not open"'

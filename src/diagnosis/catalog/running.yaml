@@ -1,7 +1,7 @@
-# Messages of a broker that runs. `doctor` accepts the origins `broker`, `state` and `client` only
-# at the beginning of a message, so their patterns must begin with words of the broker.
+# Messages from a running broker. `doctor` only matches the `broker`, `state` and `client` origins
+# at the start of a log message, so their patterns must begin with the broker's own text.
 
-- cause: free disk space is low, and publishers are blocked
+- cause: publishers are blocked because disk space is low
   code: DISK-ALARM
   origin: pasted
   patterns:
@@ -13,7 +13,7 @@
   source: RabbitMQ documentation, Memory and Disk Alarms
   example: disk resource limit alarm set on node 'rabbit@q-0'.
 
-- cause: a broker uses too much memory, and publishers are blocked
+- cause: publishers are blocked because a broker is using too much memory
   code: MEM
   origin: pasted
   patterns:
@@ -24,7 +24,7 @@
   source: RabbitMQ documentation, Memory and Disk Alarms
   example: memory resource limit alarm set on node 'rabbit@q-0'.
 
-- cause: clients use the feature `{feature}`, which the brokers deny
+- cause: clients are using the feature `{feature}`, which the brokers deny
   code: DEPRECATED
   origin: pasted
   patterns:
@@ -57,7 +57,7 @@
   source: rabbitmq-server, `rabbit_channel`
   example: failed to declare exchange 'x' in vhost '/' because the operation timed out
 
-- cause: a new quorum queue does not reach a majority of its brokers
+- cause: a new quorum queue cannot reach a majority of its brokers
   code: QQ-LEADERLESS
   origin: pasted
   patterns:
@@ -88,7 +88,7 @@
   source: rabbitmq-server, `rabbit_stream_queue`
   example: Stream coordinator unavailable for queue 's' in vhost '/'
 
-- cause: the only broker of a classic queue is down
+- cause: the broker hosting a classic queue is down
   code: STOPPED-Q
   origin: pasted
   patterns:
@@ -98,7 +98,7 @@
   source: rabbitmq-server, `rabbit_amqqueue`, `rabbit_reader`
   example: NOT_FOUND - home node 'rabbit@q-1' of durable queue 'c' in vhost '/' is down or inaccessible
 
-- cause: a classic queue does not run
+- cause: a classic queue is not running
   code: STOPPED-Q
   origin: pasted
   patterns:
@@ -109,7 +109,7 @@
   source: rabbitmq-server, `rabbit_amqqueue`, `rabbit_reader`
   example: NOT_FOUND - queue 'c' in vhost '/' process is stopped by supervisor
 
-- cause: a queue does not answer; its broker may be down or cut off
+- cause: a queue is not responding; its broker may be down or unreachable
   code: STOPPED-Q
   origin: pasted
   patterns:
@@ -119,7 +119,7 @@
   source: rabbitmq-server, `rabbit_amqqueue`
   example: NOT_FOUND - failed to perform operation on queue 'c' in vhost '/' due to timeout
 
-- cause: a virtual host does not run on this broker
+- cause: a virtual host is down on this broker
   code: STOPPED-Q
   origin: pasted
   patterns:
@@ -129,7 +129,7 @@
   source: rabbitmq-server, `rabbit_amqqueue`, `rabbit_reader`
   example: 'access to vhost ''/'' refused for user ''app'': vhost ''/'' is down'
 
-- cause: a TLS certificate has expired, or has the wrong names
+- cause: a TLS certificate has expired or has the wrong names
   code: CERTIFICATE
   origin: pasted
   patterns:
@@ -140,60 +140,60 @@
   source: RabbitMQ documentation, Troubleshooting TLS
   example: 'TLS server: In state certify received CLIENT ALERT: Fatal - Certificate Expired'
 
-- cause: the metadata store or the stream coordinator has started empty; its file coordination/*/*/config was damaged
+- cause: the metadata store or stream coordinator started empty because coordination/*/*/config was damaged
   code: DATA-LOST
   origin: loss-of-copy
   patterns:
     - 'pre_init failed to read config file for UId ''RABBIT'
-  fix: restore the volume from a snapshot; or else, for queues and users without their messages
+  fix: restore the volume from a snapshot; if you can't, and need the queues and users without their messages
   run: mqctl definitions import {name} --file BACKUP
-  risk: the messages of all queues may be lost already
+  risk: the messages in every queue may already be lost
   source: seen with RabbitMQ 4.3.6
   example: 'pre_init failed to read config file for UId ''RABBITVCMSPIMFEFJ7'', Err parsing'
 
-- cause: Mnesia has started without its damaged table {table}
+- cause: Mnesia started without its damaged table {table}
   code: DATA-LOST
   origin: loss-of-copy
   patterns:
     - 'Mnesia\(\S+\): Data may be missing, Corrupt logfile deleted: "\S*/(?<table>\w+)\.DC[DL]"'
-  fix: restore the volume from a snapshot; or else
+  fix: restore the volume from a snapshot; if you don't have one
   run: mqctl definitions import {name} --file BACKUP
-  risk: what this table contained is lost already
+  risk: the table's contents are already lost
   source: seen with RabbitMQ 4.0.5
   example: 'Mnesia(''rabbit@q-0''): Data may be missing, Corrupt logfile deleted: "/data/rabbit@q-0/rabbit_user_permission.DCD", {not_a_log_file,'
 
-- cause: a quorum queue has started empty, because its files were damaged or missing
+- cause: a quorum queue started empty because its files were damaged or missing
   code: DATA-LOST
   origin: loss-of-copy
   patterns:
     - 'Quorum queue recovery: configured member of .* was not found on this node'
-  fix: publish its messages again, and check the storage
-  risk: its messages are lost already
+  fix: republish its messages and check the storage
+  risk: its messages are already lost
   source: seen with RabbitMQ 4.3.6
   example: 'Quorum queue recovery: configured member of queue ''q'' in vhost ''/'' was not found on this node. Starting member as a new one.'
 
-- cause: a classic queue has dropped persistent messages that it did not find in its store
+- cause: a classic queue dropped persistent messages that were missing from its store
   code: DATA-LOST
   origin: loss
   patterns:
     - 'Queue .* in vhost .* dropped [1-9][0-9]*/[0-9]+/[0-9]+ persistent messages'
-  fix: publish them again, and check the storage below msg_stores/
-  risk: they are lost already; after a mere crash, no publisher had a confirm for them
+  fix: republish them and check the storage under msg_stores/
+  risk: they are already lost; if this was just a crash, none of them had been confirmed
   source: seen with RabbitMQ 4.3.6
   example: 'Queue q in vhost / dropped 100/0/0 persistent messages and 0 transient messages after unclean shutdown'
 
-- cause: a broker took a virtual host for deleted, and has deleted the messages of its classic queues there
+- cause: a broker treated a virtual host as deleted and removed the messages from its classic queues
   code: DATA-LOST
   origin: loss
   patterns:
     - Virtual host '.*' is gone\. Stopping its top level supervisor
-  fix: unless you have deleted that virtual host, publish the messages again, and upgrade to RabbitMQ 4.2.7, 4.3.1 or later
+  fix: unless you deleted that virtual host, republish the messages and upgrade to RabbitMQ 4.2.7, 4.3.1 or later
   run: mqctl explain BLANK-VOLUME
-  risk: they are lost already
+  risk: the messages are already lost
   source: rabbitmq-server pull request 16422; seen with RabbitMQ 4.2.5 after a peer started with a blank volume
   example: Virtual host '/' is gone. Stopping its top level supervisor.
 
-- cause: the message store of a virtual host does not start; a file below msg_stores/ may be damaged
+- cause: a virtual host's message store failed to start; a file under msg_stores/ may be damaged
   code: STOPPED-Q
   origin: state
   patterns:
@@ -224,27 +224,27 @@
   source: seen with RabbitMQ 4.2.5
   example: pre_init failed to read config file for UId '2F_Q1', Err {0,erl_parse,[]}
 
-- cause: a broker has no file descriptors left, and accepts no connections
+- cause: a broker is out of file descriptors and cannot accept connections
   code: BROKER-WARNING
   origin: broker
   patterns:
     - 'Ranch acceptor reducing accept rate: out of file descriptors'
-  fix: find the clients that leak connections, or raise the limit of open files
+  fix: find the clients that are leaking connections, or raise the open file limit
   risk: none
   source: rabbitmq-server issue 1670
   example: 'Ranch acceptor reducing accept rate: out of file descriptors'
 
-- cause: a classic queue has crashed
+- cause: a classic queue crashed
   code: BROKER-WARNING
   origin: broker
   patterns:
     - Restarting crashed queue
-  fix: check the free disk space and the limit of open files
-  risk: each crash loses the messages that are not persistent
+  fix: check the free disk space and the open file limit
+  risk: transient messages are lost in each crash
   source: rabbitmq-server issue 1670
   example: Restarting crashed queue 'c' in vhost '/'.
 
-- cause: messages are dropped, because dead-letter exchanges form a cycle
+- cause: messages are being dropped because dead-letter exchanges form a cycle
   code: BROKER-WARNING
   origin: broker
   patterns:
@@ -255,27 +255,27 @@
   source: rabbitmq-server, `rabbit_dead_letter`
   example: Message dropped because the following list of queues (ordered by death recency) contains a dead letter cycle without reason 'rejected'.
 
-- cause: a quorum queue keeps its dead letters, because they have no target
+- cause: a quorum queue is holding dead letters that have nowhere to go
   code: BROKER-WARNING
   origin: broker
   patterns:
     - Cannot forward any dead-letter messages from source
-  fix: declare the dead-letter exchange, and bind a queue to it
+  fix: declare the dead-letter exchange and bind a queue to it
   risk: none
   source: rabbitmq-server, `rabbit_fifo_dlx_worker`
   example: Cannot forward any dead-letter messages from source queue 'q' in vhost '/' because its configured dead-letter-exchange exchange 'x' in vhost '/' does not exist.
 
-- cause: a classic queue has deleted a damaged file of its index
+- cause: a classic queue deleted a damaged index file
   code: DATA-LOST
   origin: loss
   patterns:
     - Deleting invalid v2 segment file
-  fix: publish the missing messages again, and check the storage
-  risk: the messages in this file are lost already
+  fix: republish the missing messages and check the storage
+  risk: the messages in this file are already lost
   source: seen with RabbitMQ 4.2.5
   example: Deleting invalid v2 segment file /var/lib/rabbitmq/mnesia/rabbit@q-0/msg_stores/vhosts/6/queues/6/0.qi (file has invalid header)
 
-- cause: a broker cannot measure its free disk space, and raises no alarm
+- cause: a broker cannot measure free disk space, so it won't raise a disk alarm
   code: BROKER-WARNING
   origin: broker
   patterns:
@@ -285,7 +285,7 @@
   source: rabbitmq-server, `rabbit_disk_monitor`
   example: Free disk space monitor failed to start!
 
-- cause: consumers are cancelled, because they do not acknowledge in time
+- cause: consumers are being canceled for not acknowledging in time
   code: CLIENT-REFUSED
   origin: broker
   patterns:
@@ -295,67 +295,67 @@
   source: rabbitmq-server, `rabbit_channel`
   example: Consumer 'a' on channel 1 and queue 'q' in vhost '/' has timed out waiting for a consumer acknowledgement
 
-- cause: clients publish messages above the limit of {limit} bytes
+- cause: clients are publishing messages over the limit of {limit} bytes
   code: CLIENT-REFUSED
   origin: client
   patterns:
     - message size [0-9]+ is larger than (configured )?max size (?<limit>[0-9]+)
   fix: send smaller messages, or raise `max_message_size` in {conf}
-  risk: large messages need much memory
+  risk: large messages use a lot of memory
   source: seen with RabbitMQ 4.2.5
   example: message size 20000000 is larger than configured max size 16777216
 
-- cause: clients ask for a frame size that RabbitMQ refuses since 4.1
+- cause: clients are requesting a frame size that RabbitMQ 4.1 and later reject
   code: CLIENT-REFUSED
   origin: client
   patterns:
     - '(failed to negotiate connection parameters: )?negotiated frame_max = [0-9]+.* is lower than'
-  fix: in these clients, set `frame_max` to 131072, or update the library
+  fix: set `frame_max` to 131072 in these clients, or update the client library
   risk: none
   source: seen with RabbitMQ 4.2.5
   example: 'failed to negotiate connection parameters: negotiated frame_max = 4096 is lower than the minimum allowed value (8192)'
 
-- cause: clients declare an existing queue or exchange with another `{key}`
+- cause: clients are redeclaring a queue or exchange with a different `{key}`
   code: CLIENT-REFUSED
   origin: client
   patterns:
     - inequivalent arg '(?<key>[\w-]+)' for
-  fix: in these clients, use the value of `{key}` that the object has
+  fix: change `{key}` in these clients to match the existing queue or exchange
   risk: none; but deleting the queue loses its messages
   source: seen with RabbitMQ 4.2.5
   example: 'inequivalent arg ''durable'' for queue ''q'' in vhost ''/'': received ''false'' but current is ''true'''
 
-- cause: clients use `{key}`, which this type of queue does not have
+- cause: clients are using `{key}`, which this queue type doesn't support
   code: CLIENT-REFUSED
   origin: client
   patterns:
     - invalid arg '(?<key>[\w-]+)' for .* of queue type
   fix: in these clients, remove `{key}`, or set `x-queue-type` to `classic`
-  risk: a classic queue has only one copy
+  risk: classic queues aren't replicated
   source: seen with RabbitMQ 4.2.5
   example: invalid arg 'x-max-priority' for queue 'q' in vhost '/' of queue type rabbit_quorum_queue
 
-- cause: clients send an invalid value for `{key}`
+- cause: clients are sending an invalid value for `{key}`
   code: CLIENT-REFUSED
   origin: client
   patterns:
     - invalid arg '(?<key>[\w-]+)' for
-  fix: in these clients, correct the type or the value of `{key}`
+  fix: correct the type or value of `{key}` in these clients
   risk: none
   source: seen with RabbitMQ 4.2.5
   example: 'invalid arg ''x-message-ttl'' for queue ''q'' in vhost ''/'': "expected integer, got longstr"'
 
-- cause: clients declare a quorum queue or a stream as {key}
+- cause: clients are declaring a quorum queue or stream as {key}
   code: CLIENT-REFUSED
   origin: client
   patterns:
     - invalid property '(?<key>[\w-]+)' for
   fix: in these clients, declare a durable queue, or set `x-queue-type` to `classic`
-  risk: a classic queue has only one copy
+  risk: classic queues aren't replicated
   source: seen with RabbitMQ 4.2.5
   example: invalid property 'auto-delete' for queue 'q' in vhost '/'
 
-- cause: consumers acknowledge a message twice, or on another channel
+- cause: consumers are acknowledging messages twice or on the wrong channel
   code: CLIENT-REFUSED
   origin: client
   patterns:
@@ -365,7 +365,7 @@
   source: seen with RabbitMQ 4.2.5
   example: unknown delivery tag 7
 
-- cause: clients use an exchange that does not exist
+- cause: clients are using an exchange that does not exist
   code: CLIENT-REFUSED
   origin: client
   patterns:
@@ -376,7 +376,7 @@
   source: seen with RabbitMQ 4.2.5
   example: no exchange 'nope' in vhost '/'
 
-- cause: clients use a queue that does not exist
+- cause: clients are using a queue that does not exist
   code: CLIENT-REFUSED
   origin: client
   patterns:
@@ -387,27 +387,27 @@
   source: seen with RabbitMQ 4.2.5
   example: no queue 'nope' in vhost '/'
 
-- cause: clients declare an exchange whose plugin is not enabled
+- cause: clients are declaring an exchange whose plugin is not enabled
   code: CLIENT-REFUSED
   origin: client
   patterns:
     - '(unknown|invalid) exchange type '''
-  fix: enable the plugin for this type of exchange
+  fix: enable the plugin for this exchange type
   risk: none
   source: seen with RabbitMQ 4.2.5
   example: unknown exchange type 'x-delayed-message'
 
-- cause: clients publish with the `user_id` of another user
+- cause: clients are publishing with another user's `user_id`
   code: CLIENT-REFUSED
   origin: client
   patterns:
     - user_id property set to
-  fix: remove `user_id`, or give the user the tag `impersonator`
+  fix: remove `user_id`, or give the user the `impersonator` tag
   risk: none
   source: seen with RabbitMQ 4.2.5
   example: user_id property set to 'bob' but authenticated user was 'app'
 
-- cause: clients publish with an invalid `expiration`
+- cause: clients are publishing with an invalid `expiration`
   code: CLIENT-REFUSED
   origin: client
   patterns:
@@ -417,7 +417,7 @@
   source: seen with RabbitMQ 4.2.5
   example: 'invalid expiration ''1.5'': {leftover_string,".5"}'
 
-- cause: clients ask for a direct reply before they consume it
+- cause: clients are using direct reply-to without a reply consumer
   code: CLIENT-REFUSED
   origin: client
   patterns:
@@ -427,27 +427,27 @@
   source: seen with RabbitMQ 4.2.5
   example: fast reply consumer does not exist
 
-- cause: clients declare a name that begins with `amq.`
+- cause: clients are declaring a name with the reserved prefix `amq.`
   code: CLIENT-REFUSED
   origin: client
   patterns:
     - '(queue|exchange) name ''.*'' contains reserved prefix'
-  fix: use another name, or let the broker choose one
+  fix: use a different name, or let the broker choose one
   risk: none
   source: seen with RabbitMQ 4.2.5
   example: queue name 'amq.x' contains reserved prefix 'amq.*'
 
-- cause: clients declare or bind the default exchange
+- cause: clients are trying to declare or bind the default exchange
   code: CLIENT-REFUSED
   origin: client
   patterns:
     - operation not permitted on the default exchange
-  fix: give the exchange a name in these clients
+  fix: use a named exchange in these clients
   risk: none
   source: seen with RabbitMQ 4.2.5
   example: operation not permitted on the default exchange
 
-- cause: consumers of a stream set no prefetch
+- cause: stream consumers aren't setting a prefetch count
   code: CLIENT-REFUSED
   origin: client
   patterns:
@@ -457,7 +457,7 @@
   source: seen with RabbitMQ 4.2.5
   example: consumer prefetch count is not set for stream queue 'q' in vhost '/'
 
-- cause: clients call {key} on a stream
+- cause: clients are calling {key} on a stream
   code: CLIENT-REFUSED
   origin: client
   patterns:
@@ -467,17 +467,17 @@
   source: seen with RabbitMQ 4.2.5
   example: basic.get not supported by stream queues queue 'q' in vhost '/'
 
-- cause: clients mix transactions and confirms on one channel
+- cause: clients are mixing transactions and confirms on one channel
   code: CLIENT-REFUSED
   origin: client
   patterns:
     - cannot switch from (tx to confirm|confirm to tx) mode
-  fix: use a channel for each
+  fix: use a separate channel for each
   risk: none
   source: seen with RabbitMQ 4.2.5
   example: cannot switch from tx to confirm mode
 
-- cause: clients use the exclusive queue of another connection
+- cause: clients are using another connection's exclusive queue
   code: CLIENT-REFUSED
   origin: client
   patterns:
@@ -488,7 +488,7 @@
   source: seen with RabbitMQ 4.2.5
   example: cannot obtain exclusive access to locked queue 'q' in vhost '/'.
 
-- cause: consumers are refused, because a queue has an exclusive consumer
+- cause: consumers are being refused because a queue has an exclusive consumer
   code: CLIENT-REFUSED
   origin: client
   patterns:
@@ -499,17 +499,17 @@
   source: seen with RabbitMQ 4.2.5
   example: queue 'q' in vhost '/' in exclusive use
 
-- cause: clients ask for a virtual host that does not exist
+- cause: clients are requesting a virtual host that does not exist
   code: CLIENT-REFUSED
   origin: client
   patterns:
     - vhost \S+ not found
-  fix: 'correct the URL (`/` is written as `%2F`), or create the virtual host: list it in the user''s `permissions` under `users`, or in `definitions`'
+  fix: correct the URL (`/` is written as `%2F`), or create the virtual host by listing it in `definitions` or in the user's `permissions` under `users`
   risk: none
   source: seen with RabbitMQ 4.2.5
   example: vhost nope not found
 
-- cause: channels are closed, because consumers do not acknowledge in time
+- cause: channels are being closed because consumers don't acknowledge in time
   code: CLIENT-REFUSED
   origin: client
   patterns:
@@ -519,37 +519,37 @@
   source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
   example: 'delivery acknowledgement on channel 1 timed out. Timeout value used: 1800000 ms.'
 
-- cause: clients reach a limit of connections
+- cause: clients are hitting a connection limit
   code: CLIENT-REFUSED
   origin: client
   patterns:
     - '(access to vhost|connection refused).*connection limit \([0-9]+\) is reached'
-  fix: reuse connections, or raise the limit of the user, the virtual host or the broker
+  fix: reuse connections, or raise the limit for the user, virtual host or broker
   risk: none
   source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
   example: 'access to vhost ''/'' refused for user ''app'': connection limit (10) is reached'
 
-- cause: a user has no permissions in the virtual host that it asks for
+- cause: a user has no permissions in the requested virtual host
   code: CLIENT-REFUSED
   origin: client
   patterns:
     - access to vhost '.*' refused for user '[^']*'([^:]|$)
   fix: find out who runs this client, and correct its virtual host if it doesn't belong there
-  risk: the refusal may be stopping an intruder, so grant access only to an application that you know
+  risk: this could be an intruder, so only grant access to an application that you recognize
   source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
   example: access to vhost 'shop' refused for user 'app'
 
-- cause: a user lacks a permission for a queue or an exchange
+- cause: a user is missing a permission for a queue or exchange
   code: CLIENT-REFUSED
   origin: client
   patterns:
     - '((configure|read|write) )?access to (queue|exchange|topic) ''.* refused for user'
   fix: find out who runs this client, and whether it should use that queue or exchange at all
-  risk: the refusal may be stopping an intruder, so grant access only to an application that you know
+  risk: this could be an intruder, so only grant access to an application that you recognize
   source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
   example: configure access to queue 'q' in vhost '/' refused for user 'app'
 
-- cause: clients reach a limit of channels
+- cause: clients are hitting a channel limit
   code: CLIENT-REFUSED
   origin: client
   patterns:
@@ -559,7 +559,7 @@
   source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
   example: number of channels opened (2047) has reached the negotiated channel_max (2047)
 
-- cause: clients reach a limit of queues
+- cause: clients are hitting a queue limit
   code: CLIENT-REFUSED
   origin: client
   patterns:
@@ -569,7 +569,7 @@
   source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
   example: 'cannot declare queue ''q'': queue limit in vhost ''/'' (10) is reached'
 
-- cause: clients use one consumer tag twice on a channel
+- cause: clients are reusing a consumer tag on the same channel
   code: CLIENT-REFUSED
   origin: client
   patterns:
@@ -579,53 +579,53 @@
   source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
   example: attempt to reuse consumer tag 'a'
 
-- cause: clients use a closed channel, or share one between threads
+- cause: clients are using a closed channel or sharing one between threads
   code: CLIENT-REFUSED
   origin: client
   patterns:
     - expected 'channel.open'
     - second 'channel.open' seen
-  fix: open a channel for each thread, and a new one after an error
+  fix: use one channel per thread, and open a new one after an error
   risk: none
   minor: true
   source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
   example: expected 'channel.open'
 
-- cause: clients log in as a user that may only connect from localhost
+- cause: clients are logging in as a user that can only connect from localhost
   code: CLIENT-REFUSED
   origin: client
   patterns:
     - '\w+ login refused: user ''[^'']*'' can only connect via localhost'
-  fix: give these clients a user of their own
+  fix: give these clients their own user
   computed: own-user
   risk: none
   minor: true
   source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
   example: 'PLAIN login refused: user ''guest'' can only connect via localhost'
 
-- cause: clients ask for more channels than the broker allows
+- cause: clients are requesting more channels than the broker allows
   code: CLIENT-REFUSED
   origin: client
   patterns:
     - '(failed to negotiate connection parameters: )?negotiated channel_max = '
-  fix: in these clients, set `channel_max` to 2047 or less
+  fix: set `channel_max` to 2047 or less in these clients
   risk: none
   minor: true
   source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
   example: 'failed to negotiate connection parameters: negotiated channel_max = 0 (no limit) is higher than the maximum allowed value (2047)'
 
-- cause: connections are closed, because clients send no heartbeats
+- cause: connections are being closed because clients missed heartbeats
   code: CLIENT-REFUSED
   origin: client
   patterns:
     - missed heartbeats from client
-  fix: keep long work off the thread of the connection, and check the network
+  fix: keep long-running work off the connection's thread, and check the network
   risk: none
   minor: true
   source: seen with RabbitMQ 4.2.5
   example: 'missed heartbeats from client, timeout: 60s'
 
-- cause: clients use TLS on the port without TLS
+- cause: clients are using TLS on the non-TLS port
   code: CLIENT-REFUSED
   origin: client
   patterns:
@@ -637,7 +637,7 @@
   source: seen with RabbitMQ 4.2.5
   example: TLS client detected on non-TLS AMQP port. Ensure the client is connecting to the correct port.
 
-- cause: clients send HTTP to the AMQP port
+- cause: clients are sending HTTP to the AMQP port
   code: CLIENT-REFUSED
   origin: client
   patterns:
@@ -649,7 +649,7 @@
   source: seen with RabbitMQ 4.2.5
   example: HTTP GET request detected on AMQP port. Ensure the client is connecting to the correct port.
 
-- cause: clients log in with a wrong user name or password
+- cause: clients are logging in with the wrong username or password
   code: CRED-PVC
   origin: client
   name: wrong-password
@@ -661,15 +661,15 @@
   source: seen with RabbitMQ 4.2.5
   example: 'PLAIN login refused: user ''app'' - invalid credentials'
 
-- cause: the broker refuses the user or the password of a client
+- cause: the broker rejected a client's username or password
   code: CLIENT-REFUSED
   origin: pasted
   patterns:
     - username or password not allowed|Authentication with RabbitMQ failed
     - ACCESS_REFUSED - Login was refused
-  fix: check both in the settings of the application
+  fix: check both in the application's settings
   run: mqctl doctor {name}
-  remark: names the refused user, and tests the login of the profile
+  remark: shows which user was refused and tests the profile's login
   risk: none
   source: seen with RabbitMQ 4.2.5
   example: ACCESS_REFUSED - Login was refused using authentication mechanism PLAIN.

@@ -1,14 +1,15 @@
-# Messages of a broker that does not start. Causes come before their consequences.
+# Messages from a broker that fails to start. Causes come before their consequences.
 
-# A queue or a virtual host does not start, but the broker does. Later patterns would match too.
+# The broker starts, but a queue or virtual host doesn't. These come first because later patterns
+# would also match.
 
-- cause: the broker may not read a file below msg_stores/; correct its owner or mode, and nothing is lost
+- cause: the broker has no permission to read a file under msg_stores/; nothing is lost if you fix its owner or mode
   code: STOPPED-Q
   origin: state
   patterns:
     - '\{unable_to_scan_file, ?"[\w.]+", ?eacces\}'
     - 'msg_stores/\S*", ?eacces'
-  fix: correct the owner and the mode of the file
+  fix: fix the file's owner and mode
   computed: own-files
   risk: none
   source: seen with RabbitMQ 4.3.6
@@ -24,20 +25,20 @@
   source: seen with RabbitMQ 4.0.5 and 4.3.6
   example: 'Reason for termination = exit:{ra_log_segment_crc_check_failure,2,{1,747953,6222,1043541355},"/data/rabbit@q-0/quorum/rabbit@q-0/2F_Q1/00000001.segment"}'
 
-- cause: the volume of a broker is full
+- cause: a broker's volume is full
   code: DISK-ALARM
   origin: rule
   name: volume-full
   patterns:
     - '\benospc\b'
     - '[Nn]o space left on device'
-  fix: enlarge the volume
+  fix: expand the volume
   run: mqctl doctor {name}
   risk: none; never delete files on the volume to free space
   source: seen with RabbitMQ 4.0.5
   example: 'Error during startup: {error,enospc}'
 
-- cause: the write-ahead log of its metadata, coordination/*/*.wal, is damaged
+- cause: its metadata write-ahead log (coordination/*/*.wal) is damaged
   code: DAMAGED-DATA
   origin: start
   patterns:
@@ -45,11 +46,11 @@
   run: mqctl recover {name}
   computed: recover-damaged
   file: metadata-log
-  risk: without this file, the newest queues, users and policies are lost, or all of them
+  risk: without this file, the newest queues, users and policies are lost, and possibly all of them
   source: seen with RabbitMQ 3.10.8 and 4.2.5
   example: 'Error during startup: {error,{{shutdown,{failed_to_start_child,ra_log_wal,{unknown_wal_file_format,<<0,0,0,0>>,0}}},{child,undefined,coordination}}}'
 
-- cause: the write-ahead log of its quorum queues, quorum/*/*.wal, is damaged
+- cause: its quorum queue write-ahead log (quorum/*/*.wal) is damaged
   code: DAMAGED-DATA
   origin: start
   patterns:
@@ -57,7 +58,7 @@
   run: mqctl recover {name}
   computed: recover-damaged
   file: queue-log
-  risk: without this file, the newest messages of all quorum queues are lost, or all of them
+  risk: without this file, every quorum queue loses its newest messages, and possibly all of them
   source: seen with RabbitMQ 3.10.8 and 4.2.5
   example: 'Error during startup: {error,{{shutdown,{failed_to_start_child,ra_log_wal,wal_checksum_validation_failure}},{child,undefined,quorum_queues}}}'
 
@@ -69,18 +70,18 @@
   run: mqctl recover {name}
   computed: recover-damaged
   file: segment
-  risk: the messages or the metadata in this file are lost
+  risk: any messages or metadata in this file are lost
   source: seen with RabbitMQ 4.2.5
   example: 'segment_writer: failed to open segment file /var/lib/rabbitmq/mnesia/rabbit@q-0/quorum/rabbit@q-0/2F_Q1/01.segment error: {error,invalid_segment_format}. Exiting'
 
-- cause: a *.segment file below quorum/ or coordination/ is damaged
+- cause: a *.segment file under quorum/ or coordination/ is damaged
   code: DAMAGED-DATA
   origin: start
   patterns:
     - '\{(error,invalid_segment_format|ra_log_segment_crc_check_failure|ra_log_segment_unexpected_eof|corrupt_log)[,}]'
   run: mqctl recover {name}
   computed: recover-damaged
-  risk: the messages or the metadata in this file are lost
+  risk: any messages or metadata in this file are lost
   source: rabbitmq/ra, `ra_log_segment`, `ra_log`
   example: 'Error during startup: {error,{segment_writer_segment_write_failure,[{error,invalid_segment_format}]}}'
 
@@ -92,7 +93,7 @@
   run: mqctl recover {name}
   computed: recover-damaged
   file: hints
-  risk: none; RabbitMQ finds what the file contained in its other files
+  risk: none; RabbitMQ rebuilds the contents from its other files
   source: seen with RabbitMQ 3.10.8 and 4.2.5; rabbitmq-server pull request 2194
   example: 'Error during startup: {error,{badmatch,{error,{format_8_no_longer_supported,"/var/lib/rabbitmq/mnesia/rabbit@q-0/quorum/rabbit@q-0/meta.dets"}}}}'
 
@@ -107,7 +108,7 @@
   source: seen with RabbitMQ 3.10.8
   example: '** FATAL ** mnesia_tm crashed: {error,{format_8_no_longer_supported,"/var/lib/rabbitmq/mnesia/rabbit@q-0/schema.DAT"}}'
 
-- cause: its file cluster_nodes.config or nodes_running_at_shutdown is damaged
+- cause: its cluster_nodes.config or nodes_running_at_shutdown file is damaged
   code: DAMAGED-DATA
   origin: start
   patterns:
@@ -115,11 +116,11 @@
   run: mqctl recover {name}
   computed: recover-damaged
   file: member-list
-  risk: both files only list the members of the cluster
+  risk: these files only list the cluster members
   source: seen with RabbitMQ 3.10.8
   example: throw:{error,corrupt_cluster_status_files,[]}
 
-- cause: its list of feature flags, the file *-feature_flags, is damaged
+- cause: its feature flags file (*-feature_flags) is damaged
   code: DAMAGED-DATA
   origin: start
   patterns:
@@ -127,11 +128,11 @@
   run: mqctl recover {name}
   computed: recover-damaged
   file: feature-flags
-  risk: none; mqctl writes the list again
+  risk: none; mqctl rewrites the file
   source: seen with RabbitMQ 3.10.8 and 4.2.5
   example: error:{case_clause,{ok,[]}} rabbit_feature_flags:try_to_read_enabled_feature_flags_list/0, line 1217
 
-- cause: the index of a classic queue, a file msg_stores/vhosts/*/queues/*/*.idx, is damaged
+- cause: a classic queue index file (msg_stores/vhosts/*/queues/*/*.idx) is damaged
   code: DAMAGED-DATA
   origin: start
   patterns:
@@ -139,11 +140,11 @@
   run: mqctl recover {name}
   computed: recover-damaged
   file: queue-index
-  risk: the messages of this queue are lost
+  risk: the messages in this queue are lost
   source: seen with RabbitMQ 3.10.8
   example: '** {function_clause,[{rabbit_queue_index,parse_segment_entries,[<<29,109,164>>,false]}]}'
 
-- cause: the file coordination/*/*/config of its metadata store is damaged
+- cause: its metadata store's config file (coordination/*/*/config) is damaged
   code: DAMAGED-DATA
   origin: start
   patterns:
@@ -151,18 +152,18 @@
   run: mqctl recover {name}
   computed: recover-damaged
   file: metadata-config
-  risk: none; mqctl writes the file again
+  risk: none; mqctl rewrites the file
   source: seen with RabbitMQ 4.0.5
   example: 'Exception during startup: exit:{error,{0,erl_parse,["syntax error before: ",[]]}} rabbit_khepri:setup/1, line 283'
 
-- cause: the index of a classic queue below msg_stores/vhosts/*/queues/ is damaged
+- cause: a classic queue index under msg_stores/vhosts/*/queues/ is damaged
   code: DAMAGED-DATA
   origin: start
   patterns:
     - '\{rabbit_queue_index,(scan_queue_segments|journal_minus_segment1|segment_plus_journal1),'
   run: mqctl recover {name}
   computed: recover-damaged
-  risk: without its folder, the messages of this queue are lost
+  risk: removing the queue's directory loses its messages
   source: rabbitmq-server issue 16847, pull request 3253
   example: '{{badmatch,#{}},[{rabbit_queue_index,scan_queue_segments,3,[]}]}'
 
@@ -180,13 +181,13 @@
   source: RabbitMQ documentation, Clustering Guide
   example: '** Connection attempt from node ''rabbit@q-2'' rejected. Invalid challenge reply. **'
 
-- cause: a command or a peer has another Erlang cookie than the broker
+- cause: a CLI tool or peer has a different Erlang cookie from the broker
   code: COOKIE
   origin: rule
   patterns:
     - Invalid challenge reply
     - TCP connection succeeded but Erlang distribution failed
-  fix: give the brokers and the command the same cookie
+  fix: give the brokers and the CLI tool the same cookie
   run: mqctl doctor {name}
   remark: prints the exact fix
   risk: none
@@ -204,14 +205,14 @@
     - 'Failed to create cookie file ''[^'']+'': \w+'
     - Too short cookie string
     - contents do not match RABBITMQ_ERLANG_COOKIE
-  fix: "`fsGroup` usually causes this, because it makes the file readable by the group in every new pod; set its mode to 400 in an init container"
+  fix: set the file's mode to 400 in an init container (the usual cause is `fsGroup`, which makes it group-readable in every new pod)
   run: mqctl doctor {name}
   remark: prints the exact fix
   risk: none
   source: docker-library/rabbitmq issues 318, 571
   example: Cookie file /var/lib/rabbitmq/.erlang.cookie must be accessible by owner only
 
-- cause: a broker cannot resolve a host name
+- cause: a broker cannot resolve a hostname
   code: DNS
   origin: rule
   name: unresolved-host
@@ -224,7 +225,7 @@
   source: RabbitMQ documentation, Clustering Guide
   example: 'ERROR: epmd error for host q-0.q-headless: nxdomain (non-existing domain)'
 
-- cause: the lock file of an interrupted schema upgrade blocks each start
+- cause: a lock file from an interrupted schema upgrade is blocking startup
   code: UPGRADE-LOCK
   origin: rule
   name: upgrade-lock
@@ -248,13 +249,13 @@
   source: RabbitMQ documentation, Deprecated Features
   example: 'Error during startup: {error,{failed_to_deny_deprecated_features,[transient_nonexcl_queues]}}'
 
-- cause: this version needs the feature flag `{flag}`
+- cause: this version requires the feature flag `{flag}`
   code: VERSION-STEP
   origin: rule
   name: flag-required
   patterns:
     - '`(?<flag>[\w.]+)`: required feature flag not enabled'
-  fix: go back to the previous version, and enable all feature flags there
+  fix: go back to the previous version and enable all feature flags
   run: mqctl doctor {name}
   remark: prints the exact fix
   risk: none; keep the volumes
@@ -267,13 +268,13 @@
   name: flag-unsupported
   patterns:
     - 'Feature flags: `(?<flag>[\w.]+)`: unsupported; aborting'
-  fix: return to the previous version
+  fix: go back to the previous version
   run: mqctl doctor {name}
   risk: none; keep the volumes
   source: RabbitMQ documentation, Feature Flags
   example: 'Feature flags: `amqp_filter_set_bug`: unsupported; aborting'
 
-- cause: a broker was reset or replaced, but another one still counts it as a member
+- cause: a broker was reset or replaced, but a peer still lists it as a member
   code: INCONSISTENT
   origin: rule
   name: inconsistent
@@ -285,12 +286,12 @@
   source: RabbitMQ documentation, Clustering Guide
   example: Node 'rabbit@q-0' thinks it's clustered with node 'rabbit@q-2', but 'rabbit@q-2' disagrees
 
-- cause: its version has no setting `{key}`
+- cause: its RabbitMQ version doesn't recognize the setting `{key}`
   code: NOT-READY
   origin: start
   patterns:
     - '(?:unknown variable: |tried to set )(?<key>[\w.$-]*\w)'
-  fix: remove `{key}` from {conf}, or enable the plugin that has it
+  fix: remove `{key}` from {conf}, or enable the plugin that provides it
   computed: remove-setting
   risk: none; but if the setting belongs to a plugin that you need, enable that plugin instead
   source: rabbitmq-server, `rabbit_prelaunch_conf`; cuttlefish, `cuttlefish_error`
@@ -307,7 +308,7 @@
   source: rabbitmq-server, `rabbit_prelaunch_conf`; cuttlefish, `cuttlefish_error`
   example: 'Error transforming datatype for: log.console.use_colors'
 
-- cause: the file of the setting `{key}` is not in the container
+- cause: the file specified by `{key}` is not in the container
   code: NOT-READY
   origin: start
   patterns:
@@ -318,7 +319,7 @@
   source: rabbitmq-server, `rabbit_prelaunch_conf`; cuttlefish, `cuttlefish_error`
   example: ssl_options.certfile invalid, file does not exist or cannot be read by the node
 
-- cause: the file of the setting `{key}` is missing, unreadable or not in the PEM format
+- cause: the file specified by `{key}` is missing, unreadable or not in PEM format
   code: NOT-READY
   origin: start
   patterns:
@@ -329,7 +330,7 @@
   source: rabbitmq-server, `rabbit.schema`; cuttlefish, `cuttlefish_error`
   example: definitions.tls.certfile invalid, PEM file does not exist, cannot be read, or does not contain valid PEM-encoded X.509 certificate or private key data
 
-- cause: the file {file} of the setting `{key}` is not in the container
+- cause: the file {file}, specified by `{key}`, is not in the container
   code: NOT-READY
   origin: start
   patterns:
@@ -362,23 +363,23 @@
   source: rabbitmq-server, `rabbit_prelaunch_conf`; cuttlefish, `cuttlefish_error`
   example: 'Error during startup: {error,failed_to_parse_configuration_file}'
 
-- cause: the definitions file is not JSON
+- cause: the definitions file is not valid JSON
   code: NOT-READY
   origin: start
   patterns:
     - '\bnot_json\b'
-  fix: correct the file that `load_definitions` names
+  fix: correct the `load_definitions` file
   computed: edit
   risk: none
   source: rabbitmq-server, `rabbit_definitions`, `rabbit_policies`
   example: 'Error during startup: {error,not_json}'
 
-- cause: the definitions file refers to the {kind} `{key}`, which it does not define
+- cause: the definitions file refers to an undefined {kind} `{key}`
   code: NOT-READY
   origin: start
   patterns:
     - no_such_(?<kind>user|vhost),<<\\?"(?<key>[^"\\]+)
-  fix: add the {kind} `{key}` to the file that `load_definitions` names
+  fix: add the {kind} `{key}` to the `load_definitions` file
   computed: edit
   risk: none
   source: rabbitmq-server, `rabbit_definitions`, `rabbit_policies`
@@ -389,26 +390,26 @@
   origin: start
   patterns:
     - is not a valid (?<key>maximum length|message TTL|queue expiry|delivery limit)
-  fix: write it as a whole number in the file that `load_definitions` names
+  fix: write it as an integer in the `load_definitions` file
   computed: edit
   risk: none
   source: rabbitmq-server, `rabbit_definitions`, `rabbit_policies`
   example: '1.073741824e+09 is not a valid maximum length in bytes'
 
-- cause: RabbitMQ refuses the definitions file
+- cause: RabbitMQ rejected the definitions file
   code: NOT-READY
   origin: start
   patterns:
     - '[{,]precondition_failed'
     - '(importing|parsing) definitions'
-  fix: correct the file that `load_definitions` names
+  fix: correct the `load_definitions` file
   computed: edit
   minor: true
   risk: none
   source: rabbitmq-server, `rabbit_definitions`, `rabbit_policies`
   example: exit:{amqp_error,precondition_failed,"invalid arg",none}
 
-- cause: its image has no plugin `{key}`
+- cause: its image doesn't include the plugin `{key}`
   code: NOT-READY
   origin: start
   patterns:
@@ -419,18 +420,18 @@
   source: rabbitmq-server, `rabbit_plugins`
   example: 'Error during startup: {error,{missing_dependencies,[rabbitmq_top],[]}}'
 
-- cause: the plugin `{key}` was built for another version of Erlang
+- cause: the plugin `{key}` was built for a different Erlang version
   code: NOT-READY
   origin: start
   patterns:
     - 'Failed to enable plugin "(?<key>\w+)": it may have been built with'
-  fix: use the release of `{key}` for this version of RabbitMQ
+  fix: use a build of `{key}` that matches this RabbitMQ version
   computed: edit
   risk: none
   source: rabbitmq-server, `rabbit_plugins`
   example: 'Failed to enable plugin "rabbitmq_top": it may have been built with an incompatible (more recent?) version of Erlang'
 
-- cause: its image refuses the environment variable `{key}`
+- cause: its image rejects the environment variable `{key}`
   code: NOT-READY
   origin: start
   patterns:
@@ -441,29 +442,29 @@
   source: docker-library/rabbitmq, `docker-entrypoint.sh`
   example: 'error: RABBITMQ_VM_MEMORY_HIGH_WATERMARK is set but deprecated'
 
-- cause: its image is for another processor architecture
+- cause: its image was built for a different CPU architecture
   code: NOT-READY
   origin: start
   patterns:
     - exec format error
-  fix: use an image for the architecture of the nodes
+  fix: use an image built for the nodes' architecture
   computed: edit
   risk: none
   source: Linux, `execve`, the error ENOEXEC
   example: 'exec /usr/local/bin/docker-entrypoint.sh: exec format error'
 
-- cause: it cannot decrypt a value of its configuration
+- cause: it cannot decrypt a configuration value
   code: NOT-READY
   origin: start
   patterns:
     - Error while decrypting key|Missing passphrase or missing passphrase read method
-  fix: correct the passphrase of `config_entry_decoder`
+  fix: correct the `config_entry_decoder` passphrase
   computed: edit
   risk: none
   source: rabbitmq-server, `rabbit_prelaunch_errors`
   example: Error while decrypting key 'default_pass'. Please check encrypted value, passphrase, and encryption configuration
 
-- cause: another process uses one of its ports
+- cause: another process is using one of its ports
   code: NOT-READY
   origin: start
   patterns:
@@ -471,7 +472,7 @@
     - '\bport [0-9]+ (is )?in use'
     - already running on
     - could not bind to distribution port
-  fix: change the port in {conf}, or remove the container that uses it
+  fix: change the port in {conf}, or remove the container that is using it
   computed: edit-configuration
   minor: true
   risk: none
@@ -483,24 +484,24 @@
   origin: start
   patterns:
     - Cookie file (?<file>\S+) is of type directory
-  fix: mount the key of the Secret there as a file, with `subPath`
+  fix: use `subPath` to mount the Secret key as a file
   computed: edit
   risk: none
   source: Erlang/OTP, `auth`
   example: Cookie file /var/lib/rabbitmq/.erlang.cookie is of type directory
 
-- cause: another version of RabbitMQ wrote its metadata
+- cause: its metadata was written by a different RabbitMQ version
   code: NOT-READY
   origin: start
   patterns:
     - table_attributes_mismatch
-  fix: go back to the version that ran before
+  fix: go back to the previous version
   computed: previous-version
   risk: none
   source: RabbitMQ documentation, Upgrading RabbitMQ
   example: '{error,{schema_integrity_check_failed,[{table_attributes_mismatch,rabbit_user,[],[]}]}}'
 
-- cause: its metadata was migrated to Khepri, and the other brokers use Mnesia
+- cause: its metadata was migrated to Khepri, but the other brokers still use Mnesia
   code: NOT-READY
   origin: start
   patterns:
@@ -511,27 +512,27 @@
   source: seen with RabbitMQ 4.3.6
   example: 'Error during startup: {error,{khepri_mnesia_migration_ex,all_mnesia_nodes_must_run,#{}}}'
 
-- cause: it timed out while it enabled feature flags, as a member with a blank volume does
+- cause: it timed out enabling feature flags, which is typical of a member with a blank volume
   code: BLANK-VOLUME
   origin: start
   name: blank-member
   patterns:
     - '\{incompatible_feature_flags,\s*timeout\}'
   run: mqctl recover {name}
-  remark: reads its volume, and recommends `replace` if the broker has never booted from it
-  risk: "`replace` deletes the classic queues of this broker, and asks first"
+  remark: checks the volume and recommends `replace` if the broker never booted from it
+  risk: '`replace` deletes this broker''s classic queues, but asks first'
   transient: true
   source: seen with RabbitMQ 4.3.6
   example: 'Error during startup: {error,{incompatible_feature_flags,timeout}}'
 
-- cause: another broker started or stopped while it joined
+- cause: another broker started or stopped while it was joining
   code: NOT-READY
   origin: start
   patterns:
     - '\{node_not_running,'
     - '\{incompatible_feature_flags,\s*\{badrpc'
   run: kubectl delete pod {pod}
-  remark: starts it again without the back-off
+  remark: restarts it without waiting for the backoff
   risk: none
   transient: true
   source: RabbitMQ documentation, Cluster Formation and Peer Discovery
@@ -547,18 +548,18 @@
   source: StackStorm/stackstorm-k8s issue 378
   example: 'Failed to merge schema: Bad cookie in table definition rabbit_user'
 
-- cause: its service account may not list endpoints
+- cause: its service account is not allowed to list endpoints
   code: NOT-READY
   origin: start
   patterns:
     - '(Failed to fetch a list of nodes from Kubernetes API|Failed to get nodes from k8s)\s*[:-]\s*"?403'
-  fix: give it a Role for endpoints
+  fix: give it a Role with access to endpoints
   computed: allow-discovery
   risk: none
   source: RabbitMQ documentation, Cluster Formation and Peer Discovery
   example: 'Failed to fetch a list of nodes from Kubernetes API: 403'
 
-- cause: peer discovery asks for a Service that does not exist
+- cause: peer discovery is looking for a Service that does not exist
   code: NOT-READY
   origin: start
   patterns:
@@ -574,7 +575,7 @@
   origin: start
   patterns:
     - '(Failed to fetch a list of nodes from Kubernetes API|Failed to get nodes from k8s)\s*[:-]\s*"?'
-  fix: 'let the pods reach the API server: check NetworkPolicies and the service mesh'
+  fix: check that NetworkPolicies and the service mesh let the pods reach the API server
   risk: none
   transient: true
   source: RabbitMQ documentation, Cluster Formation and Peer Discovery
@@ -586,14 +587,14 @@
   patterns:
     - Read-only file system
     - '\berofs\b'
-  fix: switch `readOnlyRootFilesystem` off, or mount no ConfigMap on that folder
+  fix: turn off `readOnlyRootFilesystem`, or don't mount a ConfigMap over that directory
   computed: writable-root
   minor: true
   risk: none
   source: rabbitmq-server issue 3435; docker-library/rabbitmq issue 474
   example: 'touch: cannot touch ''/etc/rabbitmq/rabbitmq.conf'': Read-only file system'
 
-- cause: the Erlang VM does not get enough memory
+- cause: the Erlang VM cannot allocate enough memory
   code: MEM
   origin: start
   patterns:
@@ -604,33 +605,33 @@
   source: Erlang/OTP, `erl_alloc`
   example: 'eheap_alloc: Cannot allocate 1048576 bytes of memory (of type "heap").'
 
-- cause: its container may not raise the limit of open files
+- cause: its container is not allowed to raise the open file limit
   code: NOT-READY
   origin: start
   patterns:
     - 'ulimit: open files: cannot modify limit'
-  fix: leave the limit of open files as the node sets it
+  fix: keep the node's default open file limit
   computed: open-files
   minor: true
   risk: none
   source: bitnami/charts issues 19294, 27048
   example: 'ulimit: open files: cannot modify limit: Operation not permitted'
 
-- cause: it may not write to its volume
+- cause: it has no permission to write to its volume
   code: NOT-READY
   origin: start
   patterns:
     - cannot_create_\w+_dir|could_not_write_file|Failed to write PID file
     - Ra could not create its data directory
     - '[Pp]ermission denied|\beacces\b|Operation not permitted'
-  fix: set `fsGroup` to the group of the broker
+  fix: set `fsGroup` to the broker's group
   computed: writable-volume
   minor: true
   risk: none
   source: rabbitmq-server issues 1779, 8092
   example: 'mkdir: cannot create directory ''/var/lib/rabbitmq/mnesia'': Permission denied'
 
-- cause: the feature flags of a broker do not fit its version or its cluster
+- cause: a broker's feature flags are incompatible with its version or its cluster
   code: VERSION-STEP
   origin: rule
   patterns:
@@ -641,7 +642,7 @@
   source: RabbitMQ documentation, Feature Flags
   example: 'Error during startup: {error,incompatible_feature_flags}'
 
-- cause: the network separated the brokers
+- cause: a network partition separated the brokers
   code: SPLIT
   origin: rule
   patterns:
@@ -652,7 +653,7 @@
   source: rabbitmq-server issues 2230, 8110
   example: mnesia_event got {inconsistent_database, running_partitioned_network, 'rabbit@q-1'}
 
-- cause: a broker has waited in vain for the brokers that stopped after it
+- cause: a broker timed out waiting for the brokers that stopped after it
   code: BOOT-MNESIA
   origin: rule
   name: no-tables
@@ -664,7 +665,7 @@
   source: RabbitMQ documentation, Clustering Guide
   example: 'Error while waiting for Mnesia tables: {timeout_waiting_for_tables,[rabbit_user]}'
 
-- cause: a broker waits for the brokers that stopped after it
+- cause: a broker is waiting for the brokers that stopped after it
   code: BOOT-MNESIA
   origin: rule
   patterns:
@@ -676,7 +677,7 @@
   source: RabbitMQ documentation, Clustering Guide
   example: Waiting for Mnesia tables for 30000 ms, 7 retries left
 
-- cause: too few brokers run to elect a leader of the metadata store
+- cause: too few brokers are running to elect a metadata store leader
   code: KHEPRI-LEADER
   origin: rule
   name: no-leader
@@ -690,16 +691,16 @@
   source: RabbitMQ documentation, Metadata Store
   example: exit:timeout_waiting_for_leader
 
-- cause: each start forces the boot
+- cause: the broker is force-booted every time it starts
   code: FORCEBOOT-ON
   origin: pasted
   name: forced-boot
   patterns:
     - Forcing node to start\.\.\.
     - Forcing boot of cluster instance
-  fix: turn the force boot off
+  fix: turn off force boot
   run: mqctl doctor {name}
   remark: prints the exact fix
-  risk: none; while it is on, a full shutdown can lose queues and users
+  risk: none; if it stays enabled, a full shutdown can lose queues and users
   source: bitnami/charts issue 16081
   example: Forcing node to start...

@@ -1,4 +1,4 @@
-//! Predicts what an upgrade of RabbitMQ does to the brokers and their applications.
+//! Predicts how a RabbitMQ upgrade will affect the brokers and their applications.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use strum::VariantArray as _;
 use crate::chart::ChartRef;
 use crate::live::applications::Applications;
 use crate::profile::{Release, is_bundled_plugin};
-use crate::rabbitmq::habits::{self, Ending, Exemption, Habit, Treatment};
+use crate::rabbitmq::habits::{self, BreakingChange, Effect, Exemption, Habit};
 use crate::rabbitmq::queues::QueueName;
 use crate::rabbitmq::traffic::{BrokerHabits, ClientId, Part, QueueSelection, TrafficQuery};
 use crate::rabbitmq::versions::{self, LAST_WITH_MNESIA, Series, UpgradeError, Version};
@@ -31,15 +31,15 @@ pub(crate) const QUERY: TrafficQuery<'_> = TrafficQuery {
 #[derive(Clone, Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Compatibility {
-    /// The version that runs now, followed by that of each step.
+    /// The current version, followed by the version after each step.
     pub(crate) path: Vec<String>,
-    /// What keeps the brokers themselves from making these steps.
+    /// What prevents the brokers themselves from upgrading.
     pub(crate) blockers: Vec<Blocker>,
-    /// What the new version refuses or treats differently, of the things that are in use.
+    /// Features in use that the new version refuses or treats differently.
     pub(crate) changes: Vec<Change>,
     /// What mqctl could not check.
     pub(crate) unchecked: Vec<String>,
-    /// The page lists every queue instead of the first few.
+    /// Whether to list every queue instead of the first few.
     #[serde(skip)]
     pub(crate) is_verbose: bool,
 }
@@ -63,8 +63,9 @@ pub(crate) enum BlockerKind {
 
 #[derive(Clone, Debug, Serialize, JsonSchema)]
 pub(crate) struct Change {
+    #[serde(rename = "feature")]
     pub(crate) habit: Habit,
-    pub(crate) treatment: Treatment,
+    pub(crate) effect: Effect,
     message: String,
     /// The connected applications that are affected.
     applications: Vec<Application>,
@@ -75,10 +76,10 @@ pub(crate) struct Change {
 
 #[derive(Clone, Debug, Serialize, JsonSchema)]
 struct Application {
-    /// Such as `Deployment shop/mailer`.
+    /// For example, `Deployment shop/mailer`.
     name: String,
     user: String,
-    /// Those of the affected queues that it uses.
+    /// The affected queues that it uses.
     queues: BTreeSet<QueueName>,
 }
 
@@ -87,13 +88,13 @@ struct Application {
 struct Configuration {
     settings: BTreeMap<String, String>,
     plugins: BTreeSet<String>,
-    /// The text without spaces in which to look for exemptions.
+    /// The text to search for exemptions, with spaces removed.
     source: String,
 }
 
 impl Compatibility {
-    /// `steps` has the version or the image tag of each step. Returns `None` if no broker has
-    /// reported its version.
+    /// `steps` holds each step's version or image tag. Returns `None` if no broker reported its
+    /// version.
     pub(crate) fn new(
         release: &Release,
         applications: &Applications,
@@ -104,15 +105,15 @@ impl Compatibility {
         let (from, to) = (Version::parse(&oldest.version)?, Version::parse(steps.last()?)?);
         let configuration = Configuration::of(release, brokers);
 
-        let ending = Habit::VARIANTS.iter().filter(|habit| habit.ends_between(from, to));
-        let changes: Vec<Change> = ending
+        let breaking_change = Habit::VARIANTS.iter().filter(|habit| habit.breaks_between(from, to));
+        let changes: Vec<Change> = breaking_change
             .filter(|habit| !configuration.exempts(**habit))
             .filter_map(|habit| Change::find(*habit, applications))
             .collect();
 
         let mut blockers = Vec::new();
         if from.0 < to.0 {
-            // With a profile, the plan itself takes these steps or refuses.
+            // With a profile, the plan either handles these itself or refuses to run.
             if release.profile.discovered.is_some() {
                 blockers.extend(version_blockers(release, applications, oldest, to.0));
                 blockers.extend(changes.iter().filter_map(Change::blocker));
@@ -133,16 +134,16 @@ impl Compatibility {
         self.changes.iter().find(|change| change.habit == habit)
     }
 
-    /// One line that says what the upgrade breaks. `None` if nothing is known to break.
+    /// A one-line summary of what the upgrade breaks, or `None` if nothing is known to break.
     pub(crate) fn breakage(&self) -> Option<Text> {
-        let refused = self.changes.iter().filter(|change| change.treatment == Treatment::Refused);
+        let refused = self.changes.iter().filter(|change| change.effect == Effect::Refused);
         let applications = refused.clone().flat_map(|change| &change.applications);
         let names: BTreeSet<String> = applications.map(|it| it.name.clone()).collect();
 
         let line = if !names.is_empty() {
-            format!("breaks {}", named(&Vec::from_iter(names)))
+            format!("Will break {}", named(&Vec::from_iter(names)))
         } else if refused.count() > 0 {
-            "breaks clients that aren't connected right now".to_owned()
+            "Will break clients that aren't connected right now".to_owned()
         } else {
             format!("may break the brokers: {}", self.blockers.first()?.message)
         };
@@ -156,7 +157,7 @@ impl Change {
         (self.habit == Habit::TransientQueue).then(|| Blocker {
             kind: BlockerKind::Queues,
             message: "the new brokers may refuse to start while transient queues exist".to_owned(),
-            fix: "delete or permit the queues that are listed below".into(),
+            fix: "delete or permit the queues listed below".into(),
         })
     }
 
@@ -169,7 +170,7 @@ impl Change {
         }
         let queues: BTreeSet<QueueName> = uses.iter().filter_map(|it| it.queue.clone()).collect();
 
-        // RabbitMQ doesn't record who has declared a queue, so all of its users count.
+        // RabbitMQ doesn't record who declared a queue, so every client that uses it counts.
         let mut affected: BTreeMap<&ClientId, BTreeSet<QueueName>> = BTreeMap::new();
         for found in &uses {
             if let Some(client) = &found.client {
@@ -191,17 +192,18 @@ impl Change {
             queues: clients.iter().flat_map(|client| affected[client].clone()).collect(),
         });
 
-        let Ending { since, treatment, description, advice, exemption } = habit.ending();
+        let BreakingChange { since, effect, description, advice, exemption } =
+            habit.breaking_change();
         let fix = match exemption {
-            // A permitted global prefetch makes quorum queues refuse their consumers.
-            Some(Exemption::Permit(feature)) if treatment == Treatment::Refused => {
+            // Permitting global prefetch makes quorum queues reject their consumers.
+            Some(Exemption::Permit(feature)) if effect == Effect::Refused => {
                 format!("{advice}; or permit it for now with `{} = true`", permit(feature))
             }
             _ => advice.to_owned(),
         };
         Some(Self {
             habit,
-            treatment,
+            effect,
             message: format!("RabbitMQ {since} {description}"),
             applications: applications.collect(),
             policies: uses.iter().filter_map(|it| it.policy.clone()).collect(),
@@ -240,7 +242,7 @@ impl Configuration {
     }
 
     fn exempts(&self, habit: Habit) -> bool {
-        let line = match habit.ending().exemption {
+        let line = match habit.breaking_change().exemption {
             Some(Exemption::Permit(feature)) => format!("{}=true", permit(feature)),
             Some(Exemption::Setting(key)) => format!("{key}="),
             None => return false,
@@ -254,7 +256,7 @@ impl Configuration {
             if let Some(series) = habits::removal_of(key, value, to) {
                 blockers.push(Blocker {
                     kind: BlockerKind::Setting,
-                    message: format!("RabbitMQ {series} doesn't start with `{}`", one_line(key)),
+                    message: format!("RabbitMQ {series} won't start with `{}`", one_line(key)),
                     fix: "remove it from rabbitmq.conf".into(),
                 });
             }
@@ -264,10 +266,8 @@ impl Configuration {
             let plugin = one_line(plugin);
             blockers.push(Blocker {
                 kind: BlockerKind::Plugin,
-                message: format!("the plugin `{plugin}` doesn't come with RabbitMQ {to}"),
-                fix: "disable it, or make sure that each new image has a build of it for its \
-                      version"
-                    .into(),
+                message: format!("plugin `{plugin}` doesn't ship with RabbitMQ {to}"),
+                fix: "disable it, or make sure each new image includes a compatible build".into(),
             });
         }
         blockers
@@ -278,7 +278,7 @@ fn permit(feature: &str) -> String {
     format!("deprecated_features.permit.{feature}")
 }
 
-/// What a person has to do besides changing the image.
+/// What the user has to do besides changing the image.
 fn version_blockers(
     release: &Release,
     applications: &Applications,
@@ -291,12 +291,12 @@ fn version_blockers(
     let mut add = |kind, message, fix| blockers.push(Blocker { kind, message, fix });
 
     if oldest.khepri && Series::parse(&oldest.version) == Some(Series(3, 13)) {
-        let fix = "move the definitions and the messages to a new cluster";
+        let fix = "move the definitions and messages to a new cluster";
         add(BlockerKind::Version, UpgradeError::ExperimentalKhepri.to_string(), fix.into());
     }
     if versions::is_below_minimum_patch(&oldest.version) {
         let (series, patch) = versions::MINIMUM_PATCH;
-        let message = format!("the step after {series} needs {series}.{patch} or later");
+        let message = format!("upgrading from {series} requires {series}.{patch} or later");
         add(BlockerKind::Version, message, "upgrade to that patch release first".into());
     }
 
@@ -307,7 +307,8 @@ fn version_blockers(
     }
     if to > LAST_WITH_MNESIA && !oldest.khepri {
         let message = format!("the metadata is in Mnesia, which RabbitMQ {to} can't read");
-        let fix = text![format!("once the brokers run {LAST_WITH_MNESIA}: "), enable("khepri_db")];
+        let fix =
+            text![format!("once the brokers are on {LAST_WITH_MNESIA}: "), enable("khepri_db")];
         add(BlockerKind::FeatureFlags, message, fix);
     }
     blockers
@@ -327,16 +328,16 @@ fn unchecked(
     }
     let brokers = &applications.traffic.habits;
     if brokers.iter().any(|broker| broker.settings.is_none() || broker.plugins.is_none()) {
-        lines.push("the settings and plugins, because the brokers didn't report them".to_owned());
+        lines.push("settings and plugins, because the brokers didn't report them".to_owned());
     }
     if applications.traffic.lacks_statistics {
-        lines.push("publishers, because the brokers collect no statistics".to_owned());
+        lines.push("publishers, because the brokers don't collect statistics".to_owned());
     }
 
     lines.push("applications that are idle and have left no queue behind".to_owned());
     if reaches(Series(4, 0)) {
         if !configuration.exempts(Habit::LargeMessages) {
-            lines.push("an occasional message above 16 MiB among smaller ones".to_owned());
+            lines.push("occasional messages over 16 MiB among smaller ones".to_owned());
         }
         lines.push("clients that count retries by republishing the `x-death` header".to_owned());
     }

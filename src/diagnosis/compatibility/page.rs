@@ -1,16 +1,16 @@
-//! The forecast of an upgrade, for people.
+//! Renders the upgrade forecast as text.
 
 use std::collections::BTreeSet;
 
 use super::{Change, Compatibility};
-use crate::rabbitmq::habits::Treatment;
+use crate::rabbitmq::habits::Effect;
 use crate::rabbitmq::queues::QueueName;
 use crate::system::units::format_number;
 use crate::text::printable::one_line;
 use crate::text::{Style, Text, text};
 use crate::ui::page::Page;
 
-/// How many queues a line names without `-v`.
+/// How many queues a line lists without `-v`.
 const LISTED: usize = 8;
 
 impl Compatibility {
@@ -28,20 +28,20 @@ impl Compatibility {
         }
 
         page.blank();
-        if self.changes.iter().all(|change| change.treatment != Treatment::Refused) {
+        if self.changes.iter().all(|change| change.effect != Effect::Refused) {
             page.line("No application is known to break.");
         }
-        page.append(self.section(&Style::Bad.text("What will break"), Treatment::Refused));
-        page.append(self.section(&Style::Warning.text("What will change"), Treatment::Changed));
+        page.append(self.section(&Style::Bad.text("What will break"), Effect::Refused));
+        page.append(self.section(&Style::Warning.text("What will change"), Effect::Changed));
 
         page.line(Style::Label.text("Not checked"));
         page.lines(self.unchecked.iter().map(|line| text!["  ", line]));
         page.indent(2)
     }
 
-    fn section(&self, heading: &Text, treatment: Treatment) -> Page {
+    fn section(&self, heading: &Text, effect: Effect) -> Page {
         let mut page = Page::new();
-        for change in self.changes.iter().filter(|change| change.treatment == treatment) {
+        for change in self.changes.iter().filter(|change| change.effect == effect) {
             if page.is_empty() {
                 page.line(heading);
             }
@@ -66,15 +66,13 @@ impl Compatibility {
         }
 
         if !unattributed.is_empty() {
-            page.line(format!("queues that no client is using now: {}", self.list(&unattributed)));
+            page.line(format!("queues not currently in use: {}", self.list(&unattributed)));
         }
         if !change.policies.is_empty() {
             page.line(format!("policies: {}", self.list(&change.policies)));
         }
         if page.is_empty() {
-            page.line(
-                "a client has done this since the brokers started, but they can't tell which",
-            );
+            page.line("an unknown client has done this since the brokers started");
         }
         page.fact("fix: ", &change.fix);
         page

@@ -1,6 +1,5 @@
-//! Differences between the brokers and the profile: the first user, `guest`, feature flags,
-//! versions, and the profile's definitions. Except for the versions, the brokers of a cluster share
-//! all of this, so one answer is enough.
+//! Drift between the brokers and the profile in the first user, `guest`, feature flags, versions
+//! and definitions. All but the versions are cluster-wide, so one broker's response is enough.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +14,7 @@ const ADMINISTRATOR: &str = "administrator";
 const GUEST: &str = "guest";
 const NO_SUCH_USER: &str = "no such user";
 
-/// The name of a pod, and the answer of its broker.
+/// A pod name and its broker's response.
 type Answer<'a> = (&'a str, &'a BrokerStatus);
 
 pub(super) fn differences(input: &DriftInput<'_>) -> Vec<Difference> {
@@ -23,11 +22,11 @@ pub(super) fn differences(input: &DriftInput<'_>) -> Vec<Difference> {
         input.answers.iter().filter(|(_, answer)| answer.running == Some(true)).copied().collect();
     let mut differences = Vec::new();
 
-    // Feature flags of a newer version cannot be enabled before all brokers run it.
+    // A newer version's feature flags can't be enabled until all brokers are running it.
     if let Some(mixed) = mixed_versions(input, &running) {
         differences.push(mixed);
     } else {
-        differences.extend(other_version(input, &running));
+        differences.extend(version_mismatch(input, &running));
         differences.extend(feature_flags(input, &running));
     }
 
@@ -43,7 +42,7 @@ pub(super) fn differences(input: &DriftInput<'_>) -> Vec<Difference> {
     differences
 }
 
-/// Reports brokers with different versions, as an interrupted upgrade leaves them.
+/// Reports mixed versions, such as after an interrupted upgrade.
 fn mixed_versions(input: &DriftInput<'_>, running: &[Answer<'_>]) -> Option<Difference> {
     let mut versions = BTreeSet::new();
     let mut pods = Vec::new();
@@ -59,16 +58,16 @@ fn mixed_versions(input: &DriftInput<'_>, running: &[Answer<'_>]) -> Option<Diff
     let difference = Difference::new(
         DriftKind::Versions,
         input.stateful_set_subject(),
-        format!("the brokers run different versions ({})", pods.join(", ")),
+        format!("the brokers are running different versions ({})", pods.join(", ")),
         Remedy::upgrade_command(input.profile()),
     );
     Some(difference.between(&input.profile().image.tag, Vec::from_iter(versions).join(", ")))
 }
 
-/// Reports that the brokers run another version than the image tag names. A chart may replace the
-/// tag by a digest, and an image may contain any version.
-fn other_version(input: &DriftInput<'_>, running: &[Answer<'_>]) -> Option<Difference> {
-    // During a rollout, the brokers that run may all be old ones.
+/// Reports a running version that doesn't match the image tag. A chart may replace the tag with a
+/// digest, and an image may contain any version.
+fn version_mismatch(input: &DriftInput<'_>, running: &[Answer<'_>]) -> Option<Difference> {
+    // During a rollout, the running brokers may all be old ones.
     if !input.state.stateful_set.as_ref()?.settled {
         return None;
     }
@@ -77,7 +76,7 @@ fn other_version(input: &DriftInput<'_>, running: &[Answer<'_>]) -> Option<Diffe
     let desired = tag.split(['-', '@']).next().filter(|text| Version::parse(text).is_some())?;
     let actual = running.iter().find_map(|(_, answer)| answer.version.as_deref())?;
 
-    // The tag `4.3` stands for every patch release of that series.
+    // The tag `4.3` matches any patch release in that series.
     let mut numbers = desired.split('.').zip(actual.split(['.', '-', '+']));
     if numbers.all(|(desired, actual)| desired == actual) {
         return None;
@@ -86,7 +85,7 @@ fn other_version(input: &DriftInput<'_>, running: &[Answer<'_>]) -> Option<Diffe
     let difference = Difference::new(
         DriftKind::Versions,
         input.stateful_set_subject(),
-        format!("the brokers run RabbitMQ {actual}, the profile wants {desired}"),
+        format!("the brokers are running RabbitMQ {actual}, but the profile specifies {desired}"),
         Remedy::Profile(input.profile().line_for_tag(&tag.replacen(desired, actual, 1))),
     );
     Some(difference.between(desired, actual))
@@ -107,10 +106,10 @@ fn feature_flags(input: &DriftInput<'_>, running: &[Answer<'_>]) -> Option<Diffe
     let difference = Difference::new(
         DriftKind::FeatureFlags,
         "featureFlags",
-        format!("stable feature flags are disabled ({flags}), and the next version requires them"),
+        format!("stable feature flags are disabled ({flags}), but the next version requires them"),
         Remedy::Command(mqctl!["upgrade", input.profile().name, "--enable-feature-flags"].into()),
     );
-    Some(difference.between("all stable ones", flags))
+    Some(difference.between("all stable flags", flags))
 }
 
 fn first_user(input: &DriftInput<'_>, pod: &str, users: &[BrokerUser]) -> Option<Difference> {
@@ -125,8 +124,8 @@ fn first_user(input: &DriftInput<'_>, pod: &str, users: &[BrokerUser]) -> Option
 
     let Some(user) = users.iter().find(|user| user.name == name) else {
         let add_user = ctl.args(["add_user", name]);
-        let message = format!("the brokers have no user `{name}`");
-        let remedy = Remedy::Command(add_user.comment("asks for its password"));
+        let message = format!("user `{name}` doesn't exist on the brokers");
+        let remedy = Remedy::Command(add_user.comment("prompts for a password"));
         let difference = Difference::new(DriftKind::User, subject, message, remedy);
         return Some(difference.between(ADMINISTRATOR, NO_SUCH_USER));
     };
@@ -141,8 +140,8 @@ fn first_user(input: &DriftInput<'_>, pod: &str, users: &[BrokerUser]) -> Option
     Some(difference.between(ADMINISTRATOR, user.tags.join(", ")))
 }
 
-/// Reports the user `guest`. Its password is well known, and the built-in chart lets it log in from
-/// everywhere.
+/// Reports the `guest` user. Its password is well known, and the built-in chart lets it log in from
+/// anywhere.
 fn guest(input: &DriftInput<'_>, pod: &str, users: &[BrokerUser]) -> Option<Difference> {
     let is_wanted =
         input.profile().credentials.username == GUEST || is_in_definitions(input, GUEST);
@@ -155,7 +154,7 @@ fn guest(input: &DriftInput<'_>, pod: &str, users: &[BrokerUser]) -> Option<Diff
     let difference = Difference::new(
         DriftKind::Guest,
         "user/guest",
-        "the brokers have the user `guest` with its well-known password",
+        "the default user `guest` exists, and its password is well known",
         Remedy::Command(delete_user.into()),
     );
     Some(difference.between(NO_SUCH_USER, GUEST))
@@ -169,7 +168,7 @@ fn missing_users(input: &DriftInput<'_>, existing: &[BrokerUser]) -> Vec<Differe
             differences.push(Difference::new(
                 DriftKind::MissingUser,
                 format!("user/{name}"),
-                format!("mqctl has not created `{name}` of `users`"),
+                format!("user `{name}` is listed in `users`, but hasn't been created"),
                 Remedy::upgrade_command(input.profile()),
             ));
         }
@@ -177,8 +176,7 @@ fn missing_users(input: &DriftInput<'_>, existing: &[BrokerUser]) -> Vec<Differe
     differences
 }
 
-/// Reports entries that were removed from `users`. A user that has moved to the definitions file
-/// stays.
+/// Reports entries that were removed from `users`, unless they moved to the definitions file.
 fn removed_users(input: &DriftInput<'_>, existing: &[BrokerUser]) -> Vec<Difference> {
     let profile = input.profile();
     let owner = owner_tag(&input.release.target);
@@ -205,8 +203,8 @@ fn is_in_definitions(input: &DriftInput<'_>, user: &str) -> bool {
     input.definitions.as_ref().is_some_and(|definitions| definitions.has_user(user))
 }
 
-/// Reports definitions that the brokers lack, or have with other values. The fix is an upgrade,
-/// which imports them all: a command for a single one would fail if its virtual host is missing
+/// Reports definitions that are missing or different on the brokers. The fix is an upgrade, which
+/// imports them all. A command for a single definition would fail if its virtual host were missing
 /// too.
 fn definitions(input: &DriftInput<'_>, running: &[Answer<'_>]) -> Vec<Difference> {
     let existing = running.iter().find_map(|(_, answer)| answer.defined.as_ref());
@@ -216,9 +214,8 @@ fn definitions(input: &DriftInput<'_>, running: &[Answer<'_>]) -> Vec<Difference
 
     let [missing, changed] = DefinitionsDiff::for_restore(desired, &existing.into()).summaries();
     let messages = [
-        missing.map(|names| format!("the brokers lack {names} of `definitions`")),
-        changed
-            .map(|names| format!("the brokers have {names} with other values than `definitions`")),
+        missing.map(|names| format!("the brokers are missing {names} from `definitions`")),
+        changed.map(|names| format!("the brokers differ from `definitions` in {names}")),
     ];
 
     let remedy = Remedy::upgrade_command(input.profile());

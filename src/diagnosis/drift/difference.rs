@@ -8,14 +8,13 @@ use serde::Serialize;
 use crate::profile::Profile;
 use crate::text::{Command, Text, mqctl, text};
 
-/// A difference between the profile and the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
     pub kind: DriftKind,
-    /// Such as `StatefulSet/prodmq` or `user/guest`.
+    /// For example, `StatefulSet/prodmq` or `user/guest`.
     pub subject: String,
     pub desired: Option<String>,
-    pub found: Option<String>,
+    pub actual: Option<String>,
     /// One sentence.
     pub message: String,
     pub remedy: Remedy,
@@ -32,23 +31,23 @@ impl Difference {
             kind,
             subject: subject.into(),
             desired: None,
-            found: None,
+            actual: None,
             message: message.into(),
             remedy,
         }
     }
 
-    /// A field that another field manager has changed. The next upgrade reverts the change.
+    /// A field that another field manager changed. The next upgrade will revert it.
     pub(crate) fn reverted_by_upgrade(field: &str, manager: &str, profile: &Profile) -> Self {
         let message = format!("{field} was changed outside Helm by {manager}");
         Self::new(DriftKind::Field, field, message, Remedy::helm_upgrade(profile))
     }
 
     pub(crate) fn between(self, desired: impl Into<String>, actual: impl Into<String>) -> Self {
-        Self { desired: Some(desired.into()), found: Some(actual.into()), ..self }
+        Self { desired: Some(desired.into()), actual: Some(actual.into()), ..self }
     }
 
-    /// Replaces the advice to upgrade, for a difference that the upgrade does not remove.
+    /// Replaces the advice to upgrade when a difference has already survived an upgrade.
     pub(crate) fn despite_upgrade(mut self, profile: &Profile) -> Self {
         if matches!(self.kind, DriftKind::Setting | DriftKind::Plugin) {
             let why = "if it was changed at runtime; otherwise the chart ignores or overrides it";
@@ -57,7 +56,7 @@ impl Difference {
         self
     }
 
-    /// Whether a change of this field removes the difference.
+    /// Whether changing this field resolves the difference.
     pub(crate) fn covers_field(&self, field: &str) -> bool {
         match self.kind {
             DriftKind::Replicas => field.ends_with("spec.replicas"),
@@ -76,7 +75,7 @@ impl Difference {
         matches!(self.remedy, Remedy::Profile(_))
     }
 
-    /// Whether an installation or an upgrade has failed if this difference remains.
+    /// Whether an install or upgrade counts as failed if this difference remains.
     pub(crate) fn fails_upgrade(&self) -> bool {
         match self.kind {
             DriftKind::Versions
@@ -85,16 +84,16 @@ impl Difference {
             | DriftKind::Capacity
             | DriftKind::Exposure
             | DriftKind::Address => true,
-            // A larger volume contains the size of the profile.
+            // A larger volume still satisfies the profile.
             DriftKind::Storage => !self.needs_profile_change(),
             _ => false,
         }
     }
 
-    /// Whether a controller of the cluster may still remove the difference.
+    /// Whether a Kubernetes controller may still resolve the difference.
     pub(crate) fn is_pending(&self) -> bool {
         self.kind == DriftKind::Capacity
-            || (self.kind == DriftKind::Address && self.found.is_none())
+            || (self.kind == DriftKind::Address && self.actual.is_none())
     }
 
     /// The message and the remedy on one line.
@@ -117,7 +116,7 @@ pub enum DriftKind {
     Replicas,
     Image,
     Storage,
-    /// A volume has not grown to the size of its claim yet.
+    /// A volume has not yet grown to the size its claim requests.
     Capacity,
     StorageClass,
     PodManagementPolicy,
@@ -136,15 +135,15 @@ pub enum DriftKind {
     Versions,
     Setting,
     Plugin,
-    /// An interrupted upgrade has not restarted all brokers for their new configuration.
+    /// An upgrade was interrupted before all brokers restarted with the new configuration.
     Restart,
     User,
     Guest,
     FeatureFlags,
     Definitions,
-    /// An entry of `users` that mqctl has not created yet.
+    /// An entry in `users` that mqctl has not created yet.
     MissingUser,
-    /// A user that mqctl has created, and that `users` no longer lists. `found` is its name.
+    /// A user that mqctl created but `users` no longer lists. `found` is its name.
     RemovedUser,
 }
 
@@ -168,7 +167,7 @@ impl DriftKind {
     }
 }
 
-/// How to remove a difference.
+/// How to resolve a difference.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Remedy {
     /// The next upgrade. `mqctl plan` shows its steps.
@@ -184,13 +183,13 @@ impl Remedy {
         Self::Upgrade(mqctl!["upgrade", profile.name])
     }
 
-    /// `mqctl upgrade` for a difference that a step of its own removes. It is no
+    /// `mqctl upgrade` for a difference that a dedicated step resolves. This isn't a
     /// [`Remedy::Upgrade`], because Helm may have nothing to change.
     pub(super) fn upgrade_command(profile: &Profile) -> Self {
         Self::Command(mqctl!["upgrade", profile.name].into())
     }
 
-    /// The remedy for a page or a hint. A line for the profile says where it belongs.
+    /// Formats the remedy for a page or hint. A profile line gets a comment saying where it goes.
     pub(crate) fn text(&self) -> Text {
         match self {
             Self::Profile(_) => self.to_paste().comment("in the profile"),

@@ -1,5 +1,4 @@
-//! The Service for clients outside the cluster as the profile describes it, and how the existing
-//! one differs.
+//! Builds the external Service from the profile and compares it with the live one.
 
 use std::time::Duration;
 
@@ -15,37 +14,36 @@ use crate::profile::exposure::{Exposure, ServiceType, SourceRange};
 use crate::system::digest;
 use crate::text::mqctl;
 
-/// The default time limit for an external address. A load balancer gets one within seconds, and on
-/// some clouds within a minute.
+/// How long to wait for an external address by default. A load balancer usually gets one within
+/// seconds, but some clouds take up to a minute.
 pub const LIMIT: Duration = Duration::from_secs(120);
 
-/// The exposure that the user requests for a release.
 pub struct ExposeInput<'a> {
     pub release: &'a Release,
     pub state: &'a ClusterState,
     pub exposure: &'a Exposure,
-    /// The time limit for the external address.
+    /// How long to wait for the external address.
     pub timeout: Duration,
 }
 
 /// Reports an external Service that is missing or differs from the profile.
 pub(super) fn external_service(input: &DriftInput<'_>) -> Option<Difference> {
     let name = &input.release.names.external_service;
-    let changes = differences_to_profile(input.release, input.state)?;
+    let changes = differences_from_profile(input.release, input.state)?;
 
     let message = if changes.is_empty() {
         format!("Service {name} is missing")
     } else {
-        format!("the profile wants Service {name} with {}", changes.join("; "))
+        format!("the profile specifies Service {name} with {}", changes.join("; "))
     };
     let remedy = Remedy::Command(mqctl!["expose", input.profile().name].into());
     Some(Difference::new(DriftKind::Exposure, format!("Service/{name}"), message, remedy))
 }
 
 /// How mqctl's external Service differs from the profile. The list is empty if the Service is
-/// missing. `None` means no difference: the Service matches, the profile wants none, or the Service
-/// has another owner.
-pub(crate) fn differences_to_profile(
+/// missing. `None` means there's no drift: the Service matches, isn't in the profile, or belongs to
+/// someone else.
+pub(crate) fn differences_from_profile(
     release: &Release,
     state: &ClusterState,
 ) -> Option<Vec<String>> {
@@ -60,8 +58,7 @@ pub(crate) fn differences_to_profile(
     (!changes.is_empty()).then_some(changes)
 }
 
-/// Reports each Service that requests an address and does not have it: that of mqctl, and those of
-/// the chart.
+/// Reports each Service, whether mqctl's or the chart's, that didn't get the address it requested.
 pub(super) fn addresses(input: &DriftInput<'_>) -> Vec<Difference> {
     let services = input.state.external.iter().chain(&input.state.open_services);
     services.filter_map(|service| missing_address(service, &input.release.target)).collect()
@@ -76,8 +73,8 @@ pub(crate) fn missing_address(service: &Service, target: &Target) -> Option<Diff
     let assigned = (!addresses.is_empty()).then(|| addresses.join(" and "));
 
     let message = match &assigned {
-        Some(other) => format!("Service {name} has the address {other} instead of {requested}"),
-        None => format!("Service {name} does not have the address {requested} yet"),
+        Some(other) => format!("Service {name} was assigned {other} instead of {requested}"),
+        None => format!("Service {name} hasn't been assigned {requested} yet"),
     };
     let describe = target.kubectl(&["describe", "service", name]);
 
@@ -85,7 +82,7 @@ pub(crate) fn missing_address(service: &Service, target: &Target) -> Option<Diff
         kind: DriftKind::Address,
         subject: format!("Service/{name}"),
         desired: Some(requested.to_owned()),
-        found: assigned,
+        actual: assigned,
         message,
         remedy: Remedy::Command(describe.comment("shows the load balancer's events")),
     })
@@ -99,8 +96,8 @@ pub(crate) fn is_exposed(port: &str, exposure: &Exposure) -> bool {
     exposure.ports.iter().any(|exposed| exposed.name() == port)
 }
 
-/// The manifest of the external Service. It refers to the brokers' ports by number, so that a
-/// listener can be exposed even if the chart gives its port no name.
+/// The external Service's manifest. It refers to broker ports by number, so a listener can be
+/// exposed even if the chart doesn't name its port.
 pub(crate) fn manifest(input: &ExposeInput<'_>) -> Value {
     let Release { profile, target, names } = input.release;
     let exposure = input.exposure;
@@ -154,8 +151,7 @@ pub(crate) fn manifest(input: &ExposeInput<'_>) -> Value {
     })
 }
 
-/// How an existing Service differs from the requested one, in words. The list is empty if it
-/// matches.
+/// Describes how a live Service differs from the requested one. The list is empty if they match.
 pub(crate) fn differences(
     live: &Service,
     input: &ExposeInput<'_>,
@@ -188,15 +184,15 @@ pub(crate) fn differences(
     }
 
     if json!(live.spec.selector) != manifest["spec"]["selector"] {
-        changes.push("selector for the brokers instead of another".to_owned());
+        changes.push("a selector that matches the brokers".to_owned());
     }
     if live.spec.publish_not_ready_addresses {
-        changes.push("endpoints of ready brokers instead of all brokers".to_owned());
+        changes.push("endpoints for ready brokers only".to_owned());
     }
 
     let digest = objects::annotation(manifest, EXPOSURE_DIGEST);
     if changes.is_empty() && live.metadata.annotation(EXPOSURE_DIGEST) != digest {
-        changes.push("other IP or annotations".to_owned());
+        changes.push("a different IP or annotations".to_owned());
     }
     changes
 }

@@ -1,5 +1,5 @@
-//! Differences between a release and its profile (drift): in the revision, the objects and the
-//! brokers. Each difference is reported once, with its remedy.
+//! Detects drift between a profile and its release's revision, objects and brokers. Each difference
+//! is reported once, with a remedy.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -15,7 +15,7 @@ pub use difference::{Difference, DriftKind, Remedy};
 pub(crate) use objects::{
     claims_to_move, policy, replicas, requests_size, storage, storage_class, username,
 };
-pub(crate) use settings::{awaiting_restart, is_lacking};
+pub(crate) use settings::{awaiting_restart, is_missing_settings};
 
 mod broker;
 pub mod difference;
@@ -23,25 +23,25 @@ pub mod exposure;
 mod objects;
 mod settings;
 
-/// A profile, and the state of the cluster that it is compared with.
+/// A profile and the cluster state to compare it with.
 pub(crate) struct DriftInput<'a> {
     pub(crate) release: &'a Release,
     pub(crate) state: &'a ClusterState,
-    /// The answer of each broker that could be asked, by pod name.
+    /// The response from each reachable broker, by pod name.
     pub(crate) answers: Vec<(&'a str, &'a BrokerStatus)>,
-    /// The content of the profile's definitions file, if there is one and it can be read.
+    /// The contents of the profile's definitions file, if it has a readable one.
     pub(crate) definitions: Option<Definitions>,
 }
 
 impl DriftInput<'_> {
-    /// The differences to report. A release that is not installed, or has no profile, has none.
+    /// The differences to report. Empty if the release isn't installed or has no profile.
     pub(crate) fn differences(&self) -> Vec<Difference> {
         if self.state.stateful_set.is_none() || self.profile().discovered.is_some() {
             return Vec::new();
         }
         let mut differences = self.all();
 
-        // Another image in the StatefulSet already explains another version.
+        // A different image in the StatefulSet already explains a different version.
         if differences.iter().any(|difference| difference.kind == DriftKind::Image) {
             differences.retain(|difference| {
                 difference.kind != DriftKind::Versions || !difference.needs_profile_change()
@@ -50,7 +50,7 @@ impl DriftInput<'_> {
         differences
     }
 
-    /// The differences with which an installation or an upgrade that has just run has failed.
+    /// The differences that mean the install or upgrade that just ran has failed.
     pub(crate) fn unmet(&self) -> Vec<Difference> {
         self.all()
             .into_iter()
@@ -74,13 +74,13 @@ impl DriftInput<'_> {
     }
 }
 
-/// The query for all that is needed to compare a broker with the profile and its definitions.
+/// The query for everything needed to compare a broker with the profile and its definitions.
 pub(crate) fn status_query(profile: &Profile, definitions: Option<&Definitions>) -> StatusQuery {
     let defined = definitions.map(|_| Detail::Defined);
     StatusQuery::default().comparing(profile.broker_settings()).with(defined)
 }
 
-/// Whether an upgrade would remove a difference that the comparison of the values does not show.
+/// Whether an upgrade would fix drift that comparing the values doesn't reveal.
 pub(crate) fn upgrade_fixes_drift(release: &Release, state: &ClusterState) -> bool {
     let input = DriftInput { release, state, answers: Vec::new(), definitions: None };
     input.differences().iter().any(|difference| {
@@ -96,7 +96,7 @@ pub(crate) fn page(differences: &[Difference]) -> Page {
         return page;
     }
 
-    page.line("drift: differences from the profile, and how to fix them");
+    page.line("drift from the profile");
     for difference in differences {
         let side = format!("  {:<7}  ", difference.kind.side());
         let fix = text![" ".repeat(side.len()), Style::Label.text("fix:"), " "];
@@ -108,13 +108,14 @@ pub(crate) fn page(differences: &[Difference]) -> Page {
 
 /// A difference between the profile and the cluster.
 #[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct DriftEntry<'a> {
     kind: DriftKind,
     /// What the profile was compared with.
-    with: &'static str,
+    compared_with: &'static str,
     subject: &'a str,
     desired: Option<&'a str>,
-    found: Option<&'a str>,
+    actual: Option<&'a str>,
     message: &'a str,
     fix: Text,
 }
@@ -123,10 +124,10 @@ impl<'a> From<&'a Difference> for DriftEntry<'a> {
     fn from(difference: &'a Difference) -> Self {
         Self {
             kind: difference.kind,
-            with: difference.kind.side(),
+            compared_with: difference.kind.side(),
             subject: &difference.subject,
             desired: difference.desired.as_deref(),
-            found: difference.found.as_deref(),
+            actual: difference.actual.as_deref(),
             message: &difference.message,
             fix: difference.remedy.to_paste(),
         }

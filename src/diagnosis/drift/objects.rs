@@ -1,5 +1,5 @@
-//! Differences between the profile and the release's revision and objects. A field that an object
-//! lacks is not a difference, because only the API server fills in all defaults.
+//! Drift in the release's revision and objects. A field that's missing from an object doesn't
+//! count, because only the API server fills in all defaults.
 
 use super::{Difference, DriftInput, DriftKind, Remedy, exposure};
 use crate::chart::{self, ChartRef};
@@ -34,9 +34,9 @@ pub(super) fn differences(input: &DriftInput<'_>) -> Vec<Difference> {
     differences
 }
 
-/// Reports that the last revision was made with other values. The built-in chart stores a digest of
-/// them. The checks below report the image, the replicas and the storage, so a digest that differs
-/// only in these is accepted.
+/// Reports that the last revision used different values, based on the digest that the built-in
+/// chart stores. The image, replicas and storage have their own checks below, so differences in
+/// those alone are ignored.
 fn values(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Difference> {
     let profile = input.profile();
     if profile.chart != ChartRef::Builtin {
@@ -52,7 +52,7 @@ fn values(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Difference> {
     let difference = Difference::new(
         DriftKind::Values,
         format!("release/{}", input.release.target.release),
-        "the last revision has other values, or comes from another mqctl version",
+        "the last revision used different values or a different mqctl version",
         Remedy::helm_upgrade(profile),
     );
     Some(difference.between(desired, live))
@@ -62,7 +62,7 @@ fn values_digest(profile: &Profile) -> String {
     expected_digest(&profile.chart_values()).unwrap_or_default().to_owned()
 }
 
-/// The profile with the image, the replicas and the storage of the existing StatefulSet.
+/// The profile, but with the live StatefulSet's image, replicas and storage.
 fn as_deployed(profile: &Profile, set: &BrokerSet) -> Profile {
     let mut deployed = profile.clone();
     deployed.replicas = set.replicas;
@@ -78,8 +78,8 @@ fn as_deployed(profile: &Profile, set: &BrokerSet) -> Profile {
     deployed
 }
 
-/// Reports another first user. RabbitMQ creates it on blank volumes only, so the profile has to
-/// change.
+/// Reports a different first user. RabbitMQ only creates that user on blank volumes, so it's the
+/// profile that has to change.
 pub(crate) fn username(input: &DriftInput<'_>) -> Option<Difference> {
     let desired = &input.profile().credentials.username;
     let live = input.state.secret_annotations.username.as_ref()?;
@@ -90,14 +90,16 @@ pub(crate) fn username(input: &DriftInput<'_>) -> Option<Difference> {
     let difference = Difference::new(
         DriftKind::Username,
         format!("user/{live}"),
-        format!("the release was installed with the user `{live}`, the profile wants `{desired}`"),
+        format!(
+            "the release was installed with user `{live}`, but the profile specifies `{desired}`"
+        ),
         Remedy::Profile(format!("credentials: {{username: {live}}}")),
     );
     Some(difference.between(desired, live))
 }
 
-/// Reports another number of replicas. During a recovery some brokers may be held back, so nothing
-/// is reported. For a stopped cluster, the number before the stop counts.
+/// Reports a different replica count, except during a recovery, when some brokers may be held back.
+/// For a stopped cluster, uses the count from before the stop.
 pub(crate) fn replicas(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Difference> {
     let live = input.state.journal.stop.as_ref().map_or(set.replicas, |stopped| stopped.replicas);
     let desired = input.profile().replicas;
@@ -108,14 +110,17 @@ pub(crate) fn replicas(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Differ
     let difference = Difference::new(
         DriftKind::Replicas,
         input.stateful_set_subject(),
-        format!("the StatefulSet has {}, the profile wants {desired}", count(live, "broker")),
+        format!(
+            "the StatefulSet has {}, but the profile specifies {desired}",
+            count(live, "broker")
+        ),
         Remedy::helm_upgrade(input.profile()),
     );
     Some(difference.between(desired.to_string(), live.to_string()))
 }
 
-/// Reports another image. External charts add a registry of their own, so for them only the last
-/// part of the repository and the tag are compared.
+/// Reports a different image. External charts prepend their own registry, so for them only the tag
+/// and the last segment of the repository are compared.
 fn image(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Difference> {
     let Image { repository, tag } = &input.profile().image;
     let live = image_of(set, &input.release.target.container)?;
@@ -135,7 +140,7 @@ fn image(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Difference> {
     let difference = Difference::new(
         DriftKind::Image,
         input.stateful_set_subject(),
-        format!("the StatefulSet runs {live}, the profile wants {desired}"),
+        format!("the StatefulSet uses {live}, but the profile specifies {desired}"),
         Remedy::helm_upgrade(input.profile()),
     );
     Some(difference.between(desired, live))
@@ -145,16 +150,16 @@ fn image_of<'a>(set: &'a BrokerSet, container: &str) -> Option<&'a str> {
     set.pod_spec().container(container)?.image.as_deref()
 }
 
-/// Splits an image into repository and tag. A digest belongs to the tag. The colon before a
-/// registry's port does not start a tag.
+/// Splits an image into repository and tag. A digest counts as part of the tag, and a registry port
+/// as part of the repository.
 fn split_image(image: &str) -> Option<(&str, &str)> {
     let end = image.find('@').unwrap_or(image.len());
     let (repository, _) = image[..end].rsplit_once(':').filter(|(_, tag)| !tag.contains('/'))?;
     Some((repository, &image[repository.len() + 1..]))
 }
 
-/// Reports another `podManagementPolicy`. Either a recovery has set it to `Parallel` and the
-/// profile does not say so yet, or the profile has changed since the installation.
+/// Reports a different `podManagementPolicy`. Either a recovery set it to `Parallel` and the
+/// profile hasn't caught up, or the profile has changed since the install.
 pub(crate) fn policy(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Difference> {
     let profile = input.profile();
     let desired = if profile.is_parallel() { chart::PARALLEL } else { "OrderedReady" };
@@ -165,7 +170,7 @@ pub(crate) fn policy(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Differen
 
     let message = match profile.parallel_reason() {
         Some(why) => format!("the StatefulSet is {live}, and {why}"),
-        None => format!("the StatefulSet is {live}, the profile wants {desired}"),
+        None => format!("the StatefulSet is {live}, but the profile specifies {desired}"),
     };
     let remedy = if set.parallel {
         Remedy::Profile(profile.parallel_setting())
@@ -184,14 +189,14 @@ fn recreate_stateful_set(profile: &Profile) -> Remedy {
     Remedy::Command(upgrade.comment("its pods keep running"))
 }
 
-/// Reports another storage size: of the existing volumes or, if there are none, of the volume claim
-/// template.
+/// Reports a different storage size in the existing volumes or, if there are none, in the volume
+/// claim template.
 pub(crate) fn storage(input: &DriftInput<'_>, set: Option<&BrokerSet>) -> Option<Difference> {
     let profile = input.profile();
     let desired = &profile.storage.size;
     let differs = |size: &str| parse_bytes(size).is_some_and(|bytes| bytes != desired.bytes());
 
-    // Volumes cannot shrink. A larger one therefore decides what the profile can say.
+    // Volumes can't shrink, so a larger one dictates what the profile can specify.
     let mut claims: Vec<&VolumeClaim> =
         input.state.claims.iter().filter(|claim| differs(&claim.size())).collect();
     let is_larger =
@@ -201,21 +206,21 @@ pub(crate) fn storage(input: &DriftInput<'_>, set: Option<&BrokerSet>) -> Option
     }
 
     let names: Vec<&str> = claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
-    let (live, volumes_have) = match claims.as_slice() {
+    let (live, volumes_are) = match claims.as_slice() {
         [] if input.state.claims.is_empty() => {
             let size = template_size(set?).filter(|size| differs(size))?;
-            (size, "volumes of the StatefulSet have".to_owned())
+            (size, "the StatefulSet's volumes are".to_owned())
         }
         [] => return None,
-        [only] => (only.size(), format!("volume {} has", only.metadata.name)),
-        [first, ..] => (first.size(), format!("volumes {} have", names.join(", "))),
+        [only] => (only.size(), format!("volume {} is", only.metadata.name)),
+        [first, ..] => (first.size(), format!("volumes {} are", names.join(", "))),
     };
 
-    let mut message = format!("{volumes_have} {live}, the profile wants {desired}");
+    let mut message = format!("{volumes_are} {live}, but the profile specifies {desired}");
     let remedy = if let Some(remedy) = move_volumes(input) {
         remedy
     } else if parse_bytes(&live).is_some_and(|bytes| bytes > desired.bytes()) {
-        message += ", and volumes cannot shrink";
+        message += " and volumes cannot shrink";
         Remedy::Profile(format!("storage: {{size: {live}}}"))
     } else {
         Remedy::upgrade_command(profile)
@@ -229,9 +234,9 @@ pub(crate) fn storage(input: &DriftInput<'_>, set: Option<&BrokerSet>) -> Option
     Some(difference.between(desired.as_str(), live))
 }
 
-/// The claims of running brokers that have another class than the profile, or are larger.
+/// The running brokers' claims that are larger than the profile specifies or use a different class.
 ///
-/// A claim that someone has enlarged by hand stays: only a change of the profile begins a move.
+/// A claim that was expanded by hand is left alone. Only a profile change triggers a move.
 pub(crate) fn claims_to_move<'a>(
     profile: &Profile,
     state: &'a ClusterState,
@@ -240,7 +245,7 @@ pub(crate) fn claims_to_move<'a>(
         return Vec::new();
     };
 
-    // The operator would enlarge the new volumes again, before Helm tells it of the change.
+    // The operator would expand the new volumes again before Helm told it about the change.
     if profile.uses_operator() {
         return Vec::new();
     }
@@ -269,7 +274,7 @@ fn move_volumes(input: &DriftInput<'_>) -> Option<Remedy> {
     Some(Remedy::Command(upgrade.comment("copies the data to new volumes")))
 }
 
-/// Whether new claims of the StatefulSet get the size of the profile.
+/// Whether the StatefulSet's new claims will get the size in the profile.
 pub(crate) fn requests_size(set: &BrokerSet, profile: &Profile) -> bool {
     template_size(set).and_then(|size| parse_bytes(&size)) == Some(profile.storage.size.bytes())
 }
@@ -302,7 +307,7 @@ fn capacities(input: &DriftInput<'_>) -> Vec<Difference> {
         let difference = Difference::new(
             DriftKind::Capacity,
             format!("PersistentVolumeClaim/{name}"),
-            format!("volume {name} has not grown from {capacity} to {requested} yet"),
+            format!("volume {name} hasn't grown from {capacity} to {requested} yet"),
             Remedy::Command(command),
         );
         differences.push(difference.between(requested, capacity));
@@ -310,8 +315,8 @@ fn capacities(input: &DriftInput<'_>) -> Vec<Difference> {
     differences
 }
 
-/// Reports another StorageClass. If the profile names none, the built-in chart uses the cluster's
-/// default.
+/// Reports a different StorageClass. If the profile doesn't specify one, the built-in chart uses
+/// the cluster's default.
 pub(crate) fn storage_class(input: &DriftInput<'_>, set: Option<&BrokerSet>) -> Option<Difference> {
     let profile = input.profile();
     let (subject, live) = match &profile.storage.class {
@@ -333,7 +338,7 @@ pub(crate) fn storage_class(input: &DriftInput<'_>, set: Option<&BrokerSet>) -> 
     let difference = Difference::new(
         DriftKind::StorageClass,
         subject,
-        format!("the volumes have class {live}, the profile wants {desired}"),
+        format!("the volumes use class {live}, but the profile specifies {desired}"),
         move_volumes(input)
             .unwrap_or_else(|| Remedy::Profile(format!("storage: {{class: {live}}}"))),
     );
@@ -349,7 +354,7 @@ fn headless_service(input: &DriftInput<'_>) -> Option<Difference> {
 
     let name = input.release.names.headless_service();
     let message = format!(
-        "Service {name} publishes ready pods only, so brokers that wait cannot find each other"
+        "Service {name} only publishes ready pods, so booting brokers can't find each other"
     );
     let difference = Difference::new(
         DriftKind::PublishedAddresses,
@@ -389,7 +394,7 @@ fn services(input: &DriftInput<'_>) -> Vec<Difference> {
         .collect()
 }
 
-/// Reports that mqctl's Secret is missing, which contains the cluster's copy of password and Erlang
+/// Reports that mqctl's Secret is missing. It holds the cluster's copy of the password and Erlang
 /// cookie.
 fn secret(input: &DriftInput<'_>) -> Option<Difference> {
     if input.state.secret_annotations.exists {

@@ -1,5 +1,4 @@
-//! Differences between the profile and what each broker has loaded at its boot: settings and
-//! plugins.
+//! Drift between the profile and the settings and plugins that each broker loaded at boot.
 
 use std::collections::BTreeMap;
 
@@ -17,13 +16,13 @@ pub(super) fn differences(input: &DriftInput<'_>) -> Vec<Difference> {
     differences
 }
 
-/// Whether this broker lacks a setting or a plugin.
-pub(crate) fn is_lacking(answer: &BrokerStatus, desired: &BrokerSettings) -> bool {
+/// Whether this broker is missing a setting or plugin.
+pub(crate) fn is_missing_settings(answer: &BrokerStatus, desired: &BrokerSettings) -> bool {
     answer.differing_settings.as_ref().is_some_and(|settings| !settings.is_empty())
         || desired.plugins.iter().any(|plugin| lacks_plugin(answer, plugin))
 }
 
-/// The pods that an upgrade has noted for a restart, and that have not been recreated since.
+/// The pods that an upgrade marked for restart and that haven't been recreated since.
 pub(crate) fn awaiting_restart(state: &ClusterState) -> Vec<&str> {
     let uids = &state.journal.outdated_pods;
     state.pods.iter().filter(|pod| uids.contains(&pod.uid)).map(|pod| pod.name.as_str()).collect()
@@ -39,7 +38,7 @@ fn settings(input: &DriftInput<'_>, desired: &BrokerSettings) -> Vec<Difference>
 
     let mut differences = Vec::new();
     for ((key, actual), pods) in pods_by_value {
-        let actual = actual.unwrap_or("another value");
+        let actual = actual.unwrap_or("a different value");
         let wanted = match desired.lines.get(key) {
             Some(value) => value.as_str(),
             None => "the value in its advanced configuration",
@@ -48,7 +47,10 @@ fn settings(input: &DriftInput<'_>, desired: &BrokerSettings) -> Vec<Difference>
         let difference = Difference::new(
             DriftKind::Setting,
             format!("setting/{key}"),
-            format!("`{key}` is {actual} on {}, the profile wants {wanted}", pods.join(", ")),
+            format!(
+                "`{key}` is {actual} on {}, but the profile specifies {wanted}",
+                pods.join(", ")
+            ),
             Remedy::upgrade_command(input.profile()),
         );
         differences.push(difference.between(wanted, actual));
@@ -68,7 +70,7 @@ fn plugins(input: &DriftInput<'_>, desired: &BrokerSettings) -> Vec<Difference> 
         let difference = Difference::new(
             DriftKind::Plugin,
             format!("plugin/{plugin}"),
-            format!("plugin `{plugin}` does not run on {}", pods.join(", ")),
+            format!("plugin `{plugin}` isn't running on {}", pods.join(", ")),
             Remedy::upgrade_command(input.profile()),
         );
         differences.push(difference.between("running", "not running"));
@@ -80,8 +82,8 @@ fn lacks_plugin(answer: &BrokerStatus, plugin: &str) -> bool {
     answer.applications.as_ref().is_some_and(|running| !running.iter().any(|name| name == plugin))
 }
 
-/// Reports the restarts that an interrupted upgrade has left. The brokers cannot show every change,
-/// for example a line that was removed.
+/// Reports restarts still pending after an interrupted upgrade. Querying the brokers isn't enough,
+/// since it misses changes such as a removed line.
 fn pending_restart(input: &DriftInput<'_>) -> Option<Difference> {
     let pods = awaiting_restart(input.state);
     if pods.is_empty() {
@@ -91,7 +93,7 @@ fn pending_restart(input: &DriftInput<'_>) -> Option<Difference> {
     Some(Difference::new(
         DriftKind::Restart,
         input.stateful_set_subject(),
-        format!("the configuration has changed since the start of {}", pods.join(", ")),
+        format!("the configuration has changed since {} started", pods.join(", ")),
         Remedy::upgrade_command(input.profile()),
     ))
 }

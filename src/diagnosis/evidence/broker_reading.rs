@@ -1,5 +1,4 @@
-//! What was read from one broker: its files, and the answer of its Erlang VM. Both are parsed from
-//! the output of the probe.
+//! Parses the probe's output for one broker: its files and its Erlang VM's response.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -17,7 +16,7 @@ use crate::system::secret::Fingerprint;
 use crate::system::timestamp::Timestamp;
 use crate::system::units;
 
-/// The result of reading one broker once. Peers are named by their pods.
+/// A single reading of one broker. Peers are identified by pod name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct BrokerReading {
@@ -26,8 +25,8 @@ pub struct BrokerReading {
     pub node: String,
     pub taken: Timestamp,
     pub store: MetadataStore,
-    /// The enabled feature flags from the file beside the broker's data. The VM may report an older
-    /// list.
+    /// The enabled feature flags, from the file next to the broker's data. The VM's list may be
+    /// stale.
     #[serde(skip)]
     pub flags: Vec<String>,
     /// The cluster members that Mnesia lists.
@@ -35,48 +34,48 @@ pub struct BrokerReading {
     /// The members that the broker considered running when it last saw a peer come or go. Its own
     /// stop is not recorded.
     pub running_at_shutdown: Option<Vec<String>>,
-    /// Where a broker's data is, if it is not in the expected folder. Or the error, if the files
-    /// cannot be read.
+    /// Where the broker's data is if it's not in the expected directory, or the error if the files
+    /// are unreadable.
     #[serde(skip)]
     pub misplaced: Option<String>,
     /// The events from Mnesia's own log, oldest first. Empty if the log cannot be read.
-    #[serde(rename = "sights")]
+    #[serde(alias = "sights")]
     pub peer_events: Vec<PeerEvent>,
     /// The last modification time of each file, by file name.
     pub written: BTreeMap<String, Timestamp>,
-    /// The number of Mnesia tables on the volume, without Mnesia's own. A refused upgrade to 4.3
-    /// leaves none.
+    /// The number of Mnesia tables on the volume, not counting Mnesia's own. A refused upgrade to
+    /// 4.3 leaves none.
     pub tables: Option<u64>,
     pub clean_stop: bool,
-    /// The volume has the file `force_load`: the next start loads the broker's own copy, however
-    /// old it is.
+    /// The volume contains a `force_load` file, so the next start will load the broker's own copy,
+    /// however old it is.
     pub force_load: bool,
-    /// The volume has the lock file of an interrupted schema upgrade of RabbitMQ 3. It makes every
-    /// start fail.
+    /// The volume contains the lock file from an interrupted RabbitMQ 3 schema upgrade, which makes
+    /// every start fail.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub upgrade_lock: bool,
-    /// The size of the queues' data in bytes, by folder.
+    /// The size of the queue data in bytes, by directory.
     pub bytes: BTreeMap<String, u64>,
     /// The fingerprint of the Erlang cookie.
     pub cookie: Option<String>,
     pub vm: Option<VmReport>,
-    /// The error message of the CLI, if the VM did not answer.
-    #[serde(rename = "silent")]
+    /// The CLI's error message if the VM did not respond.
+    #[serde(alias = "silent")]
     pub vm_error: Option<String>,
     /// What the broker's log says about the run before the outage.
     pub last_run: Option<LastRun>,
 }
 
 impl BrokerReading {
-    /// Returns the reading of a pod that has no volume, or a volume that was never written to.
+    /// Returns the reading for a pod whose volume is missing or was never written to.
     pub fn blank(pod: &str, taken: Timestamp) -> Self {
         Self { pod: pod.to_owned(), taken, ..Self::default() }
     }
 
-    /// Parses the output of the probe.
+    /// Parses the probe's output.
     ///
     /// # Errors
-    /// The output ends before the list of files, or contains an invalid broker name.
+    /// Fails if the output ends before the file list or contains an invalid broker name.
     pub fn parse(text: &str) -> Result<Self, String> {
         let sections = sections(text);
         let (Some(id), Some(times)) = (sections.get("id"), sections.get("times")) else {
@@ -84,14 +83,14 @@ impl BrokerReading {
         };
         let node = value_of(id, "node");
         if !node.is_empty() && !is_broker_name(node) {
-            return Err(format!("`{node}` is not a broker name such as rabbit@host"));
+            return Err(format!("`{node}` is not a valid broker name (expected rabbit@host)"));
         }
 
         let section = |name: &str| sections.get(name).map(String::as_str).unwrap_or_default();
         let written: BTreeMap<String, Timestamp> = times.lines().filter_map(parse_time).collect();
         let first_list = section("cluster_nodes.config").split(']').next().unwrap_or_default();
 
-        // A node name need not contain its pod, as `rabbit@localhost` shows.
+        // A node name doesn't always contain the pod name (`rabbit@localhost`, for example).
         let pod = value_of(id, "pod");
         let with_own_pod = |pods: Vec<String>| {
             let own = |name: String| if name == pod_of(node) { pod.to_owned() } else { name };
@@ -126,8 +125,8 @@ impl BrokerReading {
         })
     }
 
-    /// Returns whether all names of pods and brokers are valid. They are used in scripts and
-    /// commands, and every user who may edit `ConfigMaps` can change the saved ones.
+    /// Returns whether all pod and broker names are valid. They end up in scripts and commands, and
+    /// anyone who can edit `ConfigMaps` can tamper with the saved ones.
     pub(crate) fn has_valid_names(&self) -> bool {
         let mut pods = vec![&self.pod];
         pods.extend(&self.members);
@@ -141,28 +140,28 @@ impl BrokerReading {
             && (self.node.is_empty() || is_broker_name(&self.node))
     }
 
-    /// Returns the reading if the files are in the expected folder and could be read.
+    /// Returns the reading if the files are readable and in the expected directory.
     ///
     /// # Errors
-    /// The volume only seems to be blank: the data is in another folder, or it cannot be read. If
-    /// mqctl treated such a volume as blank, it would destroy the data.
+    /// Fails if the volume only looks blank because its data is elsewhere or unreadable. Treating
+    /// such a volume as blank would destroy the data.
     pub fn require_expected_location(self) -> Result<Self, String> {
         match &self.misplaced {
             None => Ok(self),
             Some(file) if file.starts_with('/') => {
-                Err(format!("the volume has data, but not in the folder of this chart: {file}"))
+                Err(format!("the volume contains data outside this chart's data directory: {file}"))
             }
-            Some(why) => Err(format!("not all files on the volume can be read: {why}")),
+            Some(why) => Err(format!("cannot read some files on the volume: {why}")),
         }
     }
 
-    /// Returns whether the broker serves clients now.
+    /// Returns whether the broker is serving clients.
     pub fn runs(&self) -> bool {
         self.vm.as_ref().is_some_and(|vm| vm.running == Some(true))
     }
 
-    /// Returns when the broker last completed a boot. RabbitMQ writes this file only after the wait
-    /// for peers.
+    /// Returns when the broker last finished booting. RabbitMQ only writes this file once it's done
+    /// waiting for peers.
     pub fn last_boot(&self) -> Option<Timestamp> {
         self.written.get("rabbit_serial").copied()
     }
@@ -177,8 +176,8 @@ impl BrokerReading {
         self.written.get("nodes_running_at_shutdown").copied()
     }
 
-    /// Returns whether the broker's list of running members lacks the broker itself, as after a
-    /// wait together with others.
+    /// Returns whether the broker is missing from its own list of running members, which happens
+    /// when several brokers wait at the same time.
     pub fn is_missing_from_own_list(&self) -> bool {
         self.running_at_shutdown.as_ref().is_some_and(|list| !list.contains(&self.pod))
     }
@@ -193,7 +192,7 @@ impl BrokerReading {
     }
 }
 
-/// The metadata store of a broker, derived from its files and never from its version.
+/// A broker's metadata store, determined from its files and never from its version.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, JsonSchema,
 )]
@@ -201,7 +200,7 @@ impl BrokerReading {
 pub enum MetadataStore {
     Mnesia,
     Khepri,
-    /// Files of both stores: a migration was interrupted.
+    /// Files from both stores exist because a migration was interrupted.
     #[strum(serialize = "both")]
     Both,
     /// The broker has never booted on this volume, or the volume was lost.
@@ -224,7 +223,7 @@ pub struct PeerEvent {
     pub at: Timestamp,
 }
 
-/// How far a broker's copy of the Khepri log reaches.
+/// A broker's position in the Khepri log.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
@@ -237,19 +236,19 @@ pub struct RaftPosition {
     pub commit_index: u64,
 }
 
-/// What a broker's Erlang VM reports, while the broker runs or waits.
+/// What the Erlang VM of a running or waiting broker reports.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct VmReport {
     pub version: Option<String>,
     pub running: Option<bool>,
-    /// RabbitMQ was stopped within the VM, and does not start by itself.
+    /// RabbitMQ was stopped inside the VM and won't restart on its own.
     #[serde(skip_serializing)]
     pub stopped: Option<bool>,
     pub khepri: Option<bool>,
     /// The peers that Mnesia itself considers to have stopped earlier.
     pub downs: Option<Vec<String>>,
-    /// The peers whose Mnesia runs now.
+    /// The peers on which Mnesia is running.
     pub up: Option<Vec<String>>,
     /// The number of Mnesia tables. A refused upgrade to 4.3 leaves five.
     pub tables: Option<u64>,
@@ -259,7 +258,7 @@ pub struct VmReport {
 }
 
 impl VmReport {
-    /// Parses the answer of the VM, and replaces the names of brokers by those of their pods.
+    /// Parses the VM's response and replaces broker names with pod names.
     fn parse(json: &str) -> Option<Self> {
         let mut report: Self = serde_json::from_str(json).ok()?;
         let lists = [&mut report.downs, &mut report.up, &mut report.members];
@@ -270,7 +269,7 @@ impl VmReport {
     }
 }
 
-/// Splits the output of the probe at its lines `@@ NAME`.
+/// Splits the probe's output on its `@@ NAME` lines.
 pub(crate) fn sections(text: &str) -> BTreeMap<&str, String> {
     let mut sections: BTreeMap<&str, String> = BTreeMap::new();
     let mut name = None;
@@ -304,7 +303,7 @@ fn detect_store(flags: &str, written: &BTreeMap<String, Timestamp>) -> MetadataS
         (true, true) => MetadataStore::Both,
         (true, false) => MetadataStore::Khepri,
         (false, true) => MetadataStore::Mnesia,
-        // A broker has booted here, and its list of flags is damaged.
+        // A broker has booted here, but its flag list is damaged.
         (false, false) if parse_flags(flags).is_none() && written.contains_key("rabbit_serial") => {
             MetadataStore::Khepri
         }
@@ -312,8 +311,8 @@ fn detect_store(flags: &str, written: &BTreeMap<String, Timestamp>) -> MetadataS
     }
 }
 
-/// Parses a list such as `[khepri_db,\n 'rabbitmq_4.0.0'].` with its quotes. Returns `None` for any
-/// other text.
+/// Parses a list such as `[khepri_db,\n 'rabbitmq_4.0.0'].`, keeping the quotes. Returns `None` for
+/// anything else.
 fn parse_flags(text: &str) -> Option<Vec<String>> {
     let inside = text.trim().strip_prefix('[')?.strip_suffix("].")?;
     let flags: Vec<String> = inside.split(',').map(|flag| flag.trim().to_owned()).collect();
@@ -328,8 +327,8 @@ fn parse_time(line: &str) -> Option<(String, Timestamp)> {
 
 /// Parses a line such as `60 msg_stores`, in units of 1024 bytes.
 fn parse_size(line: &str) -> Option<(String, u64)> {
-    let (count, folder) = line.split_once(' ')?;
-    Some((folder.to_owned(), count.parse::<u64>().ok()? << 10))
+    let (count, dir) = line.split_once(' ')?;
+    Some((dir.to_owned(), count.parse::<u64>().ok()? << 10))
 }
 
 fn parse_peer_events(lines: &str) -> Vec<PeerEvent> {
@@ -356,7 +355,7 @@ fn parse_pod_list(text: &str) -> Option<Vec<String>> {
     Some(pods_in(inside))
 }
 
-/// Returns the pods of the broker names in an Erlang term, quoted or not.
+/// Returns the pod for each broker name, quoted or not, in an Erlang term.
 fn pods_in(term: &str) -> Vec<String> {
     static NODE: LazyLock<Regex> = LazyLock::new(|| pattern(r"[a-z][0-9A-Za-z_]*@[0-9A-Za-z_.-]+"));
     NODE.find_iter(term).map(|node| pod_of(node.as_str())).collect()

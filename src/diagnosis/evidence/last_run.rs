@@ -1,5 +1,5 @@
-//! What a broker's log says about the run before the outage: which peers it saw stop, and when it
-//! ended.
+//! What a broker's log says about its last run before the outage: which peers it saw stop, and when
+//! the run ended.
 
 use std::sync::LazyLock;
 
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::broker_reading::PeerEvent;
 use crate::rabbitmq::log::events::START;
-use crate::rabbitmq::log::trusted::strip_colours;
+use crate::rabbitmq::log::trusted::strip_colors;
 use crate::rabbitmq::pod_of;
 use crate::system::pattern::pattern;
 use crate::system::timestamp::Timestamp;
@@ -28,24 +28,24 @@ static PEER: LazyLock<Regex> = LazyLock::new(|| {
 #[serde(rename_all = "camelCase", default)]
 pub struct LastRun {
     pub ended: Timestamp,
-    /// The broker received SIGTERM, so it was asked to stop and not just killed.
+    /// The broker received SIGTERM rather than being killed outright.
     pub asked_to_stop: bool,
-    #[serde(rename = "sights")]
+    #[serde(alias = "sights")]
     pub peer_events: Vec<PeerEvent>,
 }
 
 impl LastRun {
-    /// Reads the last run from a log that has passed `rabbitmq::log::trusted`. Returns `None` if
-    /// the broker never served clients in that run.
+    /// Reads the last run from a log filtered by `rabbitmq::log::trusted`. Returns `None` if the
+    /// broker never served clients in that run.
     pub fn from_log(log: &str) -> Option<Self> {
-        let log = strip_colours(log);
+        let log = strip_colors(log);
         let lines: Vec<&str> = log.lines().collect();
         let start = lines.iter().rposition(|line| START.is_match(line));
         let run = &lines[start.unwrap_or(0)..];
         let has_logged = |words: &str| run.iter().any(|line| line.contains(words));
 
-        // If the start is older than the lines that were read, the broker has logged a lot since:
-        // it served clients.
+        // If the start predates the lines we read, the broker has logged so much since that it must
+        // have been serving clients.
         let has_served = start.is_none() || has_logged("Server startup complete");
         if !has_served || has_logged("BOOT FAILED") {
             return None;
@@ -113,7 +113,7 @@ mod tests {
         assert_eq!(
             LastRun::from_log(&format!("{STOPPED}{waiting}")),
             None,
-            "what counts is the last start"
+            "only the last start counts"
         );
         assert_eq!(
             LastRun::from_log("2026-11-22 09:16:46.942903+00:00 [error] <0.1.0> BOOT FAILED\n"),

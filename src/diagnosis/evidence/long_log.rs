@@ -1,6 +1,6 @@
-//! Reads long logs from the start of their containers, because the error that ended a start may be
-//! thousands of lines before the end of the log. A log may have hundreds of megabytes, so no
-//! regular expression sees all its lines.
+//! Reads long logs from the beginning, because the error that aborted a boot may be thousands of
+//! lines from the end. Logs can run to hundreds of megabytes, so we avoid running a regex on every
+//! line.
 
 use std::collections::VecDeque;
 use std::io::{ErrorKind, Read};
@@ -16,25 +16,22 @@ use crate::rabbitmq::log::stamp::{self, Stamp};
 use crate::rabbitmq::log::trusted::LOG_LINES;
 use crate::system::secret::SecretStore;
 
-/// The maximum number of lines that are kept of one event, such as a crash report with the state of
-/// an Erlang process.
-const LINES_OF_EVENT: usize = 60;
-/// The maximum number of bytes that are kept of one line.
-const BYTES_OF_LINE: usize = 8192;
-/// The maximum number of relevant lines that are kept from the beginning of a log. As many are kept
-/// from the part before its last lines.
+/// The most lines to keep per event, such as a crash report that dumps an Erlang process's state.
+const MAX_EVENT_LINES: usize = 60;
+/// The most bytes to keep per line.
+const MAX_LINE_BYTES: usize = 8192;
+/// How many relevant lines to keep from the start of a log, and again from just before its tail.
 const MAX_EARLIER_LINES: usize = 2000;
-/// The number of bytes that are read and searched at once. A pipe holds as many.
+/// How many bytes to read and search at a time. This matches a pipe's capacity.
 const BLOCK: usize = 64 << 10;
 
-/// Parts of lines that are not errors, but show how a run went. The rules and `LastRun` read them.
+/// Fragments of non-error lines that show how a run went. The rules and `LastRun` depend on them.
 const STEPS: &str = include_str!("log_steps.txt");
 
-/// Replaces the logs of the pods that are not ready with the relevant lines of their complete logs,
-/// if there are more lines than were read.
+/// Replaces each unready pod's log, if truncated, with the relevant lines from its full log.
 ///
 /// # Errors
-/// kubectl cannot be started.
+/// Fails if kubectl cannot be started.
 pub(crate) fn complete(
     context: &Context,
     target: &Target,
@@ -50,8 +47,8 @@ pub(crate) fn complete(
     for (log, is_previous) in [(current, false), (previous, true)] {
         let mut prefixes: Vec<String> =
             pods.iter().map(|pod| line_prefix(pod, &target.container)).collect();
-        prefixes.retain(|prefix| is_cut(log, prefix));
-        // Masking joins some lines, so the log in a bundle does not show whether it was cut.
+        prefixes.retain(|prefix| is_truncated(log, prefix));
+        // Masking joins some lines, so a bundled log doesn't show whether it was truncated.
         let key = if is_previous { "longPreviousLogs" } else { "longLogs" };
         let prefixes = context.tools.remember(key, prefixes);
         if prefixes.is_empty() {
@@ -81,17 +78,17 @@ pub(crate) fn complete(
     Ok(())
 }
 
-/// What `kubectl logs --prefix` puts before each line of this container.
+/// What `kubectl logs --prefix` prepends to each line from this container.
 pub(crate) fn line_prefix(pod: &BrokerPod, container: &str) -> String {
     format!("[pod/{}/{container}] ", pod.name)
 }
 
-/// Returns whether the pod has as many lines as were requested, so that there may be more.
-fn is_cut(log: &str, prefix: &str) -> bool {
+/// Returns whether the pod's log hit the line limit, meaning there may be more.
+fn is_truncated(log: &str, prefix: &str) -> bool {
     log.lines().filter(|line| line.starts_with(prefix)).count() >= LOG_LINES as usize
 }
 
-/// Returns the relevant and the last lines of each pod with one of these prefixes.
+/// Returns the relevant lines and the log tail for each pod in `prefixes`.
 fn excerpts(
     output: &mut dyn Read,
     prefixes: &[String],
@@ -102,7 +99,7 @@ fn excerpts(
         prefixes.iter().map(|prefix| LogExcerpt::new(prefix)).collect();
 
     each_block(output, &mut |block| {
-        // One search in the whole block is much faster than one in each line.
+        // Searching the whole block once is much faster than searching line by line.
         let mut step_offsets: Vec<usize> =
             steps.iter().flat_map(|step| step.find_iter(block)).collect();
         step_offsets.sort_unstable();
@@ -129,7 +126,7 @@ fn excerpts(
     excerpts.iter().map(LogExcerpt::lines).collect()
 }
 
-/// Passes the output to `process` in blocks of complete lines. Each line ends with a line break.
+/// Passes the output to `process` in blocks of complete, newline-terminated lines.
 fn each_block(output: &mut dyn Read, process: &mut dyn FnMut(&[u8])) {
     let mut buffer = Vec::new();
     let mut filled = 0;
@@ -143,7 +140,7 @@ fn each_block(output: &mut dyn Read, process: &mut dyn FnMut(&[u8])) {
         let start = filled;
         filled += length;
 
-        // The beginning of an incomplete line stays in the buffer.
+        // A trailing partial line stays in the buffer.
         if let Some(last_break) = memchr::memrchr(b'\n', &buffer[start..filled]) {
             let complete = start + last_break + 1;
             process(&buffer[..complete]);
@@ -162,12 +159,12 @@ fn each_block(output: &mut dyn Read, process: &mut dyn FnMut(&[u8])) {
 struct KeptLine {
     text: Vec<u8>,
     is_relevant: bool,
-    /// Whether its event has an earlier line with a text. Without that line, it would pass for a
-    /// message of the broker.
+    /// Whether this continues an earlier non-blank line of the same event. Without that line, it
+    /// could be mistaken for a message from the broker itself.
     is_continuation: bool,
 }
 
-/// The errors and steps of a complete log, and its last lines. Its size in memory is limited.
+/// A full log's errors, steps and tail, kept in bounded memory.
 #[derive(Default)]
 struct LogExcerpt<'a> {
     prefix: &'a str,
@@ -175,13 +172,13 @@ struct LogExcerpt<'a> {
     first: Vec<KeptLine>,
     /// The newest relevant lines between `first` and `last`.
     later: VecDeque<KeptLine>,
-    /// The last lines. It is a ring whose oldest line is at `oldest`.
+    /// The tail, as a ring buffer that starts at `oldest`.
     last: Vec<KeptLine>,
     oldest: usize,
     /// The stamp of the current error.
     event: Vec<u8>,
-    lines_of_event: usize,
-    /// The stamp of the last line that had a stamp and a text.
+    event_lines: usize,
+    /// The stamp of the last non-blank line that had one.
     last_stamp: Vec<u8>,
 }
 
@@ -202,18 +199,18 @@ impl<'a> LogExcerpt<'a> {
         slot.is_relevant = is_relevant;
         slot.is_continuation = is_continuation;
         slot.text.clear();
-        if line.len() <= BYTES_OF_LINE {
+        if line.len() <= MAX_LINE_BYTES {
             slot.text.extend_from_slice(line);
         } else {
-            // Secrets are masked first, because half a secret would not be recognized.
+            // Mask before truncating, because half a secret wouldn't be recognized.
             let line = mask_secrets(&String::from_utf8_lossy(line));
-            let end = (0..=BYTES_OF_LINE).rev().find(|end| line.is_char_boundary(*end));
+            let end = (0..=MAX_LINE_BYTES).rev().find(|end| line.is_char_boundary(*end));
             slot.text.extend_from_slice(&line.as_bytes()[..end.unwrap_or_default()]);
         }
     }
 
-    /// Returns the place for the next line. It reuses the memory of the oldest line, unless that
-    /// line is relevant.
+    /// Returns the slot for the next line, reusing the oldest line's allocation unless that line is
+    /// relevant.
     fn free_slot(&mut self) -> &mut KeptLine {
         if self.last.len() < LOG_LINES as usize {
             self.last.push(KeptLine::default());
@@ -233,25 +230,24 @@ impl<'a> LogExcerpt<'a> {
         slot
     }
 
-    /// Returns whether a line is at the beginning of an error. Output of the Erlang VM and of
-    /// shells has no stamp. It counts as an error, because it may contain the only reason for a
-    /// failure.
+    /// Returns whether this is one of the first lines of an error. Unstamped output from the Erlang
+    /// VM or a shell counts as an error, because it may be the only explanation for a failure.
     fn is_failure(&mut self, line: &[u8]) -> bool {
         if stamp::is_below_error(line) {
-            self.lines_of_event = 0;
+            self.event_lines = 0;
             return false;
         }
 
         let event = &line[..Stamp::find(line).map_or(0, |stamp| stamp.process.end)];
         if event != self.event || line.trim_ascii().is_empty() {
             event.clone_into(&mut self.event);
-            self.lines_of_event = 0;
+            self.event_lines = 0;
         }
-        self.lines_of_event += 1;
-        self.lines_of_event <= LINES_OF_EVENT
+        self.event_lines += 1;
+        self.event_lines <= MAX_EVENT_LINES
     }
 
-    /// The kept lines in their order, each with its prefix and a line break.
+    /// The kept lines in order, each with its prefix and a newline.
     fn lines(&self) -> String {
         let (newer, older) = self.last.split_at(self.oldest);
         let mut parts: Vec<&[u8]> = Vec::new();
@@ -270,20 +266,19 @@ impl<'a> LogExcerpt<'a> {
     }
 }
 
-/// Returns the stamp of a line, without its colour, if a text follows it.
+/// Returns the line's stamp without color codes, provided that text follows it.
 fn stamp_of_text(line: &[u8]) -> Option<&[u8]> {
     let (stamp, text) = line.split_at(Stamp::find(line)?.process.end);
-    let after_colour =
-        if stamp.starts_with(b"\x1b") { memchr::memchr(b'm', stamp)? + 1 } else { 0 };
+    let after_color = if stamp.starts_with(b"\x1b") { memchr::memchr(b'm', stamp)? + 1 } else { 0 };
     let is_blank = matches!(text.trim_ascii(), b"" | b"\x1b[0m");
-    (!is_blank).then(|| &stamp[after_colour..])
+    (!is_blank).then(|| &stamp[after_color..])
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Returns the excerpt of a log whose last line has no line break.
+    /// Returns the excerpt of a log with no trailing newline.
     fn excerpt(lines: impl Iterator<Item = String>) -> Vec<String> {
         let log: Vec<String> =
             lines.flat_map(|line| [format!("[b] other {line}"), format!("[a] {line}")]).collect();
@@ -305,7 +300,7 @@ mod tests {
         let excerpt =
             excerpt(std::iter::once(error.clone()).chain(state).chain((0..50_001).map(info)));
         assert_eq!(excerpt[0], error);
-        assert_eq!(excerpt[1 + LINES_OF_EVENT..], (49_601..50_001).map(info).collect::<Vec<_>>());
+        assert_eq!(excerpt[1 + MAX_EVENT_LINES..], (49_601..50_001).map(info).collect::<Vec<_>>());
     }
 
     #[test]
@@ -325,7 +320,7 @@ mod tests {
         assert_eq!(excerpt(errors).len(), 2 * MAX_EARLIER_LINES + LOG_LINES as usize);
         assert_eq!(
             excerpt(std::iter::once("é".repeat(2 * BLOCK))),
-            ["é".repeat(BYTES_OF_LINE / 2)]
+            ["é".repeat(MAX_LINE_BYTES / 2)]
         );
     }
 }

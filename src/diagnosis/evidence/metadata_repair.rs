@@ -1,9 +1,10 @@
-//! What a refused upgrade to RabbitMQ 4.3 leaves behind, and whether the brokers can continue with
+//! What a refused upgrade to RabbitMQ 4.3 leaves behind, and whether the brokers can recover from
 //! it.
 //!
-//! A pod of 4.3 moves the metadata of a Mnesia cluster into the Khepri stores of all members, and
-//! only then refuses to start. The brokers that still run have lost their metadata. To use it in
-//! Khepri, they need the feature flag `khepri_db` in their files.
+//! A 4.3 pod moves a Mnesia cluster's metadata into every member's Khepri store, and only then
+//! refuses to start. The brokers that are still running are left without metadata. To use the copy
+//! in Khepri, they need `khepri_db` in their feature flag files.
+//!
 //! Source: RabbitMQ documentation, Metadata Store; seen and repaired with 4.0.5 and 4.3.6.
 
 use super::broker_reading::MetadataStore;
@@ -14,11 +15,10 @@ pub use crate::live::journal::recovery::MetadataRepair;
 const KHEPRI_FLAG: &str = "khepri_db";
 
 impl MetadataRepair {
-    /// Finds the brokers that ran or still run without their metadata, and those that 4.3 refused
-    /// to start.
+    /// Finds the brokers that lost their metadata and the ones that refused to start on 4.3.
     ///
     /// # Errors
-    /// Why the evidence does not match a refused upgrade to 4.3.
+    /// Returns the reason if the evidence doesn't match a refused upgrade to 4.3.
     pub fn from_evidence(evidence: &Evidence) -> Result<Self, String> {
         let (damaged, refused): (Vec<&BrokerEvidence>, Vec<&BrokerEvidence>) =
             evidence.nodes.iter().partition(|node| node.has_lost_metadata());
@@ -31,7 +31,7 @@ impl MetadataRepair {
         }
         if refused.is_empty() {
             return Err(
-                "4.3 has refused no broker, so mqctl cannot tell where the metadata is".to_owned()
+                "no broker refused to start on 4.3, so mqctl cannot locate the metadata".to_owned()
             );
         }
 
@@ -47,13 +47,13 @@ impl MetadataRepair {
         self.damaged.iter().chain(&self.refused)
     }
 
-    /// Returns the content of the feature flags file in RabbitMQ's format.
+    /// Returns the contents of the feature flags file in RabbitMQ's format.
     pub fn file(&self) -> String {
         format!("[{}].", self.flags.join(",\n "))
     }
 
-    /// Returns whether the broker needs no repair: it runs with its metadata, or its files have the
-    /// right flags.
+    /// Returns whether the broker is already running with its metadata, or has the right flags on
+    /// disk.
     pub fn is_repaired(&self, node: &BrokerEvidence) -> bool {
         if node.runs {
             return !node.runs_without_metadata();
@@ -62,14 +62,14 @@ impl MetadataRepair {
     }
 }
 
-/// Checks that 4.3 refused to start the broker: its volume has Khepri's files, or its container
-/// crashes.
+/// Checks that the broker refused to start on 4.3, meaning that its volume contains Khepri files or
+/// its container is crashing.
 fn require_refused(node: &BrokerEvidence) -> Result<(), String> {
     let pod = &node.pod;
     match node.store() {
-        _ if node.runs => Err(format!("{pod} serves clients and has its metadata")),
+        _ if node.runs => Err(format!("{pod} is serving clients and still has its metadata")),
         Some(MetadataStore::Blank) => {
-            Err(format!("the volume of {pod} is blank: the metadata is not on it"))
+            Err(format!("{pod} has a blank volume, so the metadata isn't there"))
         }
         Some(MetadataStore::Khepri | MetadataStore::Both) => Ok(()),
         _ if node.crashes => Ok(()),
@@ -80,8 +80,7 @@ fn require_refused(node: &BrokerEvidence) -> Result<(), String> {
     }
 }
 
-/// Returns the feature flags of the damaged brokers, with `khepri_db` added. They must all have the
-/// same.
+/// Returns the damaged brokers' feature flags plus `khepri_db`. The brokers must all agree.
 fn flags_of(damaged: &[&BrokerEvidence]) -> Result<Vec<String>, String> {
     let pods: Vec<&str> = damaged.iter().map(|node| node.pod.as_str()).collect();
     let mut lists = damaged.iter().map(|node| match &node.reading {
@@ -91,10 +90,10 @@ fn flags_of(damaged: &[&BrokerEvidence]) -> Result<Vec<String>, String> {
 
     let first = lists.next().unwrap_or_default();
     if first.is_empty() {
-        return Err(format!("the feature flags of {} could not be read", pods[0]));
+        return Err(format!("could not read the feature flags on {}", pods[0]));
     }
     if lists.any(|list| list != first) {
-        return Err(format!("the feature flags of {} differ", pods.join(", ")));
+        return Err(format!("{} have different feature flags", pods.join(", ")));
     }
     Ok(first)
 }

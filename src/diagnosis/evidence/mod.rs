@@ -1,5 +1,4 @@
-//! What is known of each broker of a release after an outage, and what follows for its metadata
-//! store.
+//! What's known about each broker after an outage, and what that implies for the metadata store.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -31,7 +30,7 @@ pub(crate) mod unread;
 /// more than twenty.
 pub const EMPTY_SCHEMA_TABLES: u64 = 5;
 
-/// All evidence of an outage at one moment.
+/// A snapshot of all evidence about an outage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Evidence {
     pub taken: Timestamp,
@@ -62,7 +61,7 @@ impl Evidence {
         self.nodes.iter().filter(|node| condition(node)).map(|node| node.pod.clone()).collect()
     }
 
-    /// Returns whether every broker serves clients and has its metadata.
+    /// Returns whether every broker is serving clients and has its metadata.
     pub fn healthy(&self) -> bool {
         self.nodes.iter().all(|node| node.runs && !node.runs_without_metadata())
     }
@@ -75,7 +74,7 @@ impl Evidence {
             || stores.any(|store| matches!(store, MetadataStore::Khepri | MetadataStore::Both))
     }
 
-    /// Returns the brokers that serve clients without their metadata.
+    /// Returns the brokers that are serving clients without their metadata.
     pub fn damaged(&self) -> impl Iterator<Item = &BrokerEvidence> {
         self.nodes.iter().filter(|node| node.runs_without_metadata())
     }
@@ -85,14 +84,14 @@ impl Evidence {
         self.nodes.iter().filter_map(|node| Some((node.pod.as_str(), node.damage.as_ref()?)))
     }
 
-    /// Returns the pods whose damaged files a recovery repairs.
+    /// Returns the pods whose damaged files a recovery can repair.
     pub fn repairable_files(&self) -> impl Iterator<Item = (&str, FileKind)> {
         let has_peers = self.has_intact_majority();
         self.damaged_files()
             .filter_map(move |(pod, damage)| Some((pod, damage.repairable(has_peers)?)))
     }
 
-    /// Returns whether a majority of the brokers has intact data, and so all that was confirmed.
+    /// Returns whether a majority of brokers have intact data, and therefore every confirmed write.
     pub fn has_intact_majority(&self) -> bool {
         let intact = self.pods_where(|node| node.damage.is_none() && !node.is_blank());
         2 * intact.len() > self.nodes.len()
@@ -102,8 +101,7 @@ impl Evidence {
         self.nodes.iter().filter(|node| node.has_lost_metadata())
     }
 
-    /// Returns the name by which its peers know this pod's broker, such as
-    /// `rabbit@q-1.q-headless…`.
+    /// Returns the name that peers use for this pod's broker, such as `rabbit@q-1.q-headless…`.
     pub fn name_of(&self, pod: &str) -> String {
         match self.readings().find(|reading| !reading.node.is_empty()) {
             Some(reading) => {
@@ -113,8 +111,8 @@ impl Evidence {
         }
     }
 
-    /// Returns the other pods whose brokers list this pod's broker as a member of their cluster.
-    /// Returns `None` if no member list is known: Khepri's files, for example, do not contain one.
+    /// Returns the other pods whose brokers list this one as a cluster member, or `None` if no
+    /// member list is available. Khepri's files, for example, don't contain one.
     pub fn known_as_member_by(&self, pod: &str) -> Option<Vec<&str>> {
         let mut others: Vec<&BrokerEvidence> = self
             .nodes
@@ -129,26 +127,23 @@ impl Evidence {
         Some(others.iter().map(|node| node.pod.as_str()).collect())
     }
 
-    /// Returns the brokers that do not serve clients and could not be read.
+    /// Returns the brokers that aren't serving clients and couldn't be read.
     pub fn unknown(&self) -> impl Iterator<Item = &BrokerEvidence> {
         self.nodes.iter().filter(|node| node.reading.is_none() && !node.runs)
     }
 }
 
-/// What is known of one broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokerEvidence {
     pub pod: String,
-    /// The state for the user: the boot phase while the broker boots, otherwise the state of the
-    /// pod.
+    /// The state to display: the boot phase while the broker is booting, otherwise the pod state.
     pub state: String,
-    /// The broker serves clients.
+    /// The broker is serving clients.
     pub runs: bool,
-    /// The broker has started on a new volume, outside the cluster that still lists it as a member.
-    /// The volume contains nothing of that cluster, whether the broker runs alone or failed to
-    /// join.
+    /// The broker started on a new volume, outside the cluster that still lists it as a member.
+    /// Whether it's running alone or failed to join, the volume holds none of that cluster's data.
     pub is_separate_broker: bool,
-    /// The container has crashed and waits for its next start.
+    /// The container crashed and is waiting to restart.
     pub crashes: bool,
     pub damage: Option<Damage>,
     /// The boot phase from the broker's log. `None` unless the pod is booting.
@@ -182,7 +177,7 @@ impl BrokerEvidence {
         self.waits_for_tables() || (has_khepri && self.phase == Some(BootPhase::MetadataStore))
     }
 
-    /// Whether the Erlang VM runs without RabbitMQ, as after `rabbitmqctl stop_app`.
+    /// Whether the Erlang VM is running without RabbitMQ, such as after `rabbitmqctl stop_app`.
     pub fn is_stopped(&self) -> bool {
         self.reading.as_ref().and_then(|reading| reading.vm.as_ref()?.stopped) == Some(true)
     }
@@ -191,27 +186,27 @@ impl BrokerEvidence {
         self.reading.as_ref().is_some_and(|reading| reading.upgrade_lock)
     }
 
-    /// Whether a refused upgrade to 4.3 has removed the broker's metadata, whether it runs or not.
+    /// Whether a refused upgrade to 4.3 removed the metadata from this broker, running or not.
     pub fn has_lost_metadata(&self) -> bool {
         self.runs_without_metadata() || self.stopped_without_metadata()
     }
 
-    /// Returns whether the broker serves clients although a refused upgrade to 4.3 has removed its
-    /// metadata.
+    /// Returns whether the broker is still serving clients after a refused upgrade to 4.3 removed
+    /// its metadata.
     pub fn runs_without_metadata(&self) -> bool {
         let Some(BrokerReading { vm: Some(vm), .. }) = &self.reading else { return false };
         let has_empty_schema = vm.tables.is_some_and(|tables| tables <= EMPTY_SCHEMA_TABLES);
         self.runs && vm.khepri != Some(true) && has_empty_schema
     }
 
-    /// Returns whether a refused upgrade to 4.3 has removed the metadata of a broker that is now
-    /// stopped. Its volume has Mnesia's schema, but none of the tables.
+    /// Returns whether a refused upgrade to 4.3 removed the metadata from a broker that has since
+    /// stopped. Its volume contains the Mnesia schema but no tables.
     pub fn stopped_without_metadata(&self) -> bool {
         let Some(reading) = &self.reading else { return false };
         !self.runs && reading.store == MetadataStore::Mnesia && reading.tables == Some(0)
     }
 
-    /// The members of the cluster that the broker itself lists.
+    /// The cluster members according to this broker.
     fn listed_members(&self) -> &[String] {
         let Some(reading) = &self.reading else { return &[] };
         match reading.khepri_members() {
@@ -227,28 +222,28 @@ impl BrokerEvidence {
 pub enum ReadingSource {
     /// This run read the broker.
     Now,
-    /// The first reading of this outage, saved in the cluster. This run read the same, or could not
-    /// read the broker.
+    /// The first reading of this outage, saved in the cluster. This run either got the same result
+    /// or could not read the broker.
     Kept,
-    /// The first reading of this outage, saved in the cluster. A start has rewritten the files
-    /// since.
+    /// The first reading of this outage, saved in the cluster. A restart has since rewritten the
+    /// files.
     Rewritten,
 }
 
-/// The conclusion from the evidence of all brokers.
+/// What the evidence from all brokers adds up to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Conclusion {
-    /// These brokers serve clients. A broker that starts copies the metadata from them.
+    /// These brokers are serving clients. Any broker that starts will copy the metadata from them.
     Running(Vec<String>),
-    /// No broker serves clients, and the metadata is in Mnesia. The order in which the brokers
-    /// stopped decides.
+    /// All brokers are down and the metadata is in Mnesia, so recovery depends on the shutdown
+    /// order.
     Mnesia(ShutdownOrder),
-    /// No broker serves clients, and the metadata is in Khepri. Any majority of the volumes
-    /// decides.
+    /// All brokers are down and the metadata is in Khepri, so any majority of the volumes is
+    /// enough.
     Khepri(Quorum),
-    /// No volume that could be read contains data.
+    /// None of the readable volumes contain data.
     Blank,
-    /// The brokers, or the files of one broker, belong to different metadata stores. No conclusion
+    /// Files from different metadata stores exist, across brokers or on a single one. No conclusion
     /// is possible.
     Mixed,
     /// No broker could be read.
@@ -284,8 +279,7 @@ impl Conclusion {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Quorum {
     pub members: BTreeSet<String>,
-    /// The members whose volumes contain Khepri's data. The most advanced copy comes first, if that
-    /// is known.
+    /// The members whose volumes contain Khepri data, most up-to-date first if that's known.
     pub with_data: Vec<String>,
     /// The Raft term and index of every copy in `with_data` are known, so its order is reliable.
     pub ranked: bool,
@@ -301,7 +295,8 @@ impl Quorum {
             members = nodes.iter().map(|node| node.pod.clone()).collect();
         }
 
-        // The last index counts, not the commit index: a majority decides what is committed.
+        // Rank by last index rather than commit index, because the majority decides what's
+        // committed.
         let mut copies: Vec<&BrokerReading> =
             readings.filter(|reading| reading.store == MetadataStore::Khepri).collect();
         copies.sort_by_key(|copy| {
@@ -315,7 +310,7 @@ impl Quorum {
         }
     }
 
-    /// Returns whether the volumes are a majority. A majority boots by itself, whichever broker
+    /// Returns whether the volumes form a majority, which boots unaided no matter which broker
     /// stopped last.
     pub fn majority(&self) -> bool {
         self.with_data.len() * 2 > self.members.len()
@@ -333,15 +328,15 @@ impl Quorum {
     }
 }
 
-/// Finds the brokers that list only themselves although others list them as members. Their volumes
-/// count as blank, because they contain nothing of the cluster.
+/// Marks brokers that list only themselves even though others list them as members. Their volumes
+/// count as blank, because they hold none of the cluster's data.
 fn mark_separate_brokers(taken: Timestamp, nodes: &mut [BrokerEvidence]) {
     let lists: Vec<(String, Vec<String>)> =
         nodes.iter().map(|node| (node.pod.clone(), node.listed_members().to_vec())).collect();
 
     for node in nodes {
-        // A broker that has booted on this volume may only have an old member list, as after a
-        // power failure.
+        // A broker that has booted on this volume before may just have a stale member list, such as
+        // after a power failure.
         let has_never_booted =
             node.reading.as_ref().is_some_and(|reading| reading.last_boot().is_none());
         if !node.runs && !has_never_booted {
@@ -354,7 +349,7 @@ fn mark_separate_brokers(taken: Timestamp, nodes: &mut [BrokerEvidence]) {
             node.is_separate_broker = true;
             if node.runs {
                 node.runs = false;
-                "runs as a separate broker".clone_into(&mut node.state);
+                "running as a separate broker".clone_into(&mut node.state);
             }
             node.reading = Some(BrokerReading::blank(&node.pod, taken));
         }

@@ -1,25 +1,27 @@
 # shellcheck shell=sh disable=SC2154
-# mqctl defines these before this script:
+# Prints what a broker knows about its own shutdown and its peers', as plain-text sections that
+# each start with `@@ NAME`. The script is read-only and runs in any sh. Files come first because
+# they don't need a VM. It never prints a secret; the Erlang cookie appears only as a hash.
+#
+# mqctl prepends these definitions:
 #   pod           the broker's pod
-#   place         the folder of the brokers' folders, as the chart has it
+#   place         the parent of the broker's data directory, according to the chart
 #   volume        where the volume is mounted
-#   pods          the pods whose names the broker should find
-#   vm            whether a broker's VM is near: `no`, `yes`, or one that `waits`
-#   mnesia_log    an Erlang expression that prints the log in the folder `Folder`
-#   ask_evidence  a function that calls the broker, unless `vm` is `no`; so is `ask_status`
-#   ask_traffic   another such function, which only the doctor defines
-# Says what a node knows of its own stop and of its peers': sections of plain text, behind `@@ NAME` each.
-# Read-only, for any sh. Files come first, because they need no VM; no secret is printed, a cookie leaves as its hash.
+#   pods          the pods whose names the broker should be able to resolve
+#   vm            whether a broker VM is running here: `no`, `yes`, or `waits` if it's booting
+#   mnesia_log    an Erlang expression that prints the log in the directory `Dir`
+#   ask_evidence  a function that calls the broker (unless `vm` is `no`), as does `ask_status`
+#   ask_traffic   a similar function that only `doctor` defines
 base=
-for folder in "${RABBITMQ_MNESIA_BASE:-}" "${RABBITMQ_MNESIA_DIR%/*}" "$place"; do
-  if [ -n "$folder" ] && [ -d "$folder" ]; then base=$folder && break; fi
+for entry in "${RABBITMQ_MNESIA_BASE:-}" "${RABBITMQ_MNESIA_DIR%/*}" "$place"; do
+  if [ -n "$entry" ] && [ -d "$entry" ]; then base=$entry && break; fi
 done
-# A pod that only reads has no RABBITMQ_NODENAME: the node's name is that of its folder.
+# A helper pod has no RABBITMQ_NODENAME, so take the node name from the directory name.
 node=
-for folder in "$base/${RABBITMQ_NODENAME:-rabbit@$pod}" "$base/rabbit@$pod".* "$base"/*"@$pod" "$base"/*"@$pod".* \
+for entry in "$base/${RABBITMQ_NODENAME:-rabbit@$pod}" "$base/rabbit@$pod".* "$base"/*"@$pod" "$base"/*"@$pod".* \
   "$base/rabbit@$(uname -n)" "$base"/*@localhost; do
-  case $folder in *-plugins-expand | *-feature_flags | *.pid | */mqctl-copy-of-* | */mqctl-removed-*) continue ;; esac
-  if [ -d "$folder" ]; then node=${folder##*/} && break; fi
+  case $entry in *-plugins-expand | *-feature_flags | *.pid | */mqctl-copy-of-* | */mqctl-removed-*) continue ;; esac
+  if [ -d "$entry" ]; then node=${entry##*/} && break; fi
 done
 dir=$base/$node
 
@@ -27,8 +29,8 @@ section() { printf '\n@@ %s\n' "$1"; }
 
 section id
 echo "pod=$pod node=$node now=$(date -u +%s)"
-# If the folder of the broker is missing, the volume may contain other files. Such a volume is not empty. Nor is one that cannot be read.
-# It is tried: `[ -r ]` of some shells says yes to any root, also to one that has no capabilities.
+# Even without the broker's directory, a volume isn't blank if it holds other data or is unreadable. Attempt a real read, because in some
+# shells `[ -r ]` always succeeds for root, even without capabilities.
 flags=$base/$node-feature_flags
 section elsewhere
 if [ -n "$node" ]; then
@@ -56,11 +58,11 @@ if [ -n "$node" ]; then find "$dir" -maxdepth 1 -name 'rabbit_*.DCD' | wc -l; fi
 section clean
 find "$dir/msg_stores" -name clean.dot 2>/dev/null | head -n 1
 section sizes
-for folder in msg_stores quorum stream; do
-  if [ -n "$node" ] && [ -d "$dir/$folder" ]; then echo "$(du -sk "$dir/$folder" | cut -f1) $folder"; fi
+for entry in msg_stores quorum stream; do
+  if [ -n "$node" ] && [ -d "$dir/$entry" ]; then echo "$(du -sk "$dir/$entry" | cut -f1) $entry"; fi
 done
 section cookie
-# The variable overrides the file, which the chart of CloudPirates cannot rewrite after the first start.
+# The variable overrides the file, which the CloudPirates chart can't rewrite after the first start.
 if [ -n "${RABBITMQ_ERLANG_COOKIE:-}" ]; then
   printf '%s' "$RABBITMQ_ERLANG_COOKIE" | sha256sum | cut -d' ' -f1
 else
@@ -74,26 +76,26 @@ for file in "${HOME:-}/.erlang.cookie" /var/lib/rabbitmq/.erlang.cookie; do
 done
 section resolver
 grep '^search ' /etc/resolv.conf 2>/dev/null
-# For how many seconds each Erlang VM of this container runs, and its process: the broker's own, and CLIs that hang.
+# The age in seconds and PID of each Erlang VM in this container: the broker's, and any hung CLIs.
 section vms
 read -r up _ </proc/uptime
 for stat in /proc/[0-9]*/stat; do
   { read -r line <"$stat"; } 2>/dev/null || continue
-  # shellcheck disable=SC2086  # fields; the twentieth behind the name is the start, in hundredths of a second
+  # shellcheck disable=SC2086  # split into fields; the 20th after the name is the start time in 1/100 s
   case $line in *'(beam.smp)'*) set -- ${line##*) } && echo "$((${up%.*} - ${20} / 100)) ${line%% *}" ;; esac
 done
 
-# Mnesia's own log says when the node saw which peer go. This VM takes its memory from the broker's container, so its heaps
-# are limited to 8 million words.
+# Mnesia's own log records when the broker saw each peer go down. This VM counts against the broker container's memory, so its heaps are
+# capped at 8 million words.
 peers() {
   if [ -z "$node" ] || ! [ -f "$dir/LATEST.LOG" ]; then return; fi
   section peers
   HOME=/tmp ERL_CRASH_DUMP_SECONDS=0 timeout -k 2 15 erl -noinput -boot start_clean +S 1:1 +sbwt none +hmax 8000000 \
-    -eval "[Folder | _] = init:get_plain_arguments(), $mnesia_log, halt()." -extra "$dir" </dev/null 2>&1
+    -eval "[Dir | _] = init:get_plain_arguments(), $mnesia_log, halt()." -extra "$dir" </dev/null 2>&1
 }
 
-# Peers whose names this node cannot turn into addresses. Where there is no such command nobody knows.
-# Their hosts differ from its own by the pod; only Mnesia keeps a list of them in a file.
+# Lists the peers whose names don't resolve, or nothing if getent is missing. Only Mnesia keeps a peer list on disk, so derive the host
+# names from our own, which differs only in the pod name.
 names() {
   [ -n "$node" ] && [ -n "$pods" ] || return 0
   section names
@@ -111,7 +113,7 @@ traffic() {
   ask_traffic 2>&1
 }
 
-# A broker that runs has nothing to prove; beside one that is known to wait both VMs start at once.
+# A running broker's peer log isn't needed. If we know it's waiting, run both VMs in parallel.
 case $vm in waits) peers & ;; esac
 answer=
 if [ "$vm" != no ]; then
@@ -121,7 +123,7 @@ if [ "$vm" != no ]; then
   section vm
   case $reached in
     0) ask_status 2>/dev/null | sed 's/^mqctl /asked /' && printf '%s\n' "$answer" ;;
-    124) echo 'silent the broker did not answer in time' && section timed-out ;;
+    124) echo 'silent the broker did not respond in time' && section timed-out ;;
     *) printf 'silent %s\n' "${answer#Error: }" ;;
   esac
 fi

@@ -1,5 +1,5 @@
-//! Builds the script that runs in a broker's container or on its volume, and parses what it finds
-//! for the doctor.
+//! Builds the script that runs in a broker's container or on its volume, and parses the results for
+//! `doctor`.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::system::secret::SecretStore;
 
 const PROBE: &str = include_str!("probe.sh");
 
-/// With its two readings, the sample takes less than five seconds.
+/// The sample takes under five seconds, including both readings.
 pub(crate) const TRAFFIC: TrafficQuery<'_> = TrafficQuery {
     window: Duration::from_secs(4),
     queues: QueueSelection::Notable,
@@ -29,24 +29,23 @@ pub(crate) const TRAFFIC: TrafficQuery<'_> = TrafficQuery {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ProbeResult {
     pub answer: Option<BrokerStatus>,
-    /// The container answered, but the Erlang VM in it did not answer in time.
+    /// The container responded, but its Erlang VM timed out.
     pub has_timed_out: bool,
-    /// The queues of the cluster that lack a leader or a member; `None` if the broker did not
-    /// report them.
+    /// The queues that are missing a leader or member, or `None` if the broker didn't report them.
     pub queues: Option<ClusterQueues>,
-    /// `None` if the broker was not asked, because it does not run.
+    /// `None` if the broker wasn't queried because it isn't running.
     pub traffic: Option<Result<Sample, String>>,
-    /// The mode of the cookie file in octal digits, such as `600`.
+    /// The cookie file's mode in octal, such as `600`.
     pub cookie_mode: Option<String>,
-    /// The Erlang VMs of the container, the broker's own first.
+    /// The container's Erlang VMs, starting with the broker's.
     pub vms: Vec<Process>,
-    /// Host names of peers for which the broker finds no address.
+    /// Peer host names that the broker can't resolve.
     pub unresolved_peers: Vec<String>,
-    /// The line `search …` of the container's `resolv.conf`.
+    /// The `search …` line from the container's `resolv.conf`.
     pub search_domains: String,
 }
 
-/// The field that the doctor adds to the status of a broker.
+/// The extra field that `doctor` requests with a broker's status.
 #[derive(Deserialize)]
 struct DoctorAnswer {
     /// `None` if the broker could not read the queues.
@@ -55,7 +54,7 @@ struct DoctorAnswer {
 }
 
 /// The field is missing if the call did not ask for it.
-#[expect(clippy::unnecessary_wraps, reason = "serde needs the type of the field")]
+#[expect(clippy::unnecessary_wraps, reason = "serde requires the field's type")]
 fn no_impaired_queues() -> Option<ClusterQueues> {
     Some(ClusterQueues::default())
 }
@@ -63,13 +62,13 @@ fn no_impaired_queues() -> Option<ClusterQueues> {
 /// A process inside a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Process {
-    /// Seconds.
+    /// In seconds.
     pub age: u64,
     pub pid: u32,
 }
 
 impl Process {
-    /// Parses the age and the process id, such as `187 4711`.
+    /// Parses an age and a PID, such as `187 4711`.
     fn parse(line: &str) -> Option<Self> {
         let (age, pid) = line.trim().split_once(' ')?;
         Some(Self { age: age.parse().ok()?, pid: pid.parse().ok()? })
@@ -105,25 +104,27 @@ impl ProbeResult {
 
 fn read_traffic(answer: &str) -> Result<Sample, String> {
     match answer.strip_prefix("mqctl ") {
-        Some(json) => serde_json::from_str(json).map_err(|_| "the answer is damaged".to_owned()),
-        None if answer.trim().is_empty() => Err("the broker did not answer in time".to_owned()),
+        Some(json) => {
+            serde_json::from_str(json).map_err(|_| "the response is malformed".to_owned())
+        }
+        None if answer.trim().is_empty() => Err("the broker did not respond in time".to_owned()),
         None => Err(answer.trim().trim_start_matches("Error: ").to_owned()),
     }
 }
 
-/// The script for a volume whose broker does not run.
+/// The script for a volume whose broker isn't running.
 pub(crate) fn script(pod: &str, names: &ResourceNames) -> String {
     variables(pod, names, "no", &[]) + PROBE
 }
 
-/// The script for a broker's container. It also asks the broker for the evidence of an outage.
+/// The script for a broker's container, which also queries the broker for outage evidence.
 pub(crate) fn script_for_vm(pod: &BrokerPod, names: &ResourceNames) -> Vec<StdinPart> {
     let vm = if pod.state == PodState::Ready { "yes" } else { "waits" };
     with_calls(&pod.name, variables(&pod.name, names, vm, &[]), None)
 }
 
-/// The script that also asks for the status. If the broker does not serve clients, it looks up the
-/// names of all pods.
+/// The script that also queries the status. If the broker isn't serving clients, it tries to
+/// resolve every pod's name.
 pub(crate) fn doctor_script(
     pod: &str,
     names: &ResourceNames,
@@ -134,7 +135,7 @@ pub(crate) fn doctor_script(
     with_calls(pod, variables(pod, names, "yes", &names.pods), Some(status))
 }
 
-/// The definitions that `probe.sh` expects, without its functions.
+/// The variables that `probe.sh` expects.
 fn variables(pod: &str, names: &ResourceNames, vm: &str, peers: &[String]) -> String {
     const PRINT_LOG: &str = "mqctl_mnesia_log:print";
 
@@ -145,11 +146,11 @@ fn variables(pod: &str, names: &ResourceNames, vm: &str, peers: &[String]) -> St
     let peers = peers.join(" ");
     format!(
         "pod={pod}\nplace={place}\nvolume={volume}\npods='{peers}'\nvm={vm}\n\
-         mnesia_log='{interpreter}'\", Call('{PRINT_LOG}', [Folder])\"\n"
+         mnesia_log='{interpreter}'\", Call('{PRINT_LOG}', [Dir])\"\n"
     )
 }
 
-/// Defines the functions through which `probe.sh` calls the broker.
+/// Defines the functions that `probe.sh` uses to call the broker.
 fn with_calls(pod: &str, variables: String, status: Option<Call<BrokerStatus>>) -> Vec<StdinPart> {
     let mut script = vec![StdinPart::Text("ask_evidence() {\n".to_owned())];
     script.extend(membership::evidence().shell_line(pod));

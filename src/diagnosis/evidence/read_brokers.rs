@@ -1,5 +1,5 @@
-//! Reads all brokers of a release in parallel, in their containers or in the start gate. Creates no
-//! pod.
+//! Reads all of a release's brokers in parallel, from their containers or the start gate, without
+//! creating any pods.
 
 use anyhow::Result;
 
@@ -23,23 +23,21 @@ use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
 use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
 
-/// The release whose brokers are read.
 pub(crate) struct ReadRequest<'a> {
     pub(crate) release: &'a Release,
     pub(crate) state: &'a ClusterState,
-    /// The readings that were saved earlier in this outage, or in an earlier one.
+    /// Readings saved during this outage or an earlier one.
     pub(crate) saved: &'a SavedReadings,
     pub(crate) taken: Timestamp,
 }
 
-/// What was read from the brokers of a release.
 pub(crate) struct BrokerReadings {
     pub(crate) evidence: Evidence,
     /// The readings to save in the cluster.
     pub(crate) fresh: Vec<BrokerReading>,
-    /// The helper pods that were created, and are deleted again.
+    /// The temporary helper pods that were created.
     pub(crate) readers: Vec<String>,
-    /// Logs that could not be read, and brokers that seem to run but did not answer.
+    /// Unreadable logs, and brokers that appear to be running but didn't respond.
     pub(crate) failed: Vec<FailedRead>,
     pub(crate) nodes: Vec<PartialReading>,
 }
@@ -55,7 +53,7 @@ impl BrokerReadings {
         let mut complete = nodes.clone();
         complete.iter_mut().for_each(PartialReading::attach_last_run);
 
-        // While a broker serves clients, there is no outage whose readings should be saved.
+        // As long as any broker is serving clients, there's no outage to record.
         let fresh = if nodes.iter().any(PartialReading::runs) {
             Vec::new()
         } else {
@@ -71,28 +69,26 @@ impl BrokerReadings {
     }
 }
 
-/// The reading of one broker while it is put together.
+/// A broker reading that's still being assembled.
 #[derive(Clone)]
 pub(crate) struct PartialReading {
     pub(crate) pod: BrokerPod,
     pub(crate) claim: String,
     pub(crate) reading: Result<BrokerReading, String>,
-    /// The last lines of the current or last container, then those of the container before it,
-    /// without text from clients.
+    /// The tails of the current and previous container logs, with client-supplied text removed.
     pub(crate) logs: [String; 2],
-    /// The same lines as the broker has logged them.
+    /// The same lines, unfiltered.
     pub(crate) untrusted_logs: [String; 2],
 }
 
-/// The logs and the output of the probes, before they are parsed.
+/// Raw logs and probe output.
 #[derive(Default)]
 pub struct PodOutput {
-    /// The logs of all pods, each line after its pod's name: of the current or last containers,
-    /// then of those before them.
+    /// The current and previous container logs for all pods, each line prefixed with its pod name.
     pub logs: [String; 2],
-    /// In the order of the pods; `None` for pods that were not probed.
+    /// In pod order, with `None` for pods that weren't probed.
     pub probes: Vec<Option<ProbeOutput>>,
-    /// Reads without a usable answer. For the doctor, `Snapshot::new` adds the failed probes.
+    /// Reads that got no usable response. For `doctor`, `Snapshot::new` adds the failed probes.
     pub failed: Vec<FailedRead>,
 }
 
@@ -109,11 +105,11 @@ impl ProbeOutput {
     }
 }
 
-/// Reads every broker that runs or waits at the start gate, with one `kubectl exec` for each, and
-/// the logs of all pods.
+/// Reads all pod logs, and uses one `kubectl exec` each to read the brokers that are running or
+/// waiting at the start gate.
 ///
 /// # Errors
-/// kubectl cannot be started, or the user presses Ctrl-C.
+/// Fails if kubectl cannot be started or the user presses Ctrl-C.
 pub(crate) fn read_brokers(context: &Context, request: &ReadRequest<'_>) -> Result<BrokerReadings> {
     let Release { target, names, .. } = request.release;
     let pods = all_pods(names, request.state);
@@ -151,7 +147,7 @@ pub(crate) fn read_brokers(context: &Context, request: &ReadRequest<'_>) -> Resu
     Ok(BrokerReadings::new(request, brokers, outputs.failed, Vec::new()))
 }
 
-/// Fails only if a program cannot be started. A call that fails is among the replies.
+/// Fails only if a program cannot be started. Failed calls are returned like any other reply.
 pub(crate) fn run_in_parallel(
     context: &Context,
     calls: &[CommandSpec],
@@ -160,9 +156,9 @@ pub(crate) fn run_in_parallel(
     context.tools.run_all_with_secrets(calls, secrets).into_iter().collect()
 }
 
-/// Uses the saved readings of pods that do not exist, so that their volumes need not be read again.
-/// This requires a broker that has waited for its peers since then: if a peer had served clients,
-/// that broker would have joined it.
+/// Reuses saved readings for missing pods to avoid reading their volumes again. That's only safe if
+/// some broker has been waiting for its peers ever since, because it would have joined any peer
+/// that came up.
 fn use_saved_readings(request: &ReadRequest<'_>, brokers: &mut [PartialReading]) {
     let has_waited = brokers.iter().filter(|broker| broker.pod.is_running()).any(|broker| {
         let started = broker.pod.started.as_deref().and_then(Timestamp::read);
@@ -192,8 +188,7 @@ pub(crate) fn is_current_outage(saved: &SavedReadings, brokers: &[PartialReading
     saved.is_same_outage(brokers.iter().filter_map(|broker| broker.reading.as_ref().ok()))
 }
 
-/// Returns the pods that the release should have, in the order of their names. Pods that do not
-/// exist are included.
+/// Returns every pod the release should have, including missing ones, in name order.
 pub(crate) fn all_pods(names: &ResourceNames, state: &ClusterState) -> Vec<BrokerPod> {
     let mut pods = Vec::new();
     for name in &names.pods {
@@ -229,8 +224,8 @@ pub(crate) fn parse_outputs(
     brokers
 }
 
-/// Returns the calls that read the logs of the current containers and, if any pod has restarted, of
-/// the previous ones.
+/// Returns the calls that read the current container logs, plus the previous ones if any pod has
+/// restarted.
 fn log_calls(target: &Target, state: &ClusterState) -> Vec<CommandSpec> {
     let target = &state.reachable(target);
     let mut calls = Vec::new();
@@ -243,8 +238,8 @@ fn log_calls(target: &Target, state: &ClusterState) -> Vec<CommandSpec> {
     calls
 }
 
-/// Returns the call that probes a pod: in the broker's container, or in the start gate that holds
-/// the pod back.
+/// Returns the call that probes a pod, either in the broker's container or in the start gate that's
+/// holding it back.
 fn probe_call(target: &Target, names: &ResourceNames, pod: &BrokerPod) -> Option<CommandSpec> {
     if pod.state == PodState::HeldBack {
         return Some(probe_held_back_pod(target, names, &pod.name));
@@ -264,7 +259,7 @@ pub(crate) fn probe_held_back_pod(
 }
 
 impl PartialReading {
-    /// Replaces a failed reading. If the new one has failed, too, keeps both reasons.
+    /// Replaces a failed reading. If the new one also failed, keeps both reasons.
     pub(crate) fn read_again(&mut self, reading: Result<BrokerReading, String>) {
         let first = std::mem::replace(&mut self.reading, reading);
         if let (Err(first_reason), Err(reason)) = (first, &mut self.reading) {
@@ -272,9 +267,9 @@ impl PartialReading {
         }
     }
 
-    /// Marks the volume as blank if none is bound to its claim: it was lost, or never written to.
-    /// If the container runs, it has a volume, even if the claim has an unexpected name. The
-    /// built-in chart also reports a blank volume itself.
+    /// Marks the volume as blank if the claim is unbound, meaning the volume was lost or never
+    /// written to. A running container always has a volume, even if the claim has an unexpected
+    /// name. The built-in chart also reports blank volumes itself.
     pub(crate) fn mark_empty_volume(&mut self, taken: Timestamp, state: &ClusterState) {
         let is_bound = state
             .claims
@@ -286,8 +281,8 @@ impl PartialReading {
         }
     }
 
-    /// Returns whether the broker serves clients. If it does not answer, the readiness of its pod
-    /// decides.
+    /// Returns whether the broker is serving clients, falling back to pod readiness if it didn't
+    /// respond.
     pub(crate) fn runs(&self) -> bool {
         let running = self.reading.as_ref().ok().and_then(|reading| reading.vm.as_ref()?.running);
         running.unwrap_or(self.pod.state == PodState::Ready)
@@ -300,8 +295,8 @@ impl PartialReading {
             self.logs.iter().find_map(|log| LastRun::from_log(log))
         };
 
-        // If the container runs and its log does not report the lock, the upgrade may still be in
-        // progress.
+        // If the container is running and its log doesn't mention the lock, the upgrade may still
+        // be in progress.
         let is_lock_logged = self.logs.iter().any(|log| log.contains("previous_upgrade_failed"));
         let is_lock_stale = is_lock_logged || !self.pod.is_running();
 
@@ -326,17 +321,17 @@ impl PartialReading {
             return false;
         };
 
-        // It has begun a metadata store of its own.
+        // It started creating its own metadata store.
         let has_timed_out = reading.last_boot().is_none()
             && self.logs.iter().any(|log| Name::BlankMember.pattern().is_match(log));
 
-        // RabbitMQ 3.10 copies the tables of a peer, and dies before it starts a virtual host. The
+        // RabbitMQ 3.10 copies a peer's tables and then dies before starting a virtual host. The
         // probe measures `quorum` after `msg_stores`, so a truncated reading doesn't count.
-        let has_folder = |name| reading.bytes.contains_key(name);
+        let has_dir = |name| reading.bytes.contains_key(name);
         let has_died_joining = reading.upgrade_lock
             && reading.members.len() > 1
-            && has_folder("quorum")
-            && !has_folder("msg_stores");
+            && has_dir("quorum")
+            && !has_dir("msg_stores");
 
         has_timed_out || has_died_joining
     }

@@ -1,4 +1,4 @@
-//! The reason for the conclusion about an outage: a code for programs, and a sentence for the user.
+//! Explains the conclusion about an outage, as a code for scripts and a sentence for the user.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -8,7 +8,7 @@ use crate::diagnosis::evidence::{Conclusion, Evidence, Quorum};
 
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Reason {
-    /// Scripts read the code, so it never changes.
+    /// A stable identifier for scripts.
     pub(crate) code: &'static str,
     pub(crate) message: String,
 }
@@ -23,11 +23,11 @@ impl Reason {
         match &evidence.conclusion {
             Conclusion::Running(_) | Conclusion::Mixed if has_lost_metadata => Self::new(
                 "metadata-taken",
-                "a refused upgrade to 4.3 removed users, vhosts and queues",
+                "a refused upgrade to 4.3 removed the users, virtual hosts and queues",
             ),
             Conclusion::Running(_) => Self::new(
                 "serves-clients",
-                "the other brokers copy their data from the running ones",
+                "the other brokers will copy their data from the running ones",
             ),
             Conclusion::Mnesia(order) => Self::of_order(order),
             Conclusion::Khepri(quorum) => Self::of_quorum(quorum),
@@ -49,19 +49,17 @@ impl Reason {
         unread.retain(|pod| order.unread.contains(pod));
 
         match order.confidence {
-            Confidence::Certain => {
-                Self::new("saw-all-stop", "it recorded the stop of all other brokers")
-            }
+            Confidence::Certain => Self::new("saw-all-stop", "it saw every other broker stop"),
             Confidence::Likely => Self::new(
                 "nobody-saw-it-stop",
-                "no broker recorded its stop, but the evidence of another broker is missing",
+                "no broker saw it stop, but evidence from another broker is missing",
             ),
             Confidence::Tie if unread.is_empty() => {
-                Self::new("nobody-saw-all-stop", "none of them recorded the stop of the others")
+                Self::new("nobody-saw-all-stop", "none of them saw the others stop")
             }
             Confidence::Tie => Self::new(
                 "unread-may-be-newer",
-                format!("{} may be newer and could not be read", unread.join(", ")),
+                format!("{} may be newer but could not be read", unread.join(", ")),
             ),
         }
     }
@@ -71,11 +69,11 @@ impl Reason {
             format!("{} of {} volumes have data", quorum.with_data.len(), quorum.members.len());
 
         if quorum.majority() {
-            Self::new("majority", format!("{volumes}: a majority boots by itself, in any order"))
+            Self::new("majority", format!("{volumes}, and a majority can boot in any order"))
         } else {
             Self::new(
                 "no-majority",
-                format!("{volumes}: without a majority, no broker boots by itself"),
+                format!("{volumes}, and no broker will boot without a majority"),
             )
         }
     }

@@ -1,5 +1,5 @@
-//! The first readings of an outage, saved in a ConfigMap. Each start rewrites a broker's files, so
-//! the first reading counts.
+//! Saves the first readings of an outage in a ConfigMap. Every start rewrites a broker's files, so
+//! the first reading is the one to trust.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::kube::objects::ConfigMap;
 use crate::kube::target::INSTANCE;
 use crate::system::timestamp::Timestamp;
 
-/// The key in the ConfigMap with the evidence.
+/// The ConfigMap key that holds the evidence.
 const KEY: &str = "evidence.json";
 
 /// The saved readings, by pod.
@@ -20,8 +20,8 @@ const KEY: &str = "evidence.json";
 #[serde(default)]
 pub struct SavedReadings {
     readings: BTreeMap<String, BrokerReading>,
-    /// The `resourceVersion` of the ConfigMap that was read. With it, the API server rejects a
-    /// write if another process has changed the ConfigMap in the meantime.
+    /// The ConfigMap's `resourceVersion`, so that the API server rejects our write if another
+    /// process changed it in the meantime.
     #[serde(skip)]
     version: Option<String>,
 }
@@ -30,9 +30,9 @@ pub struct SavedReadings {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SaveEffect {
     Nothing,
-    /// Readings are added, and none is lost.
+    /// Readings are only added.
     Adds,
-    /// Readings of an earlier outage are replaced, because their brokers have run since.
+    /// Readings from an earlier outage are replaced, because those brokers have run since.
     Replaces,
 }
 
@@ -58,24 +58,24 @@ impl SavedReadings {
         saved
     }
 
-    /// Returns whether the saved readings belong to the current outage: at least one broker has not
-    /// booted since. Otherwise a broker that cannot be read now may have served clients in between,
-    /// and its saved reading would be old.
+    /// Returns whether the saved readings belong to the current outage, meaning at least one broker
+    /// hasn't booted since. Otherwise a broker that's unreadable now may have served clients in
+    /// between, making its saved reading stale.
     pub fn is_same_outage<'a>(&self, mut fresh: impl Iterator<Item = &'a BrokerReading>) -> bool {
         fresh.any(|reading| {
             self.readings.get(&reading.pod).is_some_and(|saved| is_same_boot(saved, reading))
         })
     }
 
-    /// Returns whether a broker that started at this time has waited for its peers since its saved
-    /// reading was taken.
+    /// Returns whether a broker that started at `started` has been waiting for its peers ever since
+    /// its reading was saved.
     pub fn has_waited_since(&self, started: Timestamp, reading: &BrokerReading) -> bool {
         let Some(saved) = self.readings.get(&reading.pod) else { return false };
         !reading.runs() && is_same_boot(saved, reading) && started <= saved.taken
     }
 
-    /// Returns the saved reading of a volume that exists since `created`, if it is complete: the
-    /// feature flags, which a repair needs, are not saved.
+    /// Returns the saved reading for a volume created at `created`, unless the broker needs a
+    /// repair. A repair requires the feature flags, which aren't saved.
     pub fn for_volume(&self, pod: &str, created: Option<Timestamp>) -> Option<&BrokerReading> {
         let saved = self.readings.get(pod)?;
         let needs_repair = saved.tables == Some(0);
@@ -83,9 +83,9 @@ impl SavedReadings {
         (is_same_volume && !needs_repair).then_some(saved)
     }
 
-    /// Returns the reading that counts for this pod, and where it comes from. The first reading
-    /// since the last boot takes precedence. A saved reading also replaces one that failed, so
-    /// callers must check `is_same_outage` first.
+    /// Returns the reading to use for this pod, and its source. The first reading since the last
+    /// boot takes precedence. A saved reading also stands in for a failed one, so callers must
+    /// check `is_same_outage` first.
     pub fn select(
         &self,
         pod: &str,
@@ -103,8 +103,7 @@ impl SavedReadings {
             ReadingSource::Rewritten
         };
 
-        // The answer of the VM and the files that control the next start are taken from the new
-        // reading.
+        // The VM's response and the files that control the next start come from the new reading.
         let reading = BrokerReading {
             vm: fresh.vm.or_else(|| saved.vm.clone()),
             flags: fresh.flags,
@@ -116,7 +115,7 @@ impl SavedReadings {
         (Some(reading), origin)
     }
 
-    /// Adds the new readings. The first reading of the same outage stays unchanged.
+    /// Adds the new readings without overwriting any from the same outage.
     #[must_use]
     pub fn merge(&self, fresh: &[BrokerReading]) -> (Self, SaveEffect) {
         let mut merged = self.clone();
@@ -137,9 +136,10 @@ impl SavedReadings {
         (merged, effect)
     }
 
-    /// Returns the ConfigMap, without any secret.
+    /// Returns the ConfigMap, with nothing secret in it.
     pub fn object(&self, name: &str, release: &str) -> Value {
-        // More users may read ConfigMaps than Secrets, and a fingerprint confirms a guessed cookie.
+        // ConfigMaps are more widely readable than Secrets, and a fingerprint could confirm a
+        // guessed cookie.
         let mut saved = self.clone();
         for reading in saved.readings.values_mut() {
             reading.cookie = None;
@@ -159,14 +159,14 @@ impl SavedReadings {
     }
 }
 
-/// Returns whether both readings belong to the same outage: the broker has not booted in between. A
-/// blank volume in place of one with data is a new volume.
+/// Returns whether the broker hasn't booted between the two readings, so they belong to the same
+/// outage. A volume that had data and is now blank counts as a new volume.
 fn is_same_boot(saved: &BrokerReading, fresh: &BrokerReading) -> bool {
     saved.store == fresh.store && saved.last_boot() == fresh.last_boot()
 }
 
-/// Returns whether no start has rewritten the list of running members or Mnesia's log since the
-/// saved reading.
+/// Returns whether the list of running members and Mnesia's log are untouched since the saved
+/// reading.
 fn is_unchanged(saved: &BrokerReading, fresh: &BrokerReading) -> bool {
     saved.running_at_shutdown == fresh.running_at_shutdown
         && saved.member_list_time() == fresh.member_list_time()
@@ -209,7 +209,7 @@ mod tests {
         }
 
         let probe = "@@ id\npod=q-0 node=rabbit@q-0;id now=1\n@@ times\n1 schema.DAT\n";
-        assert!(BrokerReading::parse(probe).unwrap_err().contains("is not a broker name"));
+        assert!(BrokerReading::parse(probe).unwrap_err().contains("is not a valid broker name"));
     }
 
     #[test]

@@ -1,5 +1,4 @@
-//! The order in which the brokers stopped, derived from what each of them saw, and how certain it
-//! is.
+//! Works out the shutdown order from what each broker saw, and how reliable that order is.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,20 +11,20 @@ use super::BrokerEvidence;
 use super::broker_reading::{BrokerReading, MetadataStore, PeerEvent};
 use crate::system::timestamp::Timestamp;
 
-/// Seconds by which the clocks of Kubernetes nodes may differ. A start takes as long.
+/// The allowed clock skew between nodes, in seconds. A start takes about as long.
 const CLOCK_SKEW: i64 = 30;
 
 /// Pairs of pods in which the first broker stopped before the second.
 type StopPairs = BTreeSet<(String, String)>;
 
-/// How certain it is which broker has the newest data.
+/// How sure mqctl is about which broker has the newest data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr, Serialize, JsonSchema)]
 #[strum(serialize_all = "lowercase")]
 #[serde(rename_all = "lowercase")]
 pub enum Confidence {
     /// One broker outlived all others, and no evidence is missing.
     Certain,
-    /// Only one broker can be the newest, but evidence of another one is missing.
+    /// Only one broker can be the newest, but evidence from another is missing.
     Likely,
     /// Several brokers may have stopped last.
     Tie,
@@ -37,36 +36,36 @@ impl Confidence {
     }
 }
 
-/// What is known of a full shutdown of brokers on Mnesia.
+/// What's known about a full shutdown of a Mnesia cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShutdownOrder {
     /// All pairs in which the first broker stopped before the second.
     pub before: StopPairs,
-    /// Pairs in which each broker recorded that it outlived the other. The cause is a network
-    /// partition, or rewritten files.
+    /// Pairs in which each broker claims to have outlived the other, due to a network partition or
+    /// rewritten files.
     pub contradictions: StopPairs,
     /// The brokers that no other broker is known to have outlived, and whose volumes are not blank.
     pub newest: Vec<String>,
-    /// All members. Those that are most likely the newest come first.
+    /// All members, starting with the one most likely to be the newest.
     pub rank: Vec<String>,
-    /// The broker with the lowest name. If all brokers start together and none recorded that it
-    /// stopped last, they load the copy of this one.
+    /// The broker whose name sorts first. If all brokers start together and none recorded that it
+    /// stopped last, they load this broker's copy.
     pub lowest: String,
-    /// Members without any evidence. Each of them may be the newest.
+    /// Members with no evidence. Any of them could be the newest.
     pub unread: BTreeSet<String>,
     pub confidence: Confidence,
-    /// The records from which the order follows, one for each pair of brokers.
+    /// The records that the order is based on, one per pair of brokers.
     pub records: Vec<StopRecord>,
 }
 
-/// One broker has recorded that another one stopped.
+/// One broker's record of another one stopping.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StopRecord {
     pub witness: String,
     pub stopped: String,
-    /// `None` if the record has no time.
+    /// `None` if the record has no timestamp.
     pub at: Option<Timestamp>,
-    /// Where the record is, such as `nodes_running_at_shutdown`.
+    /// Where the record was found, such as `nodes_running_at_shutdown`.
     pub place: &'static str,
 }
 
@@ -85,7 +84,7 @@ impl ShutdownOrder {
         let mut rank: Vec<String> = members.iter().cloned().collect();
         rank.sort_by_cached_key(|pod| records.rank_of(pod, &before));
 
-        // A broker that has stopped last is of no use if its volume is blank.
+        // The broker that stopped last is no use if its volume is blank.
         let not_outlived: Vec<&String> =
             rank.iter().filter(|pod| count_outlived_by(&before, pod) == 0).collect();
         let newest: Vec<String> =
@@ -130,38 +129,38 @@ impl ShutdownOrder {
         self.before.contains(&(first.to_owned(), then.to_owned()))
     }
 
-    /// Returns whether a start of all brokers together loads one of the newest copies. If only one
-    /// broker can be the newest, it loads its copy at once. Otherwise the broker with the lowest
-    /// name does.
+    /// Returns whether starting all brokers together will load one of the newest copies. If only
+    /// one broker can be the newest, it loads its copy immediately. Otherwise the broker whose name
+    /// sorts first does.
     pub fn together_is_safe(&self) -> bool {
         let all_read = self.newest.iter().all(|pod| !self.unread.contains(pod));
         self.confidence == Confidence::Certain || (all_read && self.newest.contains(&self.lowest))
     }
 }
 
-/// What the brokers have recorded about the shutdown.
+/// What the brokers recorded about the shutdown.
 struct Records<'a> {
     nodes: &'a [BrokerEvidence],
-    /// The readings of the volumes that contain Mnesia's files.
+    /// Readings from the volumes that contain Mnesia files.
     readings: Vec<&'a BrokerReading>,
     /// The members that Mnesia lists, including those whose volumes are lost. A pod that never
     /// joined is not listed. Without any list, all pods count as members.
     members: BTreeSet<String>,
-    /// The time since which waiting brokers may have rewritten their files.
+    /// From this time on, waiting brokers may have rewritten their files.
     earliest_start: Option<Timestamp>,
 }
 
-/// Where a broker has recorded that a peer stopped.
+/// Where a broker recorded that a peer stopped.
 #[derive(Clone, Copy)]
 enum Source {
     Volume,
     Log,
 }
 
-/// A peer that a broker saw stop, the time if it is known, and the place of the record.
+/// A peer that a broker saw stop, the time if known, and where it was recorded.
 type SeenStop = (String, Option<Timestamp>, &'static str);
 
-/// The sort key of a broker; the smallest is the newest. The fields are compared in their order.
+/// A broker's sort key, newest first. Field order matters.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     outlived_by: usize,
@@ -193,9 +192,9 @@ impl<'a> Records<'a> {
         Self { nodes, readings, members, earliest_start }
     }
 
-    /// Returns one record for each broker that another one saw stop. Logs can complete the order
-    /// that the volumes show. If they contradict it they are ignored, because they are text that
-    /// clients can write into.
+    /// Returns one record for each broker that another one saw stop. Logs can fill gaps in the
+    /// order that the volumes show, but are ignored if they contradict it, because clients can
+    /// inject text into them.
     fn known_stops(&self) -> Vec<StopRecord> {
         let mut records = self.observed_stops(Source::Volume);
         let all = [records.clone(), self.observed_stops(Source::Log)].concat();
@@ -212,7 +211,7 @@ impl<'a> Records<'a> {
         records
     }
 
-    /// Returns the stops that the brokers saw themselves.
+    /// Returns the stops that the brokers observed directly.
     fn observed_stops(&self, source: Source) -> Vec<StopRecord> {
         let mut records = Vec::new();
         for reading in &self.readings {
@@ -257,11 +256,11 @@ impl<'a> Records<'a> {
             stops.extend(stopped.map(|pod| (pod.clone(), written, "nodes_running_at_shutdown")));
         }
 
-        // Without a log, Mnesia's list of stopped peers counts. It has no times, and is emptied if
-        // brokers wait together.
+        // Without a log, fall back to Mnesia's list of stopped peers. It has no timestamps, and is
+        // cleared when brokers wait together.
         if reading.peer_events.is_empty() && waits_alone {
             let downs = reading.vm.as_ref().and_then(|vm| vm.downs.clone()).unwrap_or_default();
-            stops.extend(downs.into_iter().map(|pod| (pod, None, "the memory of Mnesia")));
+            stops.extend(downs.into_iter().map(|pod| (pod, None, "Mnesia's memory")));
         }
         stops
     }
@@ -276,14 +275,14 @@ impl<'a> Records<'a> {
         for (peer, event) in self.last_events(&run.peer_events) {
             let is_newer = on_volume.get(peer).is_none_or(|known| known.at <= event.at);
             if event.down && is_newer {
-                stops.push((peer.to_owned(), Some(event.at), "the log of its pod"));
+                stops.push((peer.to_owned(), Some(event.at), "its pod log"));
             }
         }
         stops
     }
 
-    /// Returns the last event about each peer before any start. `events` are in the order of their
-    /// times.
+    /// Returns each peer's last event before any broker restarted. `events` must be in
+    /// chronological order.
     fn last_events<'e>(&self, events: &'e [PeerEvent]) -> BTreeMap<&'e str, &'e PeerEvent> {
         let untouched = events.iter().filter(|event| self.is_before_any_start(event.at));
         untouched.map(|event| (event.peer.as_str(), event)).collect()
@@ -293,8 +292,8 @@ impl<'a> Records<'a> {
         let reading = self.reading_of(pod);
         let changed =
             reading.and_then(BrokerReading::changed).filter(|at| self.is_before_any_start(*at));
-        // Any client can make a broker log a line, so the end of the log counts only if the volume
-        // has no time.
+        // Any client can make a broker log a line, so only use the end of the log if the volume has
+        // no timestamp.
         let logged = reading.and_then(|reading| reading.last_run.as_ref()).map(|run| run.ended);
 
         Rank {
@@ -341,7 +340,7 @@ fn contains_reversed(pairs: &StopPairs, (first, then): &(String, String)) -> boo
     pairs.contains(&(then.clone(), first.clone()))
 }
 
-/// Returns all pairs that follow from the records.
+/// Returns all pairs that the records imply.
 fn order_of(records: &[StopRecord]) -> StopPairs {
     let pairs = records.iter().map(|record| (record.stopped.clone(), record.witness.clone()));
     transitive_closure(pairs.collect())

@@ -1,4 +1,4 @@
-//! The outage in one sentence, with which `recover` begins. It needs no helper pod.
+//! The one-sentence outage summary that `recover` opens with. It doesn't need a helper pod.
 
 use crate::diagnosis::evidence::{BrokerEvidence, Evidence};
 use crate::diagnosis::finding::pods_do;
@@ -11,8 +11,8 @@ pub(crate) fn describe(state: &ClusterState, evidence: &Evidence) -> String {
 
     let damaged: Vec<&str> = evidence.damaged().map(|node| node.pod.as_str()).collect();
     if !damaged.is_empty() {
-        let pods_run = pods_do(&damaged, "runs", "run");
-        return format!("{pods_run} without users and queues after a refused upgrade to 4.3");
+        let pods_run = pods_do(&damaged, "is running", "are running");
+        return format!("{pods_run} without users or queues after a refused upgrade to 4.3");
     }
 
     if let Some((pod, damage)) = evidence.damaged_files().next() {
@@ -21,18 +21,19 @@ pub(crate) fn describe(state: &ClusterState, evidence: &Evidence) -> String {
 
     let stopped_by_hand = evidence.pods_where(BrokerEvidence::is_stopped);
     if !stopped_by_hand.is_empty() {
-        return format!("RabbitMQ was stopped in {}", stopped_by_hand.join(", "));
+        return format!("RabbitMQ was stopped on {}", stopped_by_hand.join(", "));
     }
 
     let stopped: Vec<&BrokerEvidence> = evidence.nodes.iter().filter(|node| !node.runs).collect();
     if stopped.is_empty() {
-        return "the start gate still holds brokers back at their next start".to_owned();
+        return "the start gate will still hold brokers back the next time they start".to_owned();
     }
 
     let extent = match evidence.nodes.len() - stopped.len() {
-        0 => "no broker serves clients".to_owned(),
+        0 => "no broker is serving clients".to_owned(),
         running => {
-            format!("clients are served by only {running} of {} brokers", evidence.nodes.len())
+            let are = if running == 1 { "is" } else { "are" };
+            format!("only {running} of {} brokers {are} serving clients", evidence.nodes.len())
         }
     };
     match deadlock(state, evidence) {
@@ -41,7 +42,8 @@ pub(crate) fn describe(state: &ClusterState, evidence: &Evidence) -> String {
     }
 }
 
-/// Describes a broker that waits for peers while an `OrderedReady` StatefulSet waits for it.
+/// Describes a broker that's waiting for peers while an `OrderedReady` StatefulSet is waiting for
+/// it.
 fn deadlock(state: &ClusterState, evidence: &Evidence) -> Option<String> {
     state.stateful_set.as_ref().filter(|set| !set.parallel && set.replicas > 1)?;
 
@@ -53,7 +55,8 @@ fn deadlock(state: &ClusterState, evidence: &Evidence) -> Option<String> {
 
     let uncreated = uncreated.join(", ");
     Some(format!(
-        "{waiting} waits for {uncreated}, which Kubernetes creates only when {waiting} is ready"
+        "{waiting} is waiting for {uncreated}, which Kubernetes won't create until {waiting} \
+         is ready"
     ))
 }
 

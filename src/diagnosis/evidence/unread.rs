@@ -1,5 +1,5 @@
-//! Finds out from the answers of pods which reads failed: a broker that did not answer must not
-//! count as healthy.
+//! Detects failed reads in the pods' responses. A broker that didn't respond must not count as
+//! healthy.
 
 use super::broker_reading::{BrokerReading, VmReport};
 use super::probe_script::ProbeResult;
@@ -12,8 +12,8 @@ use crate::system::process::CommandOutput;
 /// The last line that the probe prints.
 const END: &str = "@@ end";
 
-/// Returns why the logs cannot be used. Each ready pod has written at least one line, so an empty
-/// log is a failed read.
+/// Returns why the logs are unusable. Every ready pod has logged at least one line, so an empty log
+/// means the read failed.
 pub(crate) fn logs_failure(
     reply: &CommandOutput,
     pods: &[BrokerPod],
@@ -27,7 +27,7 @@ pub(crate) fn logs_failure(
         pod.state == PodState::Ready
             && kubectl::container_lines(&reply.stdout, &pod.name, container).is_empty()
     });
-    // The Erlang VM prints no line break after its last words.
+    // The Erlang VM's final message has no trailing newline.
     let last_line = reply.stdout.rsplit('\n').next().unwrap_or_default();
     let is_end_of_vm = pods.iter().any(|pod| {
         pod.state != PodState::Ready
@@ -38,8 +38,7 @@ pub(crate) fn logs_failure(
         return None;
     }
 
-    // With `--ignore-errors`, kubectl prints the error of a pod among the log lines and exits with
-    // 0.
+    // With `--ignore-errors`, kubectl mixes per-pod errors into the log lines and exits 0.
     let error = reply.stdout.lines().find(|line| line.starts_with("error: "));
     Some(match error {
         Some(line) => {
@@ -50,35 +49,35 @@ pub(crate) fn logs_failure(
 }
 
 impl ProbeOutput {
-    /// Returns why the broker in a running container did not answer. A broker that is still booting
-    /// need not answer.
+    /// Returns why the broker in a running container didn't respond. A booting broker isn't
+    /// expected to.
     pub(crate) fn failed_read(&self, pod: &BrokerPod, needs_status: bool) -> Option<FailedRead> {
         if !pod.is_running() && pod.state != PodState::HeldBack {
             return None;
         }
 
-        // The script in the container.
+        // Did the script run to completion?
         let Ok(reading) = BrokerReading::parse(&self.text) else {
             return Some(self.failure.clone());
         };
         if !self.text.contains(END) {
-            return Some(FailedRead::new(self.failure.read.clone(), "the answer is incomplete"));
+            return Some(FailedRead::new(self.failure.read.clone(), "the response is incomplete"));
         }
 
-        // The Erlang VM of the broker.
+        // Did the broker's Erlang VM respond?
         let has_answered = reading.vm.is_some_and(|vm| vm != VmReport::default());
-        let error = reading.vm_error.unwrap_or_else(|| "the broker did not answer".to_owned());
+        let error = reading.vm_error.unwrap_or_else(|| "the broker did not respond".to_owned());
         if !must_answer(pod, &error) || (has_answered && !needs_status) {
             return None;
         }
 
-        // Its status and its queues.
+        // Did it report its status and queues?
         let ProbeResult { answer, queues, .. } = ProbeResult::read(&self.text);
-        let Some(status) = answer.filter(|status| has_answered && status.is_whole()) else {
+        let Some(status) = answer.filter(|status| has_answered && status.is_complete()) else {
             return Some(silent(pod, &error));
         };
         let reason = match queues {
-            Some(cluster) => cluster.require_answers_of(&[]).err()?,
+            Some(cluster) => cluster.require_responses_from(&[]).err()?,
             None if status.running == Some(true) => {
                 "the broker did not report its queues".to_owned()
             }
@@ -88,21 +87,20 @@ impl ProbeOutput {
     }
 }
 
-/// Returns whether the broker should have answered. A booting broker need not answer, unless its
-/// pod has only IPv6 addresses and Erlang cannot resolve its name.
+/// Returns whether the broker should have responded. A booting broker is excused, unless its pod is
+/// IPv6-only and Erlang can't resolve its name.
 pub(crate) fn must_answer(pod: &BrokerPod, error: &str) -> bool {
     let is_unresolved = error.contains("nxdomain") || error.contains("non-existing domain");
     pod.state == PodState::Ready || (pod.is_running() && pod.ipv6_only.is_some() && is_unresolved)
 }
 
-/// Explains why a broker whose container runs did not answer `rabbitmqctl`.
+/// Explains why a broker in a running container didn't respond to `rabbitmqctl`.
 pub(crate) fn silent(pod: &BrokerPod, error: &str) -> FailedRead {
     let read = Read::Broker(pod.name.clone());
     let Some(address) = &pod.ipv6_only else { return FailedRead::new(read, error) };
 
-    let reason = format!(
-        "{error}; the pod has IPv6 addresses only ({address}), and Erlang looks for IPv4 by default"
-    );
+    let reason =
+        format!("{error}; the pod is IPv6-only ({address}), but Erlang uses IPv4 by default");
     FailedRead::new(read, reason).hint(
         "start the broker and `rabbitmqctl` with `-proto_dist inet6_tcp -kernel inetrc FILE`, \
          where FILE contains `{inet6, true}.`",

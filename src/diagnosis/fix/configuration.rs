@@ -1,5 +1,5 @@
-//! Edits of rabbitmq.conf. The existing text may contain passwords, so a fix never prints it.
-//! Instead, it pipes the text through jq.
+//! Edits rabbitmq.conf. The existing configuration may contain passwords, so a fix pipes it through
+//! jq instead of printing it.
 
 use serde_json::json;
 
@@ -25,20 +25,20 @@ pub(super) fn lines(changes: &[Change]) -> Vec<String> {
     lines.collect()
 }
 
-/// Returns the text that already has one of the keys, or else the first.
+/// Picks the configuration that already sets one of the keys, falling back to the first.
 pub(super) fn choose<'a>(texts: &'a [ConfText], keys: &[&str]) -> Option<&'a ConfText> {
     let has_key = |text: &&ConfText| keys.iter().any(|key| text.keys.contains(*key));
     texts.iter().find(has_key).or(texts.first())
 }
 
-/// Returns the jq command that prints an object with the changes made in its text.
+/// Returns a jq command that prints the object with its configuration edited.
 pub(super) fn edit_object(text: &ConfText, changes: &[Change]) -> Command {
     let keys: Vec<String> = text.path.iter().map(|key| jq_key(key)).collect();
     Command::new(["jq", &format!(".{} |= ({})", keys.join("."), filter(text, changes))])
 }
 
-/// Returns the jq command that prints only the changed value, so that no other default becomes one
-/// of the user's own values. `prefix` leads to the values of a subchart.
+/// Returns a jq command that prints only the edited value, so that the chart's other defaults don't
+/// become user-supplied values. `prefix` is the path to a subchart's values.
 pub(super) fn edit_value(text: &ConfText, prefix: &[String], changes: &[Change]) -> Command {
     let keys: Vec<String> = prefix.iter().chain(&text.path).map(|key| jq_key(key)).collect();
     let value = format!("(.{} | {})", keys.join("."), filter(text, changes));

@@ -1,4 +1,4 @@
-//! Fixes for a Helm release of a known chart, which may be a subchart: its values, and the Helm
+//! Fixes for a Helm release of a known chart or subchart: the values to change, and the Helm
 //! command that sets them.
 
 use serde_json::{Value, json};
@@ -12,12 +12,12 @@ use crate::live::state::chart_source::ChartSource;
 use crate::system::yaml;
 use crate::text::{Command, Text, text, with_remark};
 
-/// Stands for a chart whose location is unknown. Helm doesn't record where a chart came from.
+/// A placeholder for the chart reference. Helm doesn't record where a chart came from.
 const UNKNOWN_CHART: &str = "CHART";
-/// With one of these values, Bitnami's chart ignores the settings in its other values.
+/// If either of these is set, Bitnami's chart ignores the configuration in its other values.
 const EXTERNAL_CONFIGURATION: [&str; 2] =
     ["configurationExistingSecret", "extraConfigurationExistingSecret"];
-/// Seconds for which the last upgrade is the likely cause of a failure.
+/// For this many seconds after an upgrade, it's the likely cause of any failure.
 const RECENT: i64 = 86_400;
 
 /// Returns `None` if the chart has no value for one of the changes.
@@ -33,7 +33,8 @@ pub(super) fn apply(
     }
     let changes_only_configuration = chart::is_empty(&values);
 
-    // Settings are added to the existing text. Without one, they're a value like any other.
+    // Append the settings to the existing configuration. If there is none, set them like any other
+    // value.
     let keys = configuration::keys(changes);
     if !keys.is_empty() && EXTERNAL_CONFIGURATION.iter().any(|value| source.has_value(value)) {
         return None;
@@ -74,7 +75,7 @@ pub(super) fn apply(
     Some(with_remark(in_sequence(commands), reminder(source)))
 }
 
-/// Prefers to undo a recent upgrade, because that's a complete command.
+/// Prefers rolling back a recent upgrade, because that command can be pasted as is.
 pub(super) fn by_hand(
     snapshot: &Snapshot,
     source: &ChartSource,
@@ -83,7 +84,7 @@ pub(super) fn by_hand(
 ) -> Text {
     let upgrade = upgrade(snapshot, source, family).args(["--values", "FILE"]);
     let commands = in_sequence([upgrade].into_iter().chain(replace_pods(snapshot, true)));
-    let correction = text![what, ", put the changed values into FILE, then: ", commands];
+    let correction = text![what, ", save the changed values to FILE, then: ", commands];
 
     let upgraded = snapshot.cluster.release.get().and_then(HelmRelease::started_at);
     let is_recent = upgraded.is_some_and(|time| snapshot.now.0 - time.as_second() < RECENT);
@@ -101,7 +102,7 @@ pub(super) fn rollback(snapshot: &Snapshot, revision: u32) -> Text {
     in_sequence([rollback.replacing_pods()].into_iter().chain(replace_pods(snapshot, true)))
 }
 
-/// A command that applies the release, even over fields that someone has set with kubectl.
+/// Builds a Helm command that applies the release, overriding any fields set with kubectl.
 pub(super) fn call(snapshot: &Snapshot, words: &[&str]) -> Command {
     let source = snapshot.cluster.chart_source.as_ref();
     let can_conflict = source.is_some_and(|source| source.applies_server_side);
@@ -117,10 +118,11 @@ pub(super) fn describe(
 ) -> Option<String> {
     let values = assignments(prefix, &values_for(snapshot, family, change)?);
     let values = values.iter().map(|(path, value)| format!("`{path}: {}`", yaml::flow(value)));
-    Some(format!("set the chart's values {}", values.collect::<Vec<_>>().join(", ")))
+    Some(format!("set {} in the chart values", values.collect::<Vec<_>>().join(", ")))
 }
 
-/// The value that contains one of these settings, or else the one for additional settings.
+/// The path of the value that already contains one of these settings, or of the value for extra
+/// configuration.
 pub(super) fn configuration_path(
     source: &ChartSource,
     family: ChartFamily,
@@ -145,7 +147,7 @@ fn values_for(snapshot: &Snapshot, family: ChartFamily, change: &Change) -> Opti
             values = family.image_values(value.as_str()?);
         }
         Change::Field(setting) => {
-            // Any value for the resources replaces the chart's whole preset.
+            // Setting anything under `resources` replaces the chart's entire preset.
             if setting.place == Place::Resources && !has_value("resources") {
                 values["resources"] = snapshot.template_field("resources").clone();
             }
@@ -179,7 +181,7 @@ fn values_for(snapshot: &Snapshot, family: ChartFamily, change: &Change) -> Opti
 fn assignments(prefix: &[String], values: &Value) -> Vec<(String, Value)> {
     let leaves = values.as_object().map(|values| yaml::leaves("", values)).unwrap_or_default();
     let dotted = |path: &[String]| {
-        // Global values belong to the release's own chart.
+        // Global values belong to the top-level chart.
         let prefix = if path[1] == "global" { &[] } else { prefix };
         let keys = prefix.iter().chain(&path[1..]).map(|key| key.replace('.', "\\."));
         keys.collect::<Vec<_>>().join(".")
@@ -200,8 +202,8 @@ fn set_flag(path: &str, value: &Value) -> [String; 2] {
     }
 }
 
-/// Keeps the chart's version and all other values. Any upgrade may replace the pods, because charts
-/// annotate them with checksums that can change by themselves.
+/// Keeps the chart version and all other values. Any upgrade may replace the pods, because charts
+/// annotate them with checksums that can change on their own.
 fn upgrade(snapshot: &Snapshot, source: &ChartSource, family: ChartFamily) -> Command {
     let version = split_title(&source.title).map_or("", |(_, version)| version);
     let chart = if source.is_public { family.public_reference(version) } else { UNKNOWN_CHART };
@@ -216,11 +218,11 @@ fn reminder(source: &ChartSource) -> String {
     if source.is_public {
         reminder.to_owned()
     } else {
-        format!("{UNKNOWN_CHART} is the location of `{}`; {reminder}", source.title)
+        format!("replace {UNKNOWN_CHART} with the location of `{}`; {reminder}", source.title)
     }
 }
 
-/// Charts put a checksum of the configuration on their pods to have them replaced when it changes.
+/// Charts annotate their pods with a configuration checksum, so that a change triggers a rollout.
 fn restarts_on_configuration(snapshot: &Snapshot) -> bool {
     let annotations = snapshot.set["spec"]["template"]["metadata"]["annotations"].as_object();
     let mut keys = annotations.into_iter().flat_map(|annotations| annotations.keys());

@@ -1,4 +1,4 @@
-//! Keeps the node name of a broker in a Deployment. RabbitMQ names the broker and its data directory
+//! Pins the node name of a broker in a Deployment. RabbitMQ names the broker and its data directory
 //! after the host, and each pod of a Deployment is a new host unless the template sets `hostname`.
 //!
 //! Source: RabbitMQ documentation, Clustering Guide, "Node Names"; seen with 4.0.5.
@@ -12,11 +12,11 @@ use crate::rabbitmq::serving::OtherData;
 use crate::system::units::is_dns_label;
 
 /// Returns the hostname that the pod template needs, or `None` if the node name doesn't depend on
-/// it. After a loss, that's the name of the pod that left its data behind.
+/// it. If an earlier pod left its data behind, this is that pod's name.
 pub(crate) fn needed(snapshot: &Snapshot) -> Option<&str> {
     let Snapshot { profile, names, cluster, .. } = snapshot;
     let live = profile.unmanaged().filter(|live| live.node_name == NodeName::Hostname)?;
-    if !cluster.pod_spec()?.has_lasting_volume(&names.container, &names.data_dir) {
+    if !cluster.pod_spec()?.has_persistent_volume(&names.container, &names.data_dir) {
         return None;
     }
 
@@ -35,13 +35,13 @@ pub(crate) fn host_of(data: &OtherData) -> Option<&str> {
     data.path.rsplit_once('@').map(|(_, host)| host).filter(|host| is_dns_label(host))
 }
 
-/// The change that fixes the name, if it's needed.
+/// The change that pins the hostname, if one is needed.
 pub(crate) fn change(snapshot: &Snapshot) -> Option<Change> {
     Some(Change::Pod(json!({"hostname": needed(snapshot)?})))
 }
 
-/// The change that keeps a new pod from starting empty. Going back to earlier data is a decision of
-/// its own, so no other fix includes that.
+/// The change that keeps a new pod from starting empty. Going back to earlier data is a separate
+/// decision, so it's never folded into another fix.
 pub(super) fn precaution(snapshot: &Snapshot) -> Option<Change> {
     change(snapshot).filter(|_| left_behind(snapshot).is_none())
 }

@@ -1,8 +1,8 @@
-//! Turns the changes that cure a finding into commands for whoever owns the release.
+//! Turns the changes that resolve a finding into commands that suit how the release is managed.
 //!
-//! A rule says what has to change, as a list of [`Change`]s. The [`Owner`] decides what the user
-//! gets: an edit of the `profile`, a `helm` command, a patch of the `objects`, or a description for
-//! Git. Finally, `risk` works out what the commands can lose.
+//! A rule says what has to change, as a list of [`Change`]s. The [`Owner`] determines what the user
+//! gets: a `profile` edit, a `helm` command, a patch for the `objects`, or a description of what to
+//! change in Git. Finally, `risk` works out what running the commands could lose.
 
 use serde_json::Value;
 
@@ -28,19 +28,19 @@ pub(super) mod without_profile;
 /// Where the official image keeps the Erlang cookie.
 pub(super) const COOKIE_FILE: &str = "/var/lib/rabbitmq/.erlang.cookie";
 
-/// Something to change in a release, whichever way it was installed.
+/// Something to change in a release, regardless of how it was installed.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Change {
-    /// A field that charts pass on as it is.
+    /// A field that charts pass through unchanged.
     Field(Setting),
-    /// Something for which each chart has values of its own, and the number that it takes, if any.
+    /// A setting that each chart spells differently, with its numeric argument, if any.
     Chart(ChartSetting, u64),
-    /// A setting of rabbitmq.conf. Without a value, the setting is removed.
+    /// A rabbitmq.conf setting. A value of `None` removes it.
     Configuration { key: String, value: Option<String> },
     /// A strategic merge patch for the pod's `spec`, for which no chart has a value.
     Pod(Value),
-    /// Items for the front of a list in the broker's container, given as a JSON pointer. The list
-    /// may contain secrets, so a fix doesn't repeat it.
+    /// Items to prepend to a list in the broker container, identified by a JSON pointer. The list
+    /// may contain secrets, so a fix never prints it.
     Prepend { list: &'static str, items: Vec<&'static str>, instruction: &'static str },
 }
 
@@ -58,7 +58,7 @@ impl Change {
         matches!(self, Self::Chart(ChartSetting::Parallel, _))
     }
 
-    /// Whether the brokers only get this change in new pods.
+    /// Whether the change only takes effect in new pods.
     fn needs_new_pods(&self) -> bool {
         match self {
             Self::Field(setting) => !matches!(setting.place, Place::Replicas | Place::VolumeSize),
@@ -68,11 +68,11 @@ impl Change {
     }
 }
 
-/// Where a change of the release has to be made.
+/// Where changes to the release have to be made.
 #[derive(Clone, Copy)]
 enum Owner<'a> {
     Profile,
-    /// mqctl manages the release, but its profile is on another computer.
+    /// mqctl manages the release, but its profile is on another machine.
     MissingProfile,
     /// A Helm release of a known chart, which Helm can upgrade without changing its secrets.
     Helm(&'a ChartSource, ChartFamily),
@@ -100,7 +100,7 @@ impl<'a> Owner<'a> {
     }
 }
 
-/// Returns the fix that makes these changes and gets them into the brokers.
+/// Returns a fix that makes these changes and rolls them out to the brokers.
 pub(super) fn apply(snapshot: &Snapshot, changes: &[Change]) -> Text {
     let mut changes = changes.to_vec();
     if changes.iter().any(Change::needs_new_pods) {
@@ -127,8 +127,9 @@ pub(super) fn apply(snapshot: &Snapshot, changes: &[Change]) -> Text {
         .unwrap_or_else(|| by_hand(snapshot, &describe(snapshot, changes), None))
 }
 
-/// With `fsGroup`, Kubernetes lets the group read every file of a volume in each new pod, and Erlang
-/// refuses such a cookie file. Charts undo that in an init container, but manifests rarely do.
+/// With `fsGroup`, Kubernetes makes every file on the volume group-readable whenever a pod starts,
+/// and Erlang then rejects the cookie file. Charts undo that in an init container, but plain
+/// manifests rarely do.
 fn keep_cookie_mode(snapshot: &Snapshot, changes: &[Change]) -> Option<Change> {
     let pod = snapshot.profile.unmanaged().and(snapshot.cluster.pod_spec())?;
     let sets_group =
@@ -148,8 +149,8 @@ fn keep_cookie_mode(snapshot: &Snapshot, changes: &[Change]) -> Option<Change> {
         .then(|| Change::field(Place::Pod, &["fsGroupChangePolicy"], "OnRootMismatch"))
 }
 
-/// Returns the fix for a change that only the user can work out. `what` is an instruction, and
-/// `setting` the key of rabbitmq.conf that it's about; an empty one stands for the whole file.
+/// Returns a fix for a change that only the user can work out. `what` is the instruction, and
+/// `setting` is the rabbitmq.conf key involved, or an empty string for the whole file.
 pub(super) fn by_hand(snapshot: &Snapshot, what: &str, setting: Option<&str>) -> Text {
     match (Owner::of(snapshot), git(snapshot)) {
         (Owner::Profile, _) => text![what, ", then: ", profile::upgrade(snapshot)],
@@ -160,9 +161,10 @@ pub(super) fn by_hand(snapshot: &Snapshot, what: &str, setting: Option<&str>) ->
     }
 }
 
-/// Returns the fix that brings back the objects of the release as its owner defines them.
+/// Returns a fix that restores the release's objects as its owner defines them.
 pub(super) fn reapply(snapshot: &Snapshot) -> Text {
-    // This also reverts any change of the pod template, unless the workload has never had one.
+    // This also reverts edits to the pod template, so it may replace pods if the workload was ever
+    // changed.
     let was_changed = snapshot.set["metadata"]["generation"] != 1;
     let marked = |command: Command| if was_changed { command.replacing_pods() } else { command };
 
@@ -173,25 +175,26 @@ pub(super) fn reapply(snapshot: &Snapshot) -> Text {
     if let Some(git) = git(snapshot) {
         format!("sync {git}").into()
     } else if is_scaled_up(snapshot) {
-        "upgrade the Helm release with its current number of brokers in the values; \
-         otherwise Helm removes those that were added by hand"
+        "set the current number of brokers in the values and upgrade the Helm release; \
+         otherwise Helm removes the brokers that were added by hand"
             .into()
     } else if let Some(release) = snapshot.cluster.release.get() {
         // This needs no chart, and it keeps generated secrets as they are.
         let rollback = helm::call(snapshot, &["rollback", &discovered.release, &release.revision]);
-        with_remark(marked(rollback), "applies the current revision of the whole release again")
+        with_remark(marked(rollback), "reapplies the current revision of the entire release")
     } else if discovered.is_managed {
         without_profile::restore_profile(snapshot)
     } else {
         let apply = snapshot.kubectl(&["apply", "--filename", "FILE"]);
-        with_remark(marked(apply), "FILE contains the manifests that you installed it from")
+        with_remark(marked(apply), "replace FILE with the manifests you installed from")
     }
 }
 
-/// Returns the fix that goes back to the version before a failed upgrade of RabbitMQ.
+/// Returns a fix that reverts a failed RabbitMQ upgrade.
 pub(super) fn previous_version(snapshot: &Snapshot, failed: &BrokerSnapshot) -> Text {
     let source = snapshot.cluster.chart_source.as_ref();
-    // Brokers that still run know the previous version better than Helm's history does.
+    // Brokers that are still running are a better guide to the previous version than Helm's
+    // history.
     let running: Vec<&str> = snapshot.running().filter_map(|broker| broker.pod.tag()).collect();
     let recorded = source
         .and_then(|source| source.previous_version.as_ref())
@@ -200,12 +203,12 @@ pub(super) fn previous_version(snapshot: &Snapshot, failed: &BrokerSnapshot) -> 
         && git(snapshot).is_none()
         && !is_scaled_up(snapshot);
 
-    // The older image may need the older chart too. A parent chart isn't rolled back, because that
-    // would also take back its applications.
+    // The older image may need the older chart too. Never roll back a parent chart, because that
+    // would roll back its applications as well.
     let is_subchart = source.is_some_and(|source| !source.prefix.is_empty());
     if let Some((revision, tag)) = recorded.filter(|_| can_roll_back && !is_subchart) {
         let rollback = helm::rollback(snapshot, *revision);
-        return with_remark(rollback, format!("goes back to {tag}"));
+        return with_remark(rollback, format!("rolls back to {tag}"));
     }
 
     let mut tags = running
@@ -230,7 +233,8 @@ pub(super) fn keys(snapshot: &Snapshot) -> ProfileKeys {
     }
 }
 
-/// Names the place of rabbitmq.conf for a sentence, preferably the text that contains `setting`.
+/// Describes where rabbitmq.conf is defined, for use in a sentence. Prefers the place that contains
+/// `setting`.
 pub(super) fn configuration_name(snapshot: &Snapshot, setting: &str) -> String {
     match Owner::of(snapshot) {
         Owner::Profile | Owner::MissingProfile => {
@@ -248,12 +252,12 @@ pub(super) fn configuration_name(snapshot: &Snapshot, setting: &str) -> String {
     }
 }
 
-/// Whether the user has put this setting into rabbitmq.conf, in a place that a fix can edit.
+/// Whether the user set this key in rabbitmq.conf, in a place that a fix can edit.
 pub(super) fn is_configured(snapshot: &Snapshot, key: &str) -> bool {
     configuration_texts(snapshot).iter().any(|text| text.keys.contains(key))
 }
 
-/// Whether the user has set this value of the chart to `false`.
+/// Whether the user set this chart value to `false`.
 pub(super) fn is_turned_off(snapshot: &Snapshot, path: &[&str]) -> bool {
     match Owner::of(snapshot) {
         Owner::Helm(source, _) => source.turned_off.contains(&path.join(".")),
@@ -270,7 +274,7 @@ fn configuration_texts(snapshot: &Snapshot) -> Vec<ConfText> {
     }
 }
 
-/// Describes the changes as values if a known chart will get them, or else as fields of the objects.
+/// Describes the changes as values for a known chart, and otherwise as object fields.
 fn describe(snapshot: &Snapshot, changes: &[Change]) -> String {
     let source = snapshot.cluster.chart_source.as_ref();
     let family = source
@@ -300,7 +304,7 @@ fn describe(snapshot: &Snapshot, changes: &[Change]) -> String {
     parts.join(", and ")
 }
 
-/// Whether someone has added brokers with kubectl. Any upgrade or rollback would remove them again.
+/// Whether someone added brokers with kubectl. Any upgrade or rollback would remove them.
 pub(super) fn is_scaled_up(snapshot: &Snapshot) -> bool {
     let rendered = match snapshot.profile.discovered {
         Some(_) => snapshot.cluster.chart_source.as_ref().and_then(|source| source.replicas),
@@ -309,28 +313,28 @@ pub(super) fn is_scaled_up(snapshot: &Snapshot) -> bool {
     rendered.is_some() && snapshot.set["spec"]["replicas"].as_u64() > rendered
 }
 
-/// Names the Argo CD or Flux object that would undo any change in the cluster.
+/// The Argo CD or Flux object that would revert any change made directly in the cluster.
 fn git(snapshot: &Snapshot) -> Option<String> {
     snapshot.profile.unmanaged().and_then(|_| git_sync::named_by_labels(&snapshot.cluster))
 }
 
 fn in_git(snapshot: &Snapshot, git: &str, what: &str) -> Text {
-    // The sync is what replaces the pods, but only a command can carry that mark.
+    // It's the sync that replaces the pods, but only a command can be marked as doing so.
     let wait = mqctl!["doctor", snapshot.profile.name, "--wait"].replacing_pods();
     let commands = delete_stuck_pods(snapshot).into_iter().chain([wait]);
     let strategy = if objects::has_rolling_update(snapshot) {
-        ", and give the Deployment `strategy: {type: Recreate}`"
+        ", and set `strategy: {type: Recreate}` on the Deployment"
     } else {
         ""
     };
     text![
-        format!("in Git, for {git}: {what}{strategy}; once that's synced: "),
+        format!("in the Git source of {git}, {what}{strategy}; once that's synced: "),
         in_sequence(commands)
     ]
 }
 
-/// A StatefulSet waits for a pod that isn't ready instead of replacing it. Brokers that still serve
-/// clients go one at a time.
+/// A StatefulSet waits for a pod that isn't ready instead of replacing it. Pods that are still
+/// serving clients are deleted one at a time.
 fn delete_stuck_pods(snapshot: &Snapshot) -> Option<Command> {
     let is_stuck = |broker: &&BrokerSnapshot| {
         broker.pod.exists() && !matches!(broker.pod.state, PodState::Ready | PodState::Terminating)
@@ -347,8 +351,8 @@ fn delete_stuck_pods(snapshot: &Snapshot) -> Option<Command> {
     Some(delete.args(stuck.iter().map(|broker| broker.name())))
 }
 
-/// Returns the commands that get a change into the pods. `has_rollout` says whether the change
-/// itself makes Kubernetes replace them.
+/// Returns the command that gets a change into the pods, if one is needed. `has_rollout` is true if
+/// the change triggers a rollout by itself.
 fn replace_pods(snapshot: &Snapshot, has_rollout: bool) -> Option<Command> {
     if let Some(discovered) = snapshot.profile.unmanaged().filter(|it| it.is_deployment()) {
         let restart = snapshot.kubectl(&["rollout", "restart", &discovered.object()]);

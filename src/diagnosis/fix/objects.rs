@@ -1,4 +1,4 @@
-//! Fixes that patch the RabbitmqCluster, the StatefulSet or the Deployment, and their neighbors.
+//! Fixes that patch the RabbitmqCluster, StatefulSet or Deployment, and related objects.
 
 use serde_json::{Value, json};
 
@@ -13,7 +13,7 @@ use crate::system::secret::detector::contains_secret;
 use crate::system::yaml;
 use crate::text::{Command, Text, text, with_remark};
 
-/// Where a RabbitmqCluster takes additional settings.
+/// The RabbitmqCluster field for extra configuration.
 const ADDITIONAL_CONFIG: [&str; 3] = ["spec", "rabbitmq", "additionalConfig"];
 
 /// Returns `None` if one of the changes isn't a field of these objects.
@@ -35,7 +35,7 @@ pub(super) fn apply(snapshot: &Snapshot, changes: &[Change]) -> Option<Text> {
             Change::Field(Setting { place: Place::VolumeSize, value, .. })
                 if !snapshot.target.has_operator =>
             {
-                commands.extend(enlarge_claims(snapshot, value));
+                commands.extend(expand_claims(snapshot, value));
             }
             Change::Prepend { list, items, .. } => insertions.push(prepend(snapshot, list, items)?),
             _ => patch.add(snapshot, change)?,
@@ -52,7 +52,8 @@ pub(super) fn apply(snapshot: &Snapshot, changes: &[Change]) -> Option<Text> {
         || !patch.container.is_null()
         || !insertions.is_empty();
     if let Some(spec) = patch.into_spec(snapshot) {
-        // An override of the operator repeats the existing containers, with their variables.
+        // A patch to the operator's override repeats the existing containers, whose environment may
+        // contain secrets.
         let patch = json!({"spec": spec}).to_string();
         if contains_secret(&patch) {
             return None;
@@ -98,8 +99,8 @@ pub(super) fn undo_rollout(snapshot: &Snapshot) -> Text {
     with_remark(in_sequence(commands), reminder(snapshot))
 }
 
-/// Whether a Deployment would start its new pod beside the old one. Two brokers must never run on
-/// one volume.
+/// Whether a Deployment would start its new pod while the old one is still running. Two brokers
+/// must never share a volume.
 pub(super) fn has_rolling_update(snapshot: &Snapshot) -> bool {
     snapshot.profile.is_deployment() && snapshot.set["spec"]["strategy"]["type"] != "Recreate"
 }
@@ -129,7 +130,8 @@ pub(super) fn describe(snapshot: &Snapshot, change: &Change) -> String {
     }
 }
 
-/// The texts with settings that the user may edit. The operator overwrites its own ConfigMap.
+/// The configuration that the user can edit. That excludes the operator's ConfigMap, which it
+/// overwrites.
 pub(super) fn configuration(snapshot: &Snapshot) -> Vec<ConfText> {
     let Some(cluster) = &snapshot.cluster.rabbitmq_cluster else {
         return snapshot
@@ -147,7 +149,7 @@ pub(super) fn recreate_as_parallel(snapshot: &Snapshot) -> Command {
     recreate(snapshot, &format!(".spec.{POLICY} = \"Parallel\""))
 }
 
-/// Changes an immutable field with a filter of jq. The pods keep running while their StatefulSet is
+/// Changes an immutable field using a jq filter. The pods keep running while their StatefulSet is
 /// replaced.
 pub(super) fn recreate(snapshot: &Snapshot, filter: &str) -> Command {
     let object = format!("statefulset/{}", snapshot.names.stateful_set);
@@ -156,12 +158,12 @@ pub(super) fn recreate(snapshot: &Snapshot, filter: &str) -> Command {
     snapshot.kubectl(&["get", &object, "--output", "json"]).pipe(edit).pipe(replace)
 }
 
-/// The parts of a patch for the brokers' object. Each is null while it's empty.
+/// The parts of a patch for the brokers' workload. Empty parts are null.
 #[derive(Default)]
 struct Patch {
     /// Fields of the RabbitmqCluster's own `spec`.
     cluster: Value,
-    /// Fields of the `spec` of the StatefulSet or Deployment.
+    /// Fields of the StatefulSet or Deployment `spec`.
     workload: Value,
     pod: Value,
     /// Fields of the broker's container.
@@ -169,7 +171,7 @@ struct Patch {
 }
 
 impl Patch {
-    /// Returns `None` if no field stands for the change.
+    /// Returns `None` if no field corresponds to the change.
     fn add(&mut self, snapshot: &Snapshot, change: &Change) -> Option<()> {
         match change {
             Change::Field(setting) => return self.add_field(snapshot, setting),
@@ -193,7 +195,7 @@ impl Patch {
                 ("image", json!(format!("{}:{}", value.as_str()?, snapshot.profile.image.tag)))
             }
             Place::PullSecrets => (place.field(), as_references(value)),
-            // A patch removes a field with null.
+            // In a patch, null removes the field.
             _ if chart::is_empty(value) => (place.field(), Value::Null),
             _ => (place.field(), value.clone()),
         };
@@ -303,7 +305,8 @@ impl Patch {
     }
 }
 
-/// A patch of a custom resource replaces a list as a whole.
+/// Patching a custom resource replaces entire lists, so the patch must include the existing
+/// containers.
 fn merge_containers(existing: &Value, changed: &Value) -> Value {
     let mut containers = existing.as_array().cloned().unwrap_or_default();
     for container in changed.as_array().into_iter().flatten() {
@@ -321,7 +324,7 @@ fn as_references(secrets: &Value) -> Value {
     secrets.map(|it| if it.is_string() { json!({"name": it}) } else { it.clone() }).collect()
 }
 
-/// Edits the text that the brokers read, or gives them one if they have none.
+/// Edits the brokers' configuration, or mounts a new file if they have none.
 fn configure(snapshot: &Snapshot, changes: &[Change], patch: &mut Patch) -> Option<Command> {
     let lines = configuration::lines(changes).join("\n");
     let texts = configuration(snapshot);
@@ -385,7 +388,7 @@ fn close_ports(snapshot: &Snapshot) -> Vec<Command> {
 }
 
 /// The claim templates of a StatefulSet are immutable, but the claims themselves can grow.
-fn enlarge_claims(snapshot: &Snapshot, size: &Value) -> Option<Command> {
+fn expand_claims(snapshot: &Snapshot, size: &Value) -> Option<Command> {
     let claims = snapshot.brokers.iter().filter_map(|broker| broker.claim.as_ref());
     let names: Vec<&str> = claims.map(|claim| claim.metadata.name.as_str()).collect();
     let patch = json!({"spec": {"resources": {"requests": {"storage": size}}}}).to_string();
@@ -394,7 +397,7 @@ fn enlarge_claims(snapshot: &Snapshot, size: &Value) -> Option<Command> {
     (!names.is_empty()).then(|| command.args(["--patch", &patch]))
 }
 
-/// The object that a user changes, as kubectl takes it.
+/// The object that the user should edit, as `kind/name`.
 pub(super) fn object(snapshot: &Snapshot) -> String {
     match &snapshot.profile.discovered {
         Some(discovered) => discovered.object(),

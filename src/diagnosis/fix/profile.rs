@@ -15,7 +15,7 @@ pub(super) fn apply(snapshot: &Snapshot, changes: &[Change]) -> Option<Text> {
     let profile = &snapshot.profile;
     let needs_new_pods = changes.iter().any(Change::needs_new_pods);
 
-    // Kubernetes replaces a pod that runs without being ready only under the policy `Parallel`.
+    // Kubernetes only replaces a running but unready pod under the `Parallel` policy.
     let has_unready_broker = snapshot.running().any(|broker| broker.pod.state != PodState::Ready);
     let is_blocked = needs_new_pods && has_unready_broker && !snapshot.is_parallel();
     let recreates = is_blocked || changes.iter().any(Change::is_immutable);
@@ -57,14 +57,14 @@ pub(super) fn upgrade(snapshot: &Snapshot) -> Command {
     mqctl!["upgrade", snapshot.profile.name].replacing_pods()
 }
 
-/// The lines of rabbitmq.conf in the profile.
+/// The rabbitmq.conf lines in the profile.
 pub(super) fn configuration(snapshot: &Snapshot) -> &str {
     let profile = &snapshot.profile;
     let path = profile.chart.shortcuts().map(|table| table.configuration);
     path.and_then(|path| find_in(&profile.values, path)?.as_str()).unwrap_or_default()
 }
 
-/// The new text replaces the old one, so it includes the lines that stay.
+/// The new value replaces the old one, so it has to include the unchanged lines.
 fn changed_configuration(snapshot: &Snapshot, changes: &[Change]) -> Option<Setting> {
     let keys = configuration::keys(changes);
     if keys.is_empty() {

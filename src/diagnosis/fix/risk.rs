@@ -1,5 +1,5 @@
-//! Works out what a fix can lose by replacing pods. A rule only knows the risk of its own problem,
-//! so this runs for every finding, with the checks that guard mqctl's own operations.
+//! Works out what a fix could lose by replacing pods. A rule only knows the risks of its own
+//! problem, so this runs on every finding, using the same checks that guard mqctl's operations.
 
 use super::hostname;
 use crate::diagnosis::data_in_pods::DataInPods;
@@ -32,7 +32,7 @@ pub(crate) fn assess(snapshot: &Snapshot, finding: &mut Finding) {
         return;
     }
 
-    // The rule's "none" no longer holds, but the caution that may follow it does.
+    // Rules write "none" or "none; <caveat>". The "none" no longer holds, but the caveat does.
     let own = match finding.risk.strip_prefix("none") {
         Some(rest) => rest.split_once("; ").map_or("", |(_, it)| it.trim_start_matches("but ")),
         None => &finding.risk,
@@ -41,8 +41,8 @@ pub(crate) fn assess(snapshot: &Snapshot, finding: &mut Finding) {
     finding.risk = risks.join("; ");
 }
 
-/// Makes sure that a fix doesn't replace the pod of a Deployment before its name is fixed. Setting
-/// the hostname replaces the pod too, so it takes the place of a deletion.
+/// Keeps a fix from replacing a Deployment's pod before its hostname is pinned. Setting the
+/// hostname also replaces the pod, so it can stand in for a deletion.
 fn keep_node_name(snapshot: &Snapshot, finding: &mut Finding) {
     let Some((hostname, broker)) = hostname::needed(snapshot).zip(snapshot.brokers.first()) else {
         return;
@@ -54,14 +54,14 @@ fn keep_node_name(snapshot: &Snapshot, finding: &mut Finding) {
         return;
     }
 
-    let cure = super::apply(snapshot, &Vec::from_iter(hostname::change(snapshot)));
+    let remedy = super::apply(snapshot, &Vec::from_iter(hostname::change(snapshot)));
     let again = mqctl!["doctor", snapshot.profile.name];
     finding.fix = if hostname::left_behind(snapshot).is_some() {
         text!["a new pod would start empty, so fix NODE-NAME first, then: ", again]
     } else if commands.iter().all(|command| command.deletes(broker.name())) {
-        finding.fix.with_commands(&cure)
+        finding.fix.with_commands(&remedy)
     } else {
-        text!["first keep the broker's name: ", cure, "; then, for the fix itself: ", again]
+        text!["first pin the broker's name: ", remedy, "; then, to see the actual fix: ", again]
     };
 }
 
@@ -80,13 +80,13 @@ fn lost_data(snapshot: &Snapshot, replaced: &[&BrokerSnapshot]) -> Option<String
     let DataInPods { reason, .. } = problem.filter(|_| !with_data.is_empty())?;
 
     let mut risk = format!(
-        "ALL messages, queues and users of {} are lost, because `{}` {reason}",
+        "ALL messages, queues and users on {} will be lost, because `{}` {reason}",
         with_data.join(", "),
         snapshot.target.release
     );
-    if snapshot.all_brokers_run() {
+    if snapshot.all_brokers_running() {
         let migrate = mqctl!["migrate", snapshot.profile.name, "--chart", "builtin"];
-        risk += &format!("; `{migrate}` moves them to brokers that keep them");
+        risk += &format!("; `{migrate}` moves them to brokers that will keep them");
     }
     Some(risk)
 }
@@ -106,8 +106,8 @@ fn messages_left_behind(snapshot: &Snapshot) -> Option<String> {
         messages => format!(", including {}", count(messages, "message")),
     };
     Some(format!(
-        "the broker restarts, and everything that it has under its current name stays behind{held}; \
-         to keep that instead, set the hostname to {}",
+        "the broker restarts and leaves behind everything stored under its current \
+         name{held}; to keep that data instead, set the hostname to {}",
         broker.name()
     ))
 }
@@ -120,9 +120,9 @@ fn restart(snapshot: &Snapshot, replaced: &[&BrokerSnapshot]) -> Option<String> 
         [] => return None,
         [_] if snapshot.brokers.len() == 1 => "the broker restarts".to_owned(),
         [pod] => format!("{pod} restarts"),
-        _ => "the brokers restart one by one".to_owned(),
+        _ => "the brokers restart one at a time".to_owned(),
     };
-    let mut risk = format!("{who}: clients have to reconnect, and transient messages are lost");
+    let mut risk = format!("{who}, so clients have to reconnect and transient messages are lost");
     if let Some(missing) = snapshot.missing_references.first() {
         risk += &format!("; a new pod can't start yet: {missing}");
     }
@@ -148,6 +148,7 @@ fn lost_majority(
         .map(|queue| format!("`{queue}`"))
         .collect();
 
-    (!endangered.is_empty())
-        .then(|| format!("meanwhile, these queues have no majority: {}", named(&endangered)))
+    (!endangered.is_empty()).then(|| {
+        format!("these queues lose their majority during the restart: {}", named(&endangered))
+    })
 }

@@ -1,5 +1,5 @@
-//! Gives pending claims another StorageClass. Neither a claim nor its template can be patched, so
-//! both are recreated.
+//! Switches pending claims to a different StorageClass. The class is immutable in both a claim and
+//! its template, so both are recreated.
 
 use serde_json::json;
 
@@ -7,12 +7,13 @@ use super::{by_hand, git, in_sequence, objects};
 use crate::diagnosis::snapshot::Snapshot;
 use crate::text::{Command, Text, with_remark};
 
-/// Returns `None` for a release with a profile, whose installation checks the class beforehand.
+/// Returns `None` for a release with a profile, because `install` checks the class up front.
 pub(crate) fn change(snapshot: &Snapshot, class: &str) -> Option<Text> {
     let live = snapshot.profile.unmanaged()?;
     if git(snapshot).is_some() {
         let what = format!(
-            "set the StorageClass `{class}`; the StatefulSet and its pending claims have to be recreated for that"
+            "switch to StorageClass `{class}`, which requires recreating the StatefulSet and \
+             its pending claims"
         );
         return Some(by_hand(snapshot, &what, None));
     }
@@ -23,7 +24,7 @@ pub(crate) fn change(snapshot: &Snapshot, class: &str) -> Option<Text> {
     let claims = pending.iter().filter_map(|broker| Some(&broker.claim.as_ref()?.metadata.name));
     let read = snapshot.kubectl(&["get", "persistentvolumeclaim", "--output", "json"]).args(claims);
 
-    // A claim may have got a volume by the time that the user pastes this.
+    // A claim may be bound by the time the user pastes this.
     let unbound = "(.items // [.])[] | select(.spec.volumeName == null)";
     let set_class = format!(".spec.storageClassName = {}", json!(class));
 

@@ -1,4 +1,4 @@
-//! Translates the commands of mqctl that need a profile, for a release that has none.
+//! Rewrites fixes for a release without a profile, since some mqctl commands need one.
 
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::Snapshot;
@@ -39,9 +39,9 @@ pub(crate) fn adapt(snapshot: &Snapshot, finding: &mut Finding) {
     }
 }
 
-/// The fix for a release whose profile is on another computer.
+/// The fix for a release whose profile is on another machine.
 pub(super) fn restore_profile(snapshot: &Snapshot) -> Text {
     let name = &snapshot.target.release;
     let restore = text![mqctl!["init", name], ", then: ", mqctl!["doctor", name]];
-    with_remark(restore, "the fix needs the profile")
+    with_remark(restore, "the fix requires the profile")
 }

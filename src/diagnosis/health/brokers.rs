@@ -1,4 +1,4 @@
-//! The problems of single brokers.
+//! Problems with individual brokers.
 
 use std::collections::BTreeSet;
 
@@ -34,14 +34,15 @@ impl ExpectedHealth {
         if cookie.zip(expected_cookie).is_some_and(|(own, expected)| own != expected)
             && !self.any_cookie
         {
-            let title = format!("`{pod}` uses another Erlang cookie");
+            let title = format!("`{pod}` uses a different Erlang cookie");
             problems.push(problem(ErrorCode::CredMismatch, title));
         }
 
         let size = self.pods.len();
         if let Some(up) = answer.up.as_ref().map(Vec::len).filter(|up| *up != size) {
-            let title =
-                format!("`{pod}` sees {up} of {size} members: the brokers are not one cluster");
+            let title = format!(
+                "`{pod}` sees {up} of {size} members, so the brokers don't form one cluster"
+            );
             problems.push(problem(ErrorCode::NotWhole, title));
         }
 
@@ -54,10 +55,11 @@ impl ExpectedHealth {
 
         if answer.login == Some(false) && answer.external_login().is_none() && !self.any_password {
             let title = format!(
-                "`{pod}` refuses the login of `{}`: its volume was created with another password",
+                "`{pod}` rejected the login for `{}`: its volume was created with a \
+                 different password",
                 self.username
             );
-            let fix = "write the password that the volumes were created with into the secrets file";
+            let fix = "put the volumes' original password in the secrets file";
             problems.push(problem(ErrorCode::CredMismatch, title).fix(fix));
         }
         problems
@@ -72,10 +74,10 @@ impl<'a> Health<'a> {
             return None;
         }
 
-        let title = format!("RabbitMQ was stopped in {}", pods.join(", "));
+        let title = format!("RabbitMQ was stopped on {}", pods.join(", "));
         let finding = Finding::error(ErrorCode::AppStopped, title)
             .subjects(pods)
-            .evidence("only the Erlang VM runs, as after `rabbitmqctl stop_app`")
+            .evidence("only the Erlang VM is running, probably after `rabbitmqctl stop_app`")
             .fix(with_remark(mqctl!["recover", self.expected.profile], "starts it again"));
         Some(finding)
     }
@@ -90,8 +92,11 @@ impl<'a> Health<'a> {
         let title = format!("{} in maintenance mode", pods_do(&pods, "is", "are"));
         let finding = Finding::error(ErrorCode::Maintenance, title)
             .subjects(pods)
-            .evidence("`rabbitmq-upgrade drain` has closed the listeners and all connections")
-            .fix(with_remark(mqctl!["recover", self.expected.profile], "ends the maintenance"));
+            .evidence("`rabbitmq-upgrade drain` closed the listeners and all connections")
+            .fix(with_remark(
+                mqctl!["recover", self.expected.profile],
+                "turns off maintenance mode",
+            ));
         Some(finding)
     }
 
@@ -106,17 +111,17 @@ impl<'a> Health<'a> {
         let ports =
             self.serving().filter(|(_, serving)| is_closed(serving)).map(|(pod, serving)| {
                 let ports = Text::join(serving.closed_ports.iter().map(u16::to_string), ", ");
-                format!("{pod}: configured, but closed: port {ports}")
+                format!("{pod}: not listening on configured port {ports}")
             });
-        let title = format!("{} connections", pods_do(&pods, "refuses", "refuse"));
+        let title = format!("{} refusing connections", pods_do(&pods, "is", "are"));
         let finding = Finding::error(ErrorCode::Listener, title)
             .subjects(pods)
             .evidence_lines(ports)
-            .fix(with_remark(mqctl!["recover", self.expected.profile], "opens the listeners"));
+            .fix(with_remark(mqctl!["recover", self.expected.profile], "reopens the listeners"));
         Some(finding)
     }
 
-    /// A sidecar may be a proxy that passes connections on to such a listener.
+    /// Skips pods with a sidecar, which may be proxying connections to the loopback listener.
     pub(super) fn loopback_listeners(&self) -> Option<Finding> {
         let mut pods = self.pods_where(|serving| {
             let is_loopback = |port| serving.loopback_ports.contains(port);
@@ -128,33 +133,34 @@ impl<'a> Health<'a> {
         let title = format!("{} only on localhost", pods_do(&pods, "listens", "listen"));
         let finding = Finding::error(ErrorCode::Loopback, title)
             .subjects(pods)
-            .evidence("each listener for AMQP has a loopback address, which no other pod reaches")
-            .fix(text![
-                "remove the address from the listeners in the brokers' configuration, then: ",
-                restart
-            ])
-            .risk("the restart loses transient messages");
+            .evidence("every AMQP listener is bound to loopback, which other pods can't reach")
+            .fix(text!["remove the address from the brokers' listener settings, then: ", restart])
+            .risk("transient messages will be lost in the restart");
         Some(finding)
     }
 
-    /// A single closed virtual host may be on purpose, so only the last one is a problem here.
+    /// A virtual host may be closed on purpose, so it's only a problem here if they all are.
     pub(super) fn no_open_vhost(&self) -> Option<Finding> {
         self.serving()
             .find_map(|(pod, serving)| closed_vhosts(self.target, pod, serving))
             .filter(Finding::is_error)
     }
 
-    /// One finding for each broker.
+    /// One finding per broker.
     pub(super) fn damaged_files(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
         for (pod, Serving { damaged_files, .. }) in self.serving() {
             let Some(first) = damaged_files.first() else { continue };
             let describe = |file: &DamagedFile| {
-                let fault = if file.is_forbidden { "may not be read" } else { "is damaged" };
+                let fault = if file.is_forbidden {
+                    "is unreadable (permission denied)"
+                } else {
+                    "is damaged"
+                };
                 format!("{} {fault}", one_line(&file.path))
             };
 
-            let title = format!("{pod} cannot read messages of {}", first.owner());
+            let title = format!("{pod} cannot read messages in {}", first.owner());
             let losses: BTreeSet<String> =
                 damaged_files.iter().filter_map(DamagedFile::loss).collect();
             let risk = Vec::from_iter(losses).join("; ");
@@ -168,7 +174,7 @@ impl<'a> Health<'a> {
         findings
     }
 
-    /// One finding for each folder, because each needs its own command.
+    /// One finding per directory, because each needs its own command.
     pub(super) fn other_data(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
         for (pod, serving) in self.serving() {
@@ -178,15 +184,15 @@ impl<'a> Health<'a> {
                 let set_aside = self.target.exec(pod, &["mv", "--", path, &aside]);
 
                 let title = format!(
-                    "{pod} ignores {} of queues and messages on its volume",
+                    "{pod} is ignoring {} of queues and messages on its volume",
                     format_bytes(*bytes)
                 );
-                let risk = "none; clients get this data only from a release with the earlier name, \
-                            namespace and chart";
+                let risk = "none; only a release with the original name, namespace and chart can \
+                     serve this data";
                 let finding = Finding::error(ErrorCode::OtherData, title)
                     .subjects([pod])
                     .evidence(format!("the data belongs to the node name `{}`", one_line(name)))
-                    .fix(with_remark(set_aside, "keeps the folder, and goes on without its data"))
+                    .fix(with_remark(set_aside, "sets the directory aside without using its data"))
                     .risk(risk);
                 findings.push(finding);
             }
@@ -198,7 +204,7 @@ impl<'a> Health<'a> {
         self.serving().filter(|(_, serving)| condition(serving)).map(|(pod, _)| pod).collect()
     }
 
-    /// Leaves out pods that are stopping, because their preStop hook drains the broker.
+    /// Skips terminating pods, because their preStop hook drains the broker.
     pub(super) fn serving(&self) -> impl Iterator<Item = (&'a str, &'a Serving)> {
         self.running()
             .filter(|(pod, _)| self.pod(pod).is_none_or(|pod| pod.state != PodState::Terminating))
@@ -206,7 +212,8 @@ impl<'a> Health<'a> {
     }
 }
 
-/// The finding for virtual hosts that admit no client. It is a warning while others do.
+/// The finding for virtual hosts that accept no connections. It's only a warning as long as others
+/// do.
 ///
 /// Source: RabbitMQ documentation, Virtual Hosts, "Limits".
 pub(crate) fn closed_vhosts(target: &Target, pod: &str, serving: &Serving) -> Option<Finding> {
@@ -214,12 +221,12 @@ pub(crate) fn closed_vhosts(target: &Target, pod: &str, serving: &Serving) -> Op
     let first = closed.first()?;
 
     let names: Vec<String> = closed.iter().map(|vhost| format!("`{}`", one_line(vhost))).collect();
-    let title = format!("no client can connect to the virtual host {}", named(&names));
+    let title = format!("clients cannot connect to virtual host {}", named(&names));
     let finding = Finding::error(ErrorCode::VhostClosed, title)
         .warning_if(closed.len() < serving.vhosts)
         .subjects(closed)
-        .evidence("its limit `max-connections` is 0")
+        .evidence("its `max-connections` limit is 0")
         .fix(target.exec(pod, &["rabbitmqctl", "clear_vhost_limits", &format!("--vhost={first}")]))
-        .risk("its limit `max-queues` is removed too");
+        .risk("this also clears its `max-queues` limit");
     Some(finding)
 }

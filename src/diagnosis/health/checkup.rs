@@ -1,5 +1,5 @@
-//! The quick check behind `status` and `list`: one `helm list`, one `kubectl get` and one call to
-//! each broker, all in parallel. A read that fails is noted, and the rest is still judged.
+//! The quick check behind `status` and `list`: one `helm list`, one `kubectl get` and one call per
+//! broker, all in parallel. If a read fails, we record that and evaluate the rest.
 
 use std::iter::zip;
 use std::time::Duration;
@@ -26,15 +26,15 @@ use crate::system::process::{Batch, CommandOutput};
 use crate::system::secret::SecretStore;
 use crate::ui::screen::InterimPage;
 
-/// How long a person waits for the brokers before the rest of the page appears.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// How long to wait for the brokers before showing the rest of the page.
+const INTERIM_DELAY: Duration = Duration::from_secs(2);
 
-/// What was read of a release, and what is wrong with it.
+/// A release's state and its problems.
 pub(crate) struct Checkup {
     pub(crate) release: Release,
     pub(crate) state: ClusterState,
     pub(crate) records: HelmRecords,
-    /// In the order of the pods' names.
+    /// In pod name order.
     pub(crate) answers: Vec<Result<BrokerStatus, String>>,
     pub(crate) queues: Queues,
     pub(crate) problems: Vec<Finding>,
@@ -42,7 +42,7 @@ pub(crate) struct Checkup {
     pub(crate) verdict: Verdict,
 }
 
-/// Shows what is known so far, while the brokers in these pods are slow to answer.
+/// Shows partial results while the brokers in these pods are slow to respond.
 pub(crate) type ShowInterim<'a> = &'a dyn Fn(Checkup, &[&str]) -> Option<InterimPage>;
 
 #[derive(Clone, Copy)]
@@ -53,7 +53,7 @@ struct Replies<'a> {
     helm_records: Option<&'a CommandOutput>,
 }
 
-/// `status` has what the caller wants to know from the brokers besides their health.
+/// `status` specifies what to ask the brokers besides their health.
 pub(crate) fn fetch(
     context: &Context,
     release: &Release,
@@ -63,7 +63,7 @@ pub(crate) fn fetch(
 ) -> Result<Checkup> {
     let Release { profile, target, names } = release;
 
-    // The names of the pods are known beforehand, so no call to a broker waits for a list of pods.
+    // Pod names are known up front, so the broker calls don't have to wait for a pod list.
     let query = status.clone().with(queue_report::DETAILS);
     let pods = names.pods.iter().map(String::as_str);
     let mut batch = Batch::default();
@@ -83,21 +83,23 @@ pub(crate) fn fetch(
         judge(context, release, secrets, replies, are_final)
     };
 
-    // A broker that hangs must not hide what the others report.
+    // A hung broker must not hide what the others report.
     let mut interim = None;
-    let replies = context.tools.run_all_watching(&batch.calls, secrets, PATIENCE, &mut |so_far| {
-        let from_brokers = &so_far[brokers.clone()];
-        let awaited = zip(&names.pods, from_brokers).filter(|(_, reply)| reply.timed_out);
-        let awaited: Vec<&str> = awaited.map(|(pod, _)| pod.as_str()).collect();
+    let replies =
+        context.tools.run_all_watching(&batch.calls, secrets, INTERIM_DELAY, &mut |so_far| {
+            let from_brokers = &so_far[brokers.clone()];
+            let awaited = zip(&names.pods, from_brokers).filter(|(_, reply)| reply.timed_out);
+            let awaited: Vec<&str> = awaited.map(|(pod, _)| pod.as_str()).collect();
 
-        let has_objects = !so_far[helm_list].timed_out && !so_far[objects].timed_out;
-        if let Some(show) = show_interim.filter(|_| has_objects && !awaited.is_empty()) {
-            interim = judge_replies(so_far, false).ok().and_then(|so_far| show(so_far, &awaited));
-        }
+            let has_objects = !so_far[helm_list].timed_out && !so_far[objects].timed_out;
+            if let Some(show) = show_interim.filter(|_| has_objects && !awaited.is_empty()) {
+                interim =
+                    judge_replies(so_far, false).ok().and_then(|so_far| show(so_far, &awaited));
+            }
 
-        let silent = silent_nodes::find(&context.tools, target, &names.pods, from_brokers);
-        silent.into_iter().map(|pod| brokers.start + pod).collect()
-    });
+            let silent = silent_nodes::find(&context.tools, target, &names.pods, from_brokers);
+            silent.into_iter().map(|pod| brokers.start + pod).collect()
+        });
     drop(interim);
 
     let checkup = judge_replies(&replies.into_iter().collect::<Result<Vec<_>>>()?, true)?;
@@ -120,7 +122,7 @@ fn judge(
     let (mut state, mut failed) =
         StateQuery::new(release, &[]).read_objects(replies.objects, replies.brokers)?;
     if state.stateful_set.is_some() {
-        // The ConfigMaps only matter if they have the sole copy of the StatefulSet.
+        // The ConfigMaps only matter if they hold the only copy of the StatefulSet.
         failed.retain(|failed| failed.read != Read::ConfigMaps);
     }
     match helm::read_list(replies.helm_list) {
@@ -133,7 +135,7 @@ fn judge(
 
     let mut records = HelmRecords::default();
     if let Some(reply) = replies.helm_records {
-        if !kubectl::is_whole_list(reply) {
+        if !kubectl::is_complete_list(reply) {
             failed.push(FailedRead::from_reply(Read::HelmRecords, reply));
         }
         records = helm_records::read(&context.tools, target, reply).unwrap_or_default();
@@ -171,7 +173,7 @@ fn judge(
     Ok(Checkup { release, state, records, answers, queues, problems, failed, verdict })
 }
 
-/// The brokers that have answered, each with its pod.
+/// The brokers that responded, by pod.
 pub(crate) fn answered<'a>(
     pods: &'a [String],
     answers: &'a [Result<BrokerStatus, String>],
@@ -181,7 +183,7 @@ pub(crate) fn answered<'a>(
         .collect()
 }
 
-/// Why a broker did not answer. A broker that still boots need not answer.
+/// Why a broker didn't respond. A booting broker isn't expected to.
 fn silent_broker(pod: &BrokerPod, reply: &CommandOutput) -> Option<FailedRead> {
     let read = Read::Broker(pod.name.clone());
     let is_explained = kubectl::kind_of(&reply.stderr) != ErrorKind::Failed || reply.timed_out;
@@ -191,8 +193,8 @@ fn silent_broker(pod: &BrokerPod, reply: &CommandOutput) -> Option<FailedRead> {
             Some(FailedRead::from_reply(read, reply))
         }
         Err(error) if unread::must_answer(pod, &error) => Some(unread::silent(pod, &error)),
-        Ok(answer) if pod.state == PodState::Ready && !answer.is_whole() => {
-            Some(FailedRead::new(read, "the broker's answer is incomplete"))
+        Ok(answer) if pod.state == PodState::Ready && !answer.is_complete() => {
+            Some(FailedRead::new(read, "the broker's response is incomplete"))
         }
         _ => None,
     }

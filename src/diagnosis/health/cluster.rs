@@ -1,4 +1,4 @@
-//! The problems that only the answers of several brokers show.
+//! Problems that only show up when comparing responses from several brokers.
 
 use super::Health;
 use super::queue_faults::{self, QueueFault};
@@ -11,10 +11,11 @@ use crate::rabbitmq::{BrokerStatus, pod_of};
 use crate::system::units::count;
 use crate::text::{mqctl, text, with_remark};
 
-/// Seconds. A broker that starts while mqctl asks the others is missing from their answers.
+/// The minimum uptime in seconds. A broker that starts while mqctl is querying the others is
+/// missing from their responses.
 const SETTLED: u64 = 20;
 
-/// Brokers that are connected with each other, each with its pod.
+/// Brokers that are connected to each other, by pod.
 type Side<'a> = Vec<(&'a str, &'a BrokerStatus)>;
 
 impl<'a> Health<'a> {
@@ -23,15 +24,15 @@ impl<'a> Health<'a> {
         let by_network = self.sides(|answer| answer.reachable.as_ref());
         if by_network.len() > 1 {
             let wait = mqctl!["doctor", self.expected.profile, "--wait"];
-            let risk = "none; do not restart a broker of the majority until then";
+            let risk = "none; until then, don't restart any broker on the majority side";
             let finding = self
-                .partition_finding("the network separates the brokers", &by_network)
-                .fix(text!["repair the network between these sides, then: ", wait])
+                .partition_finding("a network partition is separating the brokers", &by_network)
+                .fix(text!["restore connectivity between the sides, then: ", wait])
                 .risk(risk);
             return Some(finding);
         }
 
-        // Mnesia does not merge its copies when the network returns. A paused broker joins again.
+        // Mnesia doesn't merge its copies when the partition heals, but a paused broker rejoins.
         let by_metadata = self.sides(|answer| answer.up.as_ref().filter(|_| !answer.is_paused));
         let [_, others @ ..] = &by_metadata[..] else { return None };
         let restarted: Vec<&str> = others.iter().flatten().map(|(pod, _)| *pod).collect();
@@ -40,18 +41,22 @@ impl<'a> Health<'a> {
         }
 
         let risk = format!(
-            "queues and users that only {} got since the partition are lost, with their messages",
+            "queues and users created only on {} since the partition will be lost, along \
+             with their messages",
             restarted.join(", ")
         );
         let finding = self
-            .partition_finding("the brokers stay split after a network partition", &by_metadata)
+            .partition_finding(
+                "the brokers are still split after a network partition",
+                &by_metadata,
+            )
             .fix(self.target.kubectl(&["delete", "pod"]).args(&restarted))
             .risk(risk);
         Some(finding)
     }
 
-    /// Groups the members of one cluster by whom they list, the largest group first. A connection
-    /// always works in both directions, so one broker's word for it is enough.
+    /// Groups cluster members by the peers they list, largest group first. Connections are
+    /// bidirectional, so one broker's word is enough.
     fn sides(&self, list: fn(&BrokerStatus) -> Option<&Vec<String>>) -> Vec<Side<'a>> {
         let replicas = self.expected.pods.len();
         let members = self.answers.iter().copied().filter(|(_, answer)| {
@@ -86,7 +91,7 @@ impl<'a> Health<'a> {
             } else if side.iter().all(|(_, answer)| answer.is_paused) {
                 "minority, paused"
             } else {
-                "minority, its publishers get no confirms from replicated queues"
+                "minority, so its publishers get no confirms from replicated queues"
             };
             format!("{}: {state}", pods.join(", "))
         };
@@ -112,7 +117,7 @@ impl<'a> Health<'a> {
         let (problem, pods) = self.raft_problem(|serving| serving.metadata_store)?;
         let finding = Finding::error(ErrorCode::MetadataStore, format!("Khepri {problem}"))
             .subjects(pods)
-            .evidence("clients may be unable to declare queues, or to log in as a new user")
+            .evidence("clients may be unable to declare queues or log in as a new user")
             .fix(with_remark(mqctl!["recover", self.expected.profile], "starts its members"));
         Some(finding)
     }
@@ -121,15 +126,15 @@ impl<'a> Health<'a> {
         let (pod, serving) = self.serving().find(|(_, serving)| serving.unknown_queues > 0)?;
 
         let queues = count(serving.unknown_queues, "queue");
-        let title = format!("{pod} does not find {queues} that the other brokers serve");
+        let title = format!("{pod} is missing {queues} that the other brokers serve");
         let finding = Finding::error(ErrorCode::MetadataStore, title)
             .subjects(self.pods_where(|serving| serving.unknown_queues > 0))
-            .evidence("its copy of Mnesia is incomplete: it drops the messages for these queues")
+            .evidence("its Mnesia copy is incomplete, so it drops messages for these queues")
             .fix(with_remark(mqctl!["recover", self.expected.profile], "restarts that broker"));
         Some(finding)
     }
 
-    /// RabbitMQ starts the coordinator with the first stream.
+    /// RabbitMQ only starts the coordinator when the first stream is declared.
     pub(super) fn stream_coordinator(&self) -> Option<Finding> {
         if !self.running().any(|(_, answer)| answer.has_streams) {
             return None;
@@ -139,13 +144,13 @@ impl<'a> Health<'a> {
         let title = format!("the stream coordinator {problem}");
         let finding = Finding::error(ErrorCode::StreamCoordinator, title)
             .subjects(pods)
-            .evidence("consumers of streams are refused, and a stream that stops stays down")
+            .evidence("stream consumers are rejected, and any stream that stops will stay down")
             .fix(with_remark(mqctl!["recover", self.expected.profile], "starts its members"));
         Some(finding)
     }
 
-    /// Describes what a Raft cluster lacks that needs a member on every broker, and returns the
-    /// pods whose member doesn't run.
+    /// Describes what's wrong with a Raft cluster that needs a member on every broker, and returns
+    /// the pods whose member is down.
     fn raft_problem(
         &self,
         role: fn(&Serving) -> Option<RaftRole>,
@@ -160,7 +165,7 @@ impl<'a> Health<'a> {
         let without_member = pods_with(RaftRole::Down);
         if !without_member.is_empty() {
             return Some((
-                format!("does not run on {}", without_member.join(", ")),
+                format!("is not running on {}", without_member.join(", ")),
                 without_member,
             ));
         }
@@ -169,15 +174,15 @@ impl<'a> Health<'a> {
             .then(|| ("has no leader".to_owned(), Vec::new()))
     }
 
-    /// A queue that has fewer members than it was declared with, but runs them all, is no problem
-    /// here. `status` and `doctor` warn of it.
+    /// A queue with fewer members than it was declared with isn't a problem here as long as they're
+    /// all running. `status` and `doctor` warn about it.
     pub(super) fn queues(&self) -> Vec<Finding> {
         let reports = self.running().filter_map(|(_, answer)| answer.impaired_queues());
         let Some(cluster) = ClusterQueues::mildest(reports) else { return Vec::new() };
 
         let faults = queue_faults::find(cluster, &self.state.expected_pods(self.names));
         let (running, down): (Vec<&QueueFault<'_>>, Vec<_>) =
-            faults.iter().filter(|fault| fault.lacks_member()).partition(|fault| fault.runs());
+            faults.iter().filter(|fault| fault.is_missing_member()).partition(|fault| fault.runs());
         let (classic, replicated): (Vec<_>, Vec<_>) =
             down.into_iter().partition(|fault| fault.queue.kind == QueueType::Classic);
 
@@ -197,8 +202,8 @@ impl<'a> Health<'a> {
         findings
     }
 
-    /// A ready pod whose broker answers neither mqctl nor the other brokers hangs.
-    pub(super) fn hanging_brokers(&self) -> Option<Finding> {
+    /// A broker is hung if its pod is ready but it responds to neither mqctl nor its peers.
+    pub(super) fn hung_brokers(&self) -> Option<Finding> {
         let pods: Vec<&str> = self
             .state
             .ready()
@@ -209,10 +214,11 @@ impl<'a> Health<'a> {
         }
 
         let finding = frozen(self.target, &pods);
-        Some(finding.evidence("the pod is still ready, so the Service sends clients to it"))
+        Some(finding.evidence("the pod is still ready, so the Service keeps sending clients to it"))
     }
 
-    /// Whether another broker reaches the one in this pod. `None` if no broker has said so.
+    /// Whether any other broker can reach the one in this pod, or `None` if none reported either
+    /// way.
     pub(super) fn is_reached(&self, pod: &str) -> Option<bool> {
         self.running()
             .filter_map(|(_, answer)| answer.reachable.as_ref())
@@ -221,11 +227,11 @@ impl<'a> Health<'a> {
     }
 }
 
-/// The finding for brokers that hang, still without its evidence.
+/// The finding for hung brokers. The caller adds the evidence.
 pub(crate) fn frozen(target: &Target, pods: &[&str]) -> Finding {
-    let title = format!("{} neither mqctl nor another broker", pods_do(pods, "answers", "answer"));
+    let title = format!("{} not responding to mqctl or other brokers", pods_do(pods, "is", "are"));
     Finding::error(ErrorCode::Frozen, title)
         .subjects(pods.iter().copied())
         .fix(target.kubectl(&["delete", "pod", "--grace-period", "30"]).args(pods))
-        .risk("transient messages and messages that it has not confirmed are lost")
+        .risk("transient and unconfirmed messages will be lost")
 }

@@ -1,4 +1,4 @@
-//! Reads what [`Health`] needs, for the commands that do not read it anyway.
+//! Fetches what [`Health`] needs, for commands that don't already have it.
 
 use anyhow::{Result, bail};
 
@@ -26,13 +26,13 @@ pub(crate) struct HealthQuery<'a> {
 pub(crate) struct HealthReport {
     pub(crate) problems: Vec<Finding>,
     pub(crate) failed: Vec<FailedRead>,
-    /// The brokers that have answered.
+    /// The brokers that responded.
     pub(crate) answers: Vec<BrokerStatus>,
 }
 
 impl HealthQuery<'_> {
-    /// Reads the pods and the Service beside the brokers. It reads no record of an operation,
-    /// so a plan that is running does not count as a problem.
+    /// Reads the pods and the Service as well as the brokers. It skips operation records, so a
+    /// running plan doesn't count as a problem.
     pub(crate) fn fetch(&self, tools: &CommandRunner) -> Result<HealthReport> {
         let mut objects = vec![format!("service/{}", self.names.client_service())];
         objects.extend(self.expected.pods.iter().map(|pod| format!("pod/{pod}")));
@@ -40,7 +40,7 @@ impl HealthQuery<'_> {
         let mut calls = self.broker_calls();
         calls.push(kubectl::get(self.target, &objects));
         let mut replies = self.run(tools, &calls)?;
-        let Some(get) = replies.pop() else { bail!("an answer is missing") };
+        let Some(get) = replies.pop() else { bail!("a response is missing") };
 
         if let Err(error) = require_readable(&get) {
             let failed = vec![FailedRead::from_error(Read::Objects, error)];
@@ -50,7 +50,7 @@ impl HealthQuery<'_> {
         Ok(self.report(&mut state, &replies))
     }
 
-    /// Asks only the brokers. Pods on nodes that do not answer are marked in `state`.
+    /// Queries only the brokers. Pods on unresponsive nodes are marked in `state`.
     pub(crate) fn ask_brokers(
         &self,
         tools: &CommandRunner,
@@ -71,7 +71,7 @@ impl HealthQuery<'_> {
             silent_nodes::find(tools, self.target, &self.expected.pods, so_far)
         };
         tools
-            .run_all_watching(calls, self.secrets, silent_nodes::PATIENCE, &mut give_up)
+            .run_all_watching(calls, self.secrets, silent_nodes::GRACE_PERIOD, &mut give_up)
             .into_iter()
             .collect()
     }
@@ -92,8 +92,8 @@ impl HealthQuery<'_> {
                     let lacks_login = secrets.get(SecretKind::Password).is_some()
                         && answer.login.is_none()
                         && answer.external_login().is_none();
-                    if !answer.is_whole() || lacks_queues || lacks_login {
-                        failed.push(FailedRead::new(read, "the broker's answer is incomplete"));
+                    if !answer.is_complete() || lacks_queues || lacks_login {
+                        failed.push(FailedRead::new(read, "the broker's response is incomplete"));
                     }
                     answers.push((pod.as_str(), answer));
                 }

@@ -1,8 +1,8 @@
-//! The one definition of a healthy release: clients are served. Ready pods alone prove nothing,
-//! because an empty broker is ready too.
+//! The single definition of health: a release is healthy if it's serving clients. Ready pods alone
+//! prove nothing, because an empty broker is ready too.
 //!
-//! `status`, `doctor`, `recover`, `list` and the last check of a plan read the release in their own
-//! ways, and all pass what they have read to `Health::problems`.
+//! `status`, `doctor`, `recover`, `list` and a plan's final check each read the release
+//! differently, but all pass the result to `Health::problems`.
 
 use super::finding::Finding;
 use crate::chart::ResourceNames;
@@ -30,14 +30,13 @@ pub(crate) mod stop_safety;
 /// What the profile expects of the brokers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExpectedHealth {
-    /// The profile's name, for fixes.
+    /// The profile name, for use in fixes.
     pub profile: String,
     pub pods: Vec<String>,
     pub username: String,
-    /// The chart does not give the brokers the Erlang cookie of mqctl's Secret, so any cookie is
-    /// accepted.
+    /// Accept any Erlang cookie, because the chart doesn't use the one in mqctl's Secret.
     pub any_cookie: bool,
-    /// The login is not checked.
+    /// Skip the login check.
     pub any_password: bool,
 }
 
@@ -48,12 +47,13 @@ impl ExpectedHealth {
             pods: release.names.pods.clone(),
             username: release.profile.credentials.username.clone(),
             any_cookie: release.profile.unmanaged().is_some(),
-            // The first user of another installation may be retired, and clients use their own.
+            // In a release mqctl didn't install, the first user may be retired while clients use
+            // their own.
             any_password: release.profile.unmanaged().is_some(),
         }
     }
 
-    /// The first problem that the answer of this broker shows by itself.
+    /// The first problem that's evident from this broker's response alone.
     pub(crate) fn problem(
         &self,
         pod: &str,
@@ -64,27 +64,27 @@ impl ExpectedHealth {
     }
 }
 
-/// A release as it was read.
+/// The observed state of a release.
 pub(crate) struct Health<'a> {
     pub(crate) expected: &'a ExpectedHealth,
     pub(crate) target: &'a Target,
     pub(crate) names: &'a ResourceNames,
     pub(crate) state: &'a ClusterState,
-    /// The brokers that have answered, each with its pod.
+    /// The brokers that responded, by pod.
     pub(crate) answers: Vec<(&'a str, &'a BrokerStatus)>,
-    /// The credentials that the brokers should have. One that is absent is not compared.
+    /// The credentials the brokers should have. Missing ones aren't checked.
     pub(crate) secrets: &'a SecretStore,
 }
 
 impl<'a> Health<'a> {
-    /// Returns all that is certainly wrong, causes before their consequences. A ready broker that
-    /// did not answer is not among them: the caller reports it as a failed read.
+    /// Returns every definite problem, causes before consequences. A ready broker that didn't
+    /// respond isn't included, since the caller reports it as a failed read.
     pub(crate) fn problems(&self) -> Vec<Finding> {
         let mut problems = Vec::new();
         problems.extend(self.unfinished_operations());
         problems.extend(self.lost_nodes());
         problems.extend(self.partition());
-        problems.extend(self.hanging_brokers());
+        problems.extend(self.hung_brokers());
 
         problems.extend(self.stopped_by_hand());
         problems.extend(self.in_maintenance());
@@ -96,7 +96,7 @@ impl<'a> Health<'a> {
         for (pod, answer) in &self.answers {
             problems.extend(self.expected.problems_of(pod, answer, self.secrets));
         }
-        problems.extend(self.other_secret());
+        problems.extend(self.secret_mismatch());
         problems.extend(self.pods_not_ready());
         problems.extend(self.services());
 
@@ -104,7 +104,7 @@ impl<'a> Health<'a> {
         problems.extend(self.stream_coordinator());
         problems.extend(self.queues());
 
-        // Each broker reports the alarms of the whole cluster.
+        // Every broker reports the whole cluster's alarms, so drop duplicates.
         let mut distinct = Vec::new();
         for problem in problems {
             if !distinct.contains(&problem) {
@@ -124,8 +124,7 @@ impl<'a> Health<'a> {
     }
 }
 
-/// The error for a command that cannot go on because of this problem. Its kind is `Mismatch` if
-/// waiting does not help.
+/// The error for a command that this problem blocks. Its kind is `Mismatch` if waiting won't help.
 pub(crate) fn to_failure(problem: &Finding) -> Failure {
     let kind = match problem.code {
         ErrorCode::CredMismatch | ErrorCode::OtherData => ErrorKind::Mismatch,

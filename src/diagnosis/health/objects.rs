@@ -1,4 +1,4 @@
-//! The problems that the objects of Kubernetes and Helm show.
+//! Problems that are visible in Kubernetes and Helm objects.
 
 use serde_json::{Value, json};
 
@@ -39,8 +39,8 @@ impl Health<'_> {
         findings
     }
 
-    /// A pod that restarts takes its credentials from the Secret.
-    pub(super) fn other_secret(&self) -> Option<Finding> {
+    /// A mismatch matters because a restarted pod takes its credentials from the Secret.
+    pub(super) fn secret_mismatch(&self) -> Option<Finding> {
         let in_cluster = self.state.secret.as_ref()?;
         let differs = SecretKind::BOTH.into_iter().any(|kind| {
             let both = self.secrets.get(kind).zip(in_cluster.get(kind));
@@ -52,8 +52,8 @@ impl Health<'_> {
         differs.then(|| Finding::error(ErrorCode::CredMismatch, title).fix(verify))
     }
 
-    /// One finding for each pod on a node that does not answer. A deletion by force lets the pod
-    /// start on another node with its volume. If the volume cannot follow, `doctor` says so next.
+    /// One finding per pod on an unresponsive node. Force-deleting the pod lets it start on another
+    /// node with its volume. If the volume can't follow, the next `doctor` run says so.
     ///
     /// Source: Kubernetes documentation, Force Delete StatefulSet Pods.
     pub(super) fn lost_nodes(&self) -> Vec<Finding> {
@@ -61,23 +61,27 @@ impl Health<'_> {
         for pod in self.state.pods.iter().filter(|pod| pod.state == PodState::NodeLost) {
             let name = &pod.name;
             let node = pod.node.as_deref().unwrap_or("?");
-            let title = format!("node {node} of {name} does not answer");
+            let title = format!("node {node}, which hosts {name}, is not responding");
             let finding = Finding::error(ErrorCode::NodeLost, title).subjects([name]);
 
             findings.push(if self.is_reached(name) == Some(true) {
                 let wait = mqctl!["doctor", self.expected.profile, "--wait"];
                 finding
                     .evidence(format!(
-                        "the other brokers still reach {name}: only the kubelet is silent"
+                        "other brokers can still reach {name}, so only the kubelet is \
+                         unresponsive"
                     ))
-                    .fix(text![format!("restart the kubelet of {node}, then: "), wait])
-                    .risk("none; do not delete the pod by force while its broker runs")
+                    .fix(text![format!("restart the kubelet on {node}, then: "), wait])
+                    .risk("none; don't force-delete the pod while its broker is running")
             } else {
                 let delete = ["delete", "pod", name, "--force", "--grace-period", "0"];
                 finding
-                    .evidence("Kubernetes does not replace the pod of a StatefulSet by itself")
-                    .fix(with_remark(self.target.kubectl(&delete), "if the node is off"))
-                    .risk("none if the node is off; otherwise two brokers may write to one volume")
+                    .evidence("Kubernetes won't replace a StatefulSet pod on its own")
+                    .fix(with_remark(self.target.kubectl(&delete), "if the node is powered off"))
+                    .risk(
+                        "none if the node is off; otherwise two brokers may write to the \
+                         same volume",
+                    )
             });
         }
         findings
@@ -96,8 +100,8 @@ impl Health<'_> {
         Some(finding.fix(mqctl!["doctor", self.expected.profile]))
     }
 
-    /// Computes the endpoints as Kubernetes does. That needs no further permission, and also finds
-    /// a port that leads to no listener.
+    /// Computes the endpoints the way Kubernetes does. This needs no extra permissions, and also
+    /// catches a port with no listener behind it.
     pub(super) fn services(&self) -> Option<Finding> {
         let ready: Vec<&BrokerPod> =
             self.state.pods.iter().filter(|pod| pod.state == PodState::Ready).collect();
@@ -113,7 +117,7 @@ impl Health<'_> {
             }
         };
 
-        let title = format!("Service {name} leads clients to no broker");
+        let title = format!("Service {name} doesn't route to any broker");
         let finding = Finding::error(ErrorCode::NoEndpoints, title)
             .subjects([name])
             .evidence(cause)
@@ -127,7 +131,7 @@ impl Health<'_> {
         let is_selected = |pod: &&BrokerPod| {
             selector.iter().all(|(key, value)| pod.object.metadata.label(key) == Some(value))
         };
-        // A Service without ports only gives a DNS name, and needs no selector.
+        // A Service without ports only provides a DNS name, so it doesn't need a selector.
         let lacks_selector = selector.is_empty() && !service.spec.ports.is_empty();
         if !lacks_selector && ready.iter().any(is_selected) {
             return None;
@@ -140,23 +144,23 @@ impl Health<'_> {
         };
         if lacks_selector {
             return Some((
-                "it has no selector, so no new pod becomes its endpoint".to_owned(),
+                "it has no selector, so new pods won't become endpoints".to_owned(),
                 fix,
             ));
         }
 
         let labels = Text::join(selector.iter().map(|(key, value)| format!("{key}={value}")), ",");
-        Some((format!("no ready pod has the labels of its selector: {labels}"), fix))
+        Some((format!("no ready pod matches its selector: {labels}"), fix))
     }
 
     fn patch_service(&self, field: &str, value: &Value) -> Command {
-        // `add` also replaces a field that exists.
+        // `add` also replaces an existing field.
         let patch = json!([{"op": "add", "path": field, "value": value}]).to_string();
         let name = self.names.client_service();
         self.target.kubectl(&["patch", "service", name, "--type", "json", "--patch", &patch])
     }
 
-    /// Some charts have a port for TLS that nothing listens on, so one port for AMQP is enough.
+    /// Some charts define a TLS port that nothing listens on, so one working AMQP port is enough.
     fn wrong_port(&self, service: &Service, ready: &[&BrokerPod]) -> Option<(String, Command)> {
         let (pod, serving) = ready.iter().find_map(|pod| {
             let serving = self.answer_of(&pod.name)?.serving.as_ref()?;
@@ -186,7 +190,7 @@ impl Health<'_> {
         let position = service.spec.ports.iter().position(|port| port.name == first.name)?;
         let open = serving.amqp_ports[0];
         let cause = format!(
-            "its port {} leads to {}; the brokers listen on {open}",
+            "its port {} targets {}, but the brokers listen on {open}",
             first.port,
             first.target()
         );

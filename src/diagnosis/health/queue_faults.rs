@@ -1,5 +1,5 @@
-//! Finds out why queues or their members do not run. The verdict and `doctor` report the result,
-//! and `recover` plans from it.
+//! Determines why queues or their members are down. The result feeds the health verdict, `doctor`
+//! and the `recover` plan.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
@@ -9,15 +9,15 @@ use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueState, QueueType};
 use crate::system::units::{count, named};
 use crate::text::printable::one_line;
 
-/// Why a classic queue, or a member of another queue, does not run on its broker.
+/// Why a classic queue, or a member of a replicated queue, isn't running on its broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FaultCause {
-    /// The broker runs, but the process has crashed too often or failed to recover.
+    /// The broker is running, but the process crashed too often or failed to recover.
     ProcessStopped,
     VhostStopped,
-    /// The broker runs without the processes that all its quorum queues share.
+    /// The broker is running without the processes that all its quorum queues share.
     RaftStopped,
-    /// The broker does not run now, but belongs to the release.
+    /// The broker is down but still belongs to the release.
     BrokerDown,
     /// The release has no pod for the broker, or the cluster has forgotten it.
     BrokerLost,
@@ -28,20 +28,20 @@ impl FaultCause {
         match self {
             Self::ProcessStopped => format!("crashed or failed to recover on {pods}"),
             Self::VhostStopped => format!("the virtual host is stopped on {pods}"),
-            Self::RaftStopped => format!("the Raft system has stopped on {pods}"),
+            Self::RaftStopped => format!("the Raft system is stopped on {pods}"),
             Self::BrokerDown => format!("broker down: {pods}"),
             Self::BrokerLost => format!("broker lost: {pods}"),
         }
     }
 }
 
-/// A queue that lacks a leader or a member.
+/// A queue that's missing a leader or a member.
 #[derive(Debug)]
 pub struct QueueFault<'a> {
     pub queue: &'a Queue,
-    /// The brokers whose member does not run.
+    /// The brokers whose member is down.
     pub absent: Vec<(&'a str, FaultCause)>,
-    /// The running brokers on which the queue needs a member to reach its size.
+    /// The running brokers that need a new member for the queue to reach its target size.
     pub vacant: Vec<&'a str>,
 }
 
@@ -50,8 +50,8 @@ impl QueueFault<'_> {
         self.queue.state() == QueueState::Running
     }
 
-    /// Returns whether the leader or a member does not run.
-    pub fn lacks_member(&self) -> bool {
+    /// Returns whether the leader or a member is down.
+    pub fn is_missing_member(&self) -> bool {
         !self.runs() || !self.absent.is_empty()
     }
 
@@ -59,16 +59,15 @@ impl QueueFault<'_> {
         self.absent.iter().any(|(_, known)| *known == cause)
     }
 
-    /// Returns whether the queue runs, but was never given all its members, as after brokers were
-    /// added.
+    /// Returns whether the queue is running but never got all its members, such as after a
+    /// scale-up.
     pub fn is_too_small(&self) -> bool {
         self.runs() && !self.vacant.is_empty() && self.queue.members.len() < self.queue.size
     }
 
-    /// Returns whether the queue runs with fewer copies of its messages than it should have, and
-    /// stays so without a repair. The members on a broker that has just started come up a moment
-    /// later.
-    pub fn lacks_copies(&self, has_just_started: impl Fn(&str) -> bool) -> bool {
+    /// Returns whether the queue is under-replicated and will stay that way without a repair.
+    /// Members on a broker that just started don't count, since they take a moment to come up.
+    pub fn is_under_replicated(&self, has_just_started: impl Fn(&str) -> bool) -> bool {
         if self.is_too_small() {
             return true;
         }
@@ -115,9 +114,8 @@ impl Display for QueueFault<'_> {
     }
 }
 
-/// Returns the faults of the queues. `pods` are the pods that the release has or should have.
-/// Queues with a member on a broker that did not answer are left out, because their state is
-/// unknown.
+/// Returns all queue faults. `pods` are the pods that the release has or should have. Queues with a
+/// member on an unresponsive broker are skipped, because their state is unknown.
 pub fn find<'a>(cluster: &'a ClusterQueues, pods: &[String]) -> Vec<QueueFault<'a>> {
     let known = cluster
         .queues
@@ -131,7 +129,7 @@ pub fn find<'a>(cluster: &'a ClusterQueues, pods: &[String]) -> Vec<QueueFault<'
         .collect()
 }
 
-/// `position` spreads the new members of many queues over the brokers.
+/// `position` is used to spread new members evenly across the brokers.
 fn examine<'a>(
     cluster: &'a ClusterQueues,
     pods: &[String],
@@ -177,7 +175,7 @@ fn cause(cluster: &ClusterQueues, pods: &[String], queue: &Queue, broker: &Strin
     }
 }
 
-/// Returns one line for each state, with the first of its queues.
+/// Returns one line per state, listing the first few queues in it.
 pub fn describe<'a>(faults: impl IntoIterator<Item = &'a QueueFault<'a>>) -> Vec<String> {
     let mut queues: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for fault in faults {
@@ -198,14 +196,14 @@ pub fn queues_have(faults: &[&QueueFault<'_>]) -> String {
     format!("{} {}", subjects.join(" and "), if faults.len() == 1 { "has" } else { "have" })
 }
 
-/// Says that these running queues lack members, and which volumes have the only copies of the most
-/// endangered one.
+/// Describes these under-replicated queues, and which volumes hold the only copies of the one most
+/// at risk.
 pub fn describe_missing_copies(faults: &[&QueueFault<'_>]) -> String {
     let fewest = faults.iter().map(|fault| &fault.queue.online).min_by_key(|online| online.len());
     let pods: Vec<String> = fewest.into_iter().flatten().map(|broker| pod_of(broker)).collect();
 
     let volumes = if pods.len() == 1 { "volume" } else { "volumes" };
-    let loss = format!("messages would be lost with the {volumes} of {}", pods.join(" and "));
+    let loss = format!("losing the {volumes} of {} would lose messages", pods.join(" and "));
     format!("{} too few running members: {loss}", queues_have(faults))
 }
 

@@ -1,30 +1,30 @@
-//! The queues on the page of `status`: how many are in each state, and the largest ones.
+//! The queue summary in `status`: how many are in each state, and which are the largest.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use crate::diagnosis::health::queue_faults;
-use crate::diagnosis::snapshot::USUAL_START;
+use crate::diagnosis::snapshot::TYPICAL_START_TIME;
 use crate::live::failed_read::{FailedRead, Read};
 use crate::rabbitmq::queue_report::{LARGEST, QueueSize};
 use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueState};
 use crate::rabbitmq::{BrokerStatus, pod_of};
 
 pub(crate) struct Queues {
-    /// `None` if no broker has reported the queues.
+    /// `None` if no broker reported the queues.
     pub(crate) total: Option<u64>,
-    /// The number of queues in each state that occurs. `None` if the states are unknown.
+    /// The number of queues per state, or `None` if the states are unknown.
     pub(crate) states: Option<BTreeMap<QueueState, u64>>,
     pub(crate) largest: Vec<QueueSize>,
-    /// The queues that run with too few copies of their messages, if there are any.
+    /// The under-replicated queues, if any.
     pub(crate) missing_copies: Option<MissingCopies>,
-    /// Why the states are unknown although a broker has tried to read them.
+    /// Why the states are unknown even though a broker tried to read them.
     pub(crate) failed: Option<FailedRead>,
 }
 
 pub(crate) struct MissingCopies {
     pub(crate) message: String,
-    /// The queues and their members, one line for each state.
+    /// The queues and their members, one line per state.
     pub(crate) details: Vec<String>,
 }
 
@@ -52,17 +52,15 @@ impl Queues {
                 queues.missing_copies = MissingCopies::find(impaired, answers, pods);
             }
             _ => {
-                let reason = "not every broker has reported them";
-                queues.failed = Some(FailedRead::new(
-                    Read::Other("the states of the queues".to_owned()),
-                    reason,
-                ));
+                let reason = "some brokers didn't report them";
+                queues.failed =
+                    Some(FailedRead::new(Read::Other("the queue states".to_owned()), reason));
             }
         }
         queues
     }
 
-    /// A text such as `35 running` or `35: 33 running, 2 without a majority`.
+    /// A summary such as `35 running` or `35: 33 running, 2 without a majority`.
     pub(crate) fn describe(&self) -> Option<String> {
         let states = self.states.iter().flatten();
         let parts: Vec<String> =
@@ -75,7 +73,7 @@ impl Queues {
         })
     }
 
-    /// A text such as `orders 900, bills in shop 12`, or `None` if no queue has a message.
+    /// A summary such as `orders 900, bills in shop 12`, or `None` if all queues are empty.
     pub(crate) fn describe_largest(&self) -> Option<String> {
         if self.largest.is_empty() {
             return None;
@@ -101,12 +99,12 @@ impl MissingCopies {
         let has_just_started = |pod: &str| {
             let answer = answers.iter().flatten().find(|answer| pod_of(&answer.node) == pod);
             let uptime = answer.and_then(|answer| answer.uptime);
-            uptime.is_some_and(|seconds| seconds < USUAL_START.unsigned_abs())
+            uptime.is_some_and(|seconds| seconds < TYPICAL_START_TIME.unsigned_abs())
         };
 
         let faults = queue_faults::find(impaired, pods);
         let lacking: Vec<_> =
-            faults.iter().filter(|fault| fault.lacks_copies(has_just_started)).collect();
+            faults.iter().filter(|fault| fault.is_under_replicated(has_just_started)).collect();
         if lacking.is_empty() {
             return None;
         }
@@ -118,7 +116,7 @@ impl MissingCopies {
     }
 }
 
-/// Counts the states of the impaired queues. All other queues run.
+/// Counts queues by state. Any queue that isn't impaired is running.
 fn count_states(total: u64, impaired: &[Queue]) -> BTreeMap<QueueState, u64> {
     let mut states = BTreeMap::new();
     for state in impaired.iter().map(Queue::state).filter(|state| *state != QueueState::Running) {

@@ -1,5 +1,5 @@
-//! Finds Kubernetes nodes that do not answer. Kubernetes needs almost a minute to notice that, and
-//! a call into one of their pods hangs until its time limit.
+//! Detects unresponsive nodes. Kubernetes takes almost a minute to notice one, and calls into its
+//! pods hang until they time out.
 
 use std::time::Duration;
 
@@ -12,17 +12,17 @@ use crate::system::clock;
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec};
 use crate::system::timestamp::Timestamp;
 
-/// After this time, mqctl looks for the reason why a call into a pod has not ended.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(4);
+/// How long a call into a pod may take before mqctl investigates.
+pub(crate) const GRACE_PERIOD: Duration = Duration::from_secs(4);
 
-/// A kubelet starts a program that does nothing within this time, unless its node is overloaded.
+/// A kubelet can run a no-op command within this time unless its node is overloaded.
 const LIMIT: Duration = Duration::from_secs(7);
 
-/// Seconds after which a kubelet renews the Lease of its node.
+/// How often a kubelet renews its node's Lease, in seconds.
 const HEARTBEAT: i64 = 10;
 
-/// Returns the positions of the pods that are not worth waiting for. `so_far` has the reply to a
-/// call into each pod, which counts as timed out while the call runs.
+/// Returns the indexes of the pods that aren't worth waiting for. `so_far` holds one reply per pod,
+/// with calls still in flight marked as timed out.
 pub(crate) fn find(
     tools: &CommandRunner,
     target: &Target,
@@ -45,8 +45,8 @@ pub(crate) fn find(
     awaited.into_iter().zip(replies).filter(is_lost).map(|(index, _)| index).collect()
 }
 
-/// Whether the pod's node renews its Lease on time, and so is only slow. Returns `false` if the
-/// user may not read that Lease.
+/// Whether the pod's node is renewing its Lease on time, and so is merely slow. Returns `false` if
+/// the user isn't allowed to read the Lease.
 ///
 /// Source: Kubernetes documentation, Leases, "Node heartbeats".
 fn has_heartbeat(tools: &CommandRunner, target: &Target, pod: &str) -> bool {
@@ -62,8 +62,8 @@ fn has_heartbeat(tools: &CommandRunner, target: &Target, pod: &str) -> bool {
     renewed.is_some_and(|renewed| renewed.plus(HEARTBEAT) >= now)
 }
 
-/// Sets the state of the pods whose nodes did not answer. If no node has answered, the API server
-/// may be unable to reach any of them, so nothing is known.
+/// Marks the pods whose nodes didn't respond. If no node responded, the API server may be unable to
+/// reach any of them, so we can't conclude anything.
 pub(crate) fn mark(pods: &mut [BrokerPod], names: &[String], replies: &[CommandOutput]) {
     let calls = || names.iter().zip(replies);
     let answering_nodes: Vec<String> = pods
@@ -84,9 +84,9 @@ pub(crate) fn mark(pods: &mut [BrokerPod], names: &[String], replies: &[CommandO
     }
 }
 
-/// A call that only ran into its time limit proves nothing: a broker may hang on a sound node.
+/// A timeout alone proves nothing, because a broker can hang on a healthy node.
 fn is_silent(reply: &CommandOutput) -> bool {
-    reply.is_given_up() || is_unreachable(reply)
+    reply.is_abandoned() || is_unreachable(reply)
 }
 
 fn is_unreachable(reply: &CommandOutput) -> bool {

@@ -1,4 +1,4 @@
-//! Whether a broker can stop right now, for example because its node is drained.
+//! Whether it's safe to stop a broker right now, for example to drain its node.
 
 use std::fmt;
 
@@ -14,8 +14,8 @@ pub(crate) enum StopSafety {
     Safe(Queues),
     OnlyBroker,
     ClusterNeedsIt,
-    /// This other pod is being deleted, although its broker still runs.
-    AnotherStops(String),
+    /// This other pod is being deleted, although its broker is still running.
+    AnotherIsStopping(String),
     /// These quorum queues and streams would lose their majority. `may_recover` is false if one of
     /// them was declared with too few members to ever do without the broker.
     QueuesNeedIt {
@@ -24,7 +24,7 @@ pub(crate) enum StopSafety {
     },
 }
 
-/// Some queues, of which only the first few have names.
+/// A queue count, with the names of only the first few.
 #[derive(Default)]
 pub(crate) struct Queues {
     count: usize,
@@ -70,7 +70,8 @@ impl StopSafety {
             .filter(|queue| !queue.has_majority_without(pod))
             .partition(|queue| queue.members.len() < 3);
 
-        // The small ones are among the dependents already. Unlike the rest, they lack a member.
+        // The small ones are already among the dependents. Unlike the rest, they're missing a
+        // member.
         let may_recover = small.len() >= queues.count;
         queues.count += short.len();
         queues.names.extend(short.into_iter().map(Queue::id));
@@ -87,7 +88,7 @@ impl StopSafety {
             Self::NotRunning | Self::Safe(_) => Some(true),
             Self::OnlyBroker
             | Self::ClusterNeedsIt
-            | Self::AnotherStops(_)
+            | Self::AnotherIsStopping(_)
             | Self::QueuesNeedIt { .. } => Some(false),
         }
     }
@@ -102,7 +103,7 @@ impl StopSafety {
             }
             Self::Safe(queues) => format!("the classic queues {queues} will be unavailable"),
             Self::OnlyBroker => "it's the only broker".to_owned(),
-            Self::AnotherStops(other) => format!("{other} is already stopping"),
+            Self::AnotherIsStopping(other) => format!("{other} is already stopping"),
             Self::ClusterNeedsIt => "the cluster would lose its majority".to_owned(),
             Self::QueuesNeedIt { queues: queues @ Queues { count: 1, .. }, .. } => {
                 format!("{queues} would lose its majority")

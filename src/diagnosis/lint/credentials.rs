@@ -1,11 +1,11 @@
-//! Finds the Secrets from which the broker takes the Erlang cookie and the password.
+//! Finds the Secrets that supply the broker's Erlang cookie and password.
 
 use super::manifests::LintedWorkload;
 use crate::kube::objects::container::Container;
 use crate::kube::objects::secret_use::SecretUse;
 use crate::system::secret::{self, SecretKind};
 
-/// A Secret from which the broker takes one of its credentials, and which one.
+/// A Secret, and the credential that the broker reads from it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct SecretReference<'a> {
     pub(super) secret: &'a str,
@@ -13,9 +13,9 @@ pub(super) struct SecretReference<'a> {
 }
 
 impl<'a> LintedWorkload<'a> {
-    /// The Secrets that the broker's container and the init containers use: by a variable, by a
-    /// file that a variable names, or as a whole. Sidecars are left out, because their passwords
-    /// may be for something else.
+    /// The Secrets that the broker and init containers use, whether through an environment
+    /// variable, a file that a variable points to, or in their entirety. Sidecars are skipped,
+    /// because their passwords may be for something else.
     pub(super) fn secret_references(&self) -> Vec<SecretReference<'a>> {
         let init_containers = self
             .pod
@@ -42,9 +42,9 @@ impl<'a> LintedWorkload<'a> {
         let paths = container.env.iter().filter_map(|variable| variable.value()?.rsplit_once('/'));
 
         let mut references = Vec::new();
-        for (folder, file) in paths {
+        for (dir, file) in paths {
             let Some(kind) = kind_of(file) else { continue };
-            for mount in container.volume_mounts.iter().filter(|mount| mount.path() == folder) {
+            for mount in container.volume_mounts.iter().filter(|mount| mount.path() == dir) {
                 for used in self.pod.secret_files(mount) {
                     references.push(SecretReference { secret: used.secret, kind });
                 }
@@ -53,8 +53,8 @@ impl<'a> LintedWorkload<'a> {
         references
     }
 
-    /// The credentials in one key or in a whole Secret. The keys of a Secret that the chart does
-    /// not render are unknown. Only mqctl's own Secret certainly has both credentials.
+    /// The credentials in one key or in a whole Secret. If the chart doesn't render the Secret, its
+    /// keys are unknown; only mqctl's own Secret is known to contain both credentials.
     fn credentials_in(&self, used: SecretUse<'a>) -> Vec<SecretReference<'a>> {
         let kinds = match used.key {
             Some(key) => Vec::from_iter(kind_of(key)),

@@ -1,5 +1,4 @@
-//! The lines for the profile that fix the lint warnings. The table of each chart family has its
-//! values.
+//! The profile lines that fix lint warnings. The values come from each chart family's table.
 
 use serde_json::Value;
 
@@ -7,7 +6,7 @@ use crate::chart::families::hints::{HintValues, LintFixes};
 use crate::system::yaml;
 use crate::text::Text;
 
-/// Something for which each chart has values of its own. [`LintFixes`] describes each of them.
+/// A setting that each chart spells differently. See [`LintFixes`] for descriptions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(test, derive(strum::VariantArray))]
 pub(crate) enum ChartSetting {
@@ -33,12 +32,12 @@ pub(crate) enum ChartSetting {
 }
 
 impl ChartSetting {
-    /// The line for the profile, or else an instruction that names the field of Kubernetes.
+    /// The profile line if there is one, or an instruction in terms of the Kubernetes field.
     pub(super) fn fix(self, family: &str, number: u64) -> Text {
         self.line(family, number).map_or_else(|| self.instruction(number).into(), Text::setting)
     }
 
-    /// The line for the profile, with `number` in the place of `#`.
+    /// The profile line, with `number` substituted for `#`.
     pub(crate) fn line(self, family: &str, number: u64) -> Option<String> {
         Some(format!("values: {{{}}}", self.value(family)?.replace('#', &number.to_string())))
     }
@@ -48,7 +47,7 @@ impl ChartSetting {
         Some(line["values"].take())
     }
 
-    /// Whether the setting is a part of the pod template.
+    /// Whether the setting is part of the pod template.
     pub(crate) fn is_in_pods(self) -> bool {
         !matches!(
             self,
@@ -86,7 +85,7 @@ impl ChartSetting {
         }
     }
 
-    /// Says what to do if no value of the chart is known.
+    /// What to do when the chart has no known value for the setting.
     pub(crate) fn instruction(self, number: u64) -> String {
         let instruction = match self {
             Self::Parallel => "set podManagementPolicy: Parallel in the StatefulSet",
@@ -100,14 +99,14 @@ impl ChartSetting {
             Self::GracePeriod => "use a chart that sets terminationGracePeriodSeconds to # or more",
             Self::DisruptionBudget => "create a PodDisruptionBudget with maxUnavailable: 1",
             Self::MemoryLimit => "set a memory limit of 1Gi",
-            Self::Certificate => "take the certificate from an existing Secret",
-            Self::InternalPorts => "remove the ports 4369 and 25672 from the Service for clients",
+            Self::Certificate => "use a certificate from an existing Secret",
+            Self::InternalPorts => "remove ports 4369 and 25672 from the client Service",
             Self::DiscoveryRole => "give the service account a Role that can list endpoints",
-            Self::NoForceBoot => "remove the force boot from the pod template",
-            Self::NoUlimit => "remove the `ulimit` for open files from the start of the container",
-            Self::PortForStartup => "make the startupProbe a TCP check of port #",
-            Self::PortForLiveness => "make the livenessProbe a TCP check of port #",
-            Self::PortForReadiness => "make the readinessProbe a TCP check of port #",
+            Self::NoForceBoot => "remove the force-boot setting from the pod template",
+            Self::NoUlimit => "remove the open files `ulimit` from the container's startup command",
+            Self::PortForStartup => "make the startupProbe a TCP check on port #",
+            Self::PortForLiveness => "make the livenessProbe a TCP check on port #",
+            Self::PortForReadiness => "make the readinessProbe a TCP check on port #",
         };
         instruction.replace('#', &number.to_string())
     }

@@ -12,26 +12,26 @@ use crate::kube::target::Target;
 use crate::rabbitmq::versions::Series;
 use crate::text::Text;
 
-/// The objects of a release, and the names that the lint rules need to find things in them.
+/// A release's objects, and the names that the lint rules need to navigate them.
 #[derive(Clone, Copy, Debug)]
 pub struct Manifests<'a> {
     pub objects: &'a [Value],
     /// The StatefulSet's name.
     pub name: &'a str,
-    /// The name of the broker's container.
+    /// The broker container's name.
     pub container: &'a str,
-    /// The folder in the broker's container that contains the broker's data folder.
+    /// The parent of the broker's data directory, inside the container.
     pub base: &'a str,
-    /// The family of the chart. It decides which value fixes a warning.
+    /// The chart family, which determines the value that fixes a warning.
     pub family: &'a str,
-    /// mqctl's own Secret. With `None` the credentials are not checked.
+    /// mqctl's own Secret. If `None`, credentials aren't checked.
     pub secret: Option<&'a str>,
 }
 
 /// Turns a setting and its number into a fix.
 pub(crate) type RenderFix<'a> = &'a dyn Fn(ChartSetting, u64) -> Text;
 
-/// The input of a lint rule: the objects, with their StatefulSet parsed.
+/// The input to a lint rule: the objects, with their StatefulSet parsed.
 pub(super) struct LintedWorkload<'a> {
     pub(super) manifests: Manifests<'a>,
     pub(super) target: &'a Target,
@@ -55,7 +55,7 @@ impl<'a> LintedWorkload<'a> {
         self.object("StatefulSet", self.manifests.name)
     }
 
-    /// The default of Kubernetes is 1.
+    /// Kubernetes defaults to 1.
     pub(super) fn replicas(&self) -> u64 {
         self.spec.replicas.unwrap_or(1).into()
     }
@@ -79,13 +79,13 @@ impl<'a> LintedWorkload<'a> {
         })
     }
 
-    /// The label selector of the pods, as kubectl takes it.
+    /// The pods' label selector, in kubectl syntax.
     pub(super) fn selector(&self) -> String {
         let labels = self.spec.selector.match_labels.iter();
         labels.map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",")
     }
 
-    /// The first Service that opens one of these ports to clients outside the cluster.
+    /// The first Service that exposes one of these ports outside the cluster.
     pub(super) fn external_service(&self, ports: &[u64]) -> Option<&'a Value> {
         self.objects("Service").find(|service| {
             let spec = &service["spec"];
@@ -97,7 +97,7 @@ impl<'a> LintedWorkload<'a> {
         })
     }
 
-    /// The text of each `.conf` file of the broker that is among the objects.
+    /// The contents of every `.conf` file in the ConfigMaps and Secrets.
     pub(super) fn configuration(&self) -> Vec<String> {
         let mut texts = Vec::new();
         for object in self.objects("ConfigMap").chain(self.objects("Secret")) {
@@ -114,7 +114,7 @@ impl<'a> LintedWorkload<'a> {
         texts
     }
 
-    /// The RabbitMQ series, if the image's tag contains it.
+    /// The RabbitMQ series, if the image tag reveals it.
     pub(super) fn series(&self) -> Option<Series> {
         let image = self.broker.image.as_ref()?.split('@').next()?;
         let (_, tag) = image.rsplit_once(':')?;

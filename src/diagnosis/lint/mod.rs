@@ -1,6 +1,6 @@
-//! Lint rules predict problems of a release with its present chart and values: at the next full
-//! shutdown, at the restart of a pod, or at a deletion. They are pure and check plain objects,
-//! either rendered by Helm or read from Kubernetes.
+//! Lint rules predict the problems that a release's current chart and values will cause at the next
+//! full shutdown, pod restart or deletion. They are pure functions over plain objects, either
+//! rendered by Helm or read from Kubernetes.
 
 use serde_json::Value;
 
@@ -18,7 +18,7 @@ pub(crate) use fixes::ChartSetting;
 pub use manifests::Manifests;
 pub(crate) use probe::needs_booted_broker;
 pub(crate) use rules::{
-    INTERNAL_PORTS, LEAST_MEMORY, blank_member_risk, patient_probe, publishing, survived,
+    INTERNAL_PORTS, MIN_MEMORY, blank_member_risk, publishing, survived, tolerant_probe,
 };
 
 mod credentials;
@@ -27,13 +27,13 @@ mod manifests;
 mod probe;
 mod rules;
 
-/// Runs all rules. They find nothing if the objects do not contain the pod template. The commands
-/// in the fixes are for `target`.
+/// Runs all rules. Finds nothing if the objects don't include a pod template. Commands in the fixes
+/// address `target`.
 pub fn forecast(manifests: &Manifests<'_>, target: &Target) -> Vec<Finding> {
     forecast_with(manifests, target, &|setting, number| setting.fix(manifests.family, number))
 }
 
-/// Like [`forecast`], with other fixes than lines for a profile.
+/// Like [`forecast`], but builds fixes with `render` instead of as profile lines.
 pub(crate) fn forecast_with(
     manifests: &Manifests<'_>,
     target: &Target,
@@ -42,10 +42,12 @@ pub(crate) fn forecast_with(
     let spec = match StatefulSet::find(manifests.objects, manifests.name) {
         Ok(set) => set.unwrap_or_default().spec,
         Err(error) => {
-            let finding =
-                Finding::forecast(ErrorCode::Admission, format!("the risks are unknown: {error}"))
-                    .subjects([format!("StatefulSet/{}", manifests.name)])
-                    .fix("correct the type of the value under `values`");
+            let finding = Finding::forecast(
+                ErrorCode::Admission,
+                format!("could not check for risks: {error}"),
+            )
+            .subjects([format!("StatefulSet/{}", manifests.name)])
+            .fix("correct the value's type under `values`");
             return vec![finding];
         }
     };
@@ -80,7 +82,7 @@ pub(crate) fn of_profile(release: &Release, objects: &[Value]) -> Vec<Finding> {
     warnings
 }
 
-/// Returns the fix if it is just a line `values: {…}` for the profile.
+/// Returns the fix if it's just a `values: {…}` line for the profile.
 fn values_line(fix: &Text) -> Option<&str> {
     match fix.spans() {
         [Span::Setting(line)] if line.starts_with("values:") => Some(line),
@@ -89,7 +91,7 @@ fn values_line(fix: &Text) -> Option<&str> {
 }
 
 /// Adapts the warnings to the existing cluster.
-pub(crate) fn beside(
+pub(crate) fn for_live_cluster(
     mut forecast: Vec<Finding>,
     state: &ClusterState,
     release: &Release,
@@ -112,15 +114,15 @@ pub(crate) fn beside(
     forecast
 }
 
-/// Says how to make an existing StatefulSet create its pods in parallel. `line` is the line for the
-/// profile. It is left out if the profile asks for that already.
+/// Explains how to switch an existing StatefulSet to parallel pod management. The profile line is
+/// omitted if the profile already has that setting.
 fn recreate_fix(name: &str, line: &Text, is_in_profile: bool) -> Text {
     let upgrade = mqctl!["upgrade", name, "--recreate-statefulset"];
     if is_in_profile { upgrade.into() } else { text![line, "     in the profile, then: ", upgrade] }
 }
 
-/// The profile's warnings, without the one about an even number of brokers if a lint warning says
-/// the same.
+/// The profile's warnings, minus the one about an even number of brokers if a lint warning covers
+/// it.
 pub(crate) fn remaining_warnings<'a>(
     warnings: &'a [Warning],
     forecast: &[Finding],
@@ -129,7 +131,7 @@ pub(crate) fn remaining_warnings<'a>(
     warnings.iter().filter(move |warning| !(is_even && warning.path == "replicas"))
 }
 
-/// Formats a warning for the log of a pipeline.
+/// Formats a warning for a CI log.
 pub(crate) fn in_one_line(warning: &Finding) -> String {
     format!("forecast: {}: {}; fix: {}", warning.code, warning.title, warning.fix)
 }
@@ -141,7 +143,7 @@ pub(crate) fn page(forecast: &[Finding]) -> Page {
         return page;
     };
 
-    page.line("forecast: expected problems, and how to prevent them");
+    page.line("forecast: potential problems and how to prevent them");
     for warning in forecast {
         page.fact(format!("  {:<width$}  ", warning.code.as_str()), &warning.title);
         page.fact(text![" ".repeat(width + 4), Style::Label.text("fix:"), " "], &warning.fix);

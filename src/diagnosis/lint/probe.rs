@@ -1,19 +1,20 @@
-//! What a probe of the kubelet checks in a broker.
+//! Works out what a kubelet probe checks.
 
 use crate::kube::objects::container::{Container, Probe};
 
-/// Parts of probe commands that succeed only when the broker has booted: from the CLI, from the
-/// management API and from scripts around them.
+/// Fragments of probe commands that only succeed once the broker has booted, whether they use the
+/// CLI, the management API or a wrapper script.
+///
 /// Source: `rabbitmq-diagnostics`, "Health Checks"; seen with RabbitMQ 3.10 to 4.3 on waiting
 /// brokers.
 const BOOTED_CHECKS: [&str; 8] =
     ["check_", "health", "status", "/api/", "15672", "await_startup", "is_running", "list_"];
 
-/// Ports that are open as soon as the Erlang VM runs. All others open at the end of the boot.
+/// Ports that open as soon as the Erlang VM starts. All others open once the broker has booted.
 const VM_PORTS: [&str; 4] = ["4369", "25672", "epmd", "dist"];
 
-/// Whether the probe fails while the broker waits for its peers. An unknown probe counts as one
-/// that does not.
+/// Whether the probe fails while the broker is waiting for its peers. Unknown probes are assumed to
+/// pass.
 pub(crate) fn needs_booted_broker(container: &Container, probe: &Probe) -> bool {
     match probe.port() {
         Some(port) => !VM_PORTS.contains(&container.resolve_port(port)),
@@ -77,7 +78,7 @@ mod tests {
             Some(270)
         );
         assert_eq!(limit(json!({"initialDelaySeconds": 10, "failureThreshold": 30})), Some(300));
-        assert_eq!(limit(json!({})), Some(20), "the defaults of Kubernetes");
+        assert_eq!(limit(json!({})), Some(20), "Kubernetes defaults");
         assert_eq!(limit(Value::Null), None);
     }
 }

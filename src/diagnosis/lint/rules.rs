@@ -21,7 +21,7 @@ use crate::ui::output;
 
 type Rule = fn(&LintedWorkload<'_>) -> Option<Finding>;
 
-/// All rules: first those about lost messages, then those about brokers that clients cannot reach.
+/// All rules. Message loss comes first, then availability.
 pub(super) const RULES: [Rule; 17] = [
     other_secret,
     ephemeral,
@@ -33,8 +33,8 @@ pub(super) const RULES: [Rule; 17] = [
     no_peer_discovery,
     deadlock,
     unpublished_addresses,
-    killed_while_it_waits,
-    killed_while_it_stops,
+    killed_while_waiting,
+    killed_while_stopping,
     never_restarted,
     even_replicas,
     disruption_budget,
@@ -42,19 +42,20 @@ pub(super) const RULES: [Rule; 17] = [
     generated_certificate,
 ];
 
-/// Seconds that a broker waits before it gives up: with Mnesia ten times 30 for its peers, with
-/// Khepri for a leader. Source: seen with RabbitMQ 3.10 to 4.3 (from 300 to 304 s).
+/// How many seconds a broker waits for its peers (Mnesia, 10 tries of 30 s) or for a leader
+/// (Khepri) before giving up. Source: seen with RabbitMQ 3.10 to 4.3 (300 to 304 s).
 const PEER_WAIT: u64 = 300;
-/// Additional seconds, because a container needs some time until its broker begins to wait.
+/// Extra seconds for the container to start before its broker begins waiting.
 const START_TIME: u64 = 60;
-/// The shortest safe grace period, in seconds. With less, a busy broker cannot write all its data
+/// The shortest safe grace period, in seconds. Any less, and a busy broker can't flush all its data
 /// to disk.
-const SHORTEST_GRACE: u64 = 60;
-/// The lowest memory limit that RabbitMQ 4 does not soon exceed, in bytes.
-pub(crate) const LEAST_MEMORY: u64 = 512 << 20;
+const MIN_GRACE: u64 = 60;
+/// The lowest workable memory limit, in bytes. RabbitMQ 4 quickly outgrows anything smaller.
+pub(crate) const MIN_MEMORY: u64 = 512 << 20;
 
-/// The ports of epmd and of the Erlang distribution. Anyone with the Erlang cookie can do
-/// everything there that the broker can.
+/// The epmd and Erlang distribution ports. They give anyone with the Erlang cookie full control of
+/// the broker.
+///
 /// Source: RabbitMQ documentation, Networking, "Ports Used by RabbitMQ", and Clustering Guide, "the
 /// Erlang Cookie".
 pub(crate) const INTERNAL_PORTS: [u64; 2] = [4369, 25672];
@@ -62,8 +63,8 @@ pub(crate) const INTERNAL_PORTS: [u64; 2] = [4369, 25672];
 /// Names of private keys in the Secrets of all known charts.
 const PRIVATE_KEYS: [&str; 5] = ["ca.key", "tls.key", "server.key", "server_key.pem", "key.pem"];
 
-/// Warns if the pods take their credentials from another Secret than mqctl's. The chart has then
-/// ignored the value that names mqctl's Secret, and generated secrets of its own.
+/// Warns if the pods read their credentials from a Secret other than mqctl's. That means the chart
+/// ignored the value pointing to mqctl's Secret and generated its own credentials.
 fn other_secret(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let own = workload.manifests.secret?;
     let (own_references, others): (Vec<_>, Vec<_>) =
@@ -71,23 +72,24 @@ fn other_secret(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let foreign = |kind| others.iter().find(|reference| reference.kind == kind);
 
     let (other, what) = if let Some(cookie) = foreign(SecretKind::ErlangCookie) {
-        (cookie.secret, "cookie and password")
+        (cookie.secret, "the Erlang cookie and password")
     } else if own_references.iter().any(|reference| reference.kind == SecretKind::Password) {
-        // A password may be for another service, such as a directory. It counts as the broker's
-        // only if the broker has no other.
+        // The other password may be for a different service, such as LDAP. It only counts if the
+        // broker doesn't read mqctl's.
         return None;
     } else {
         (foreign(SecretKind::Password)?.secret, "the password")
     };
 
     let message = format!(
-        "the pods read {what} from Secret {other}, so the credentials of the profile will not work"
+        "the pods read {what} from Secret {other}, so the profile's credentials won't work"
     );
-    let fix = format!("the value of this chart that names the Secret {own}");
+    let fix = format!("set the chart's value for an existing Secret to `{own}`");
     Some(warning(ErrorCode::CredMismatch, workload.stateful_set(), message, fix))
 }
 
-/// Warns if the broker's data is on no volume that outlives the pod.
+/// Warns if the broker's data isn't on a volume that outlives the pod.
+///
 /// Source: Kubernetes documentation, Volumes, "emptyDir".
 fn ephemeral(workload: &LintedWorkload<'_>) -> Option<Finding> {
     if keeps_its_data(workload) {
@@ -95,31 +97,33 @@ fn ephemeral(workload: &LintedWorkload<'_>) -> Option<Finding> {
     }
 
     let message = format!(
-        "{} is not on a volume: \
-         a broker loses its messages, queues and users when its pod restarts",
+        "{} is not on a persistent volume, so a broker loses its messages, queues and users \
+         when its pod restarts",
         workload.manifests.base
     );
     let fix = workload.fix(ChartSetting::Volume);
     Some(warning(ErrorCode::Ephemeral, workload.stateful_set(), message, fix))
 }
 
-/// Warns if each new pod gives its broker another node name, and so another data folder.
+/// Warns if each new pod gives its broker a different node name, and therefore a different data
+/// directory.
+///
 /// Source: RabbitMQ documentation, Clustering Guide, "Node Names".
 fn changing_node_name(workload: &LintedWorkload<'_>) -> Option<Finding> {
     if !workload.broker.has_pod_address_in("RABBITMQ_NODENAME") {
         return None;
     }
 
-    let message = "RABBITMQ_NODENAME contains the address of the pod: \
-                   in a new pod, the broker starts without its messages, queues and users";
+    let message = "RABBITMQ_NODENAME contains the pod's IP address, so a new pod will start without \
+         the broker's messages, queues and users";
     let fix = mqctl!["migrate", workload.target.release, "--chart", "builtin"]
         .comment("moves the messages to brokers with stable names");
     Some(warning(ErrorCode::NodeName, workload.stateful_set(), message, fix))
 }
 
-/// Whether the broker's data survives a restart of its pod. The volume at the data folder,
-/// or at the nearest folder above it, decides. If no such volume exists, the chart has an older
-/// layout, and any persistent volume counts.
+/// Whether the broker's data survives a pod restart. That depends on the volume mounted at the data
+/// directory or its nearest ancestor. If there is none, the chart uses an older layout, and any
+/// persistent volume counts.
 fn keeps_its_data(workload: &LintedWorkload<'_>) -> bool {
     let mounts = &workload.broker.volume_mounts;
     let nearest = mounts
@@ -185,11 +189,11 @@ pub(crate) fn blank_member_risk(pod: &PodSpec, version: &str) -> Option<(&'stati
         return None;
     }
 
-    let message = "if a broker comes back with a blank volume, this version of RabbitMQ can \
-                   delete the messages in the classic queues of the other brokers";
+    let message = "if a broker comes back with a blank volume, this RabbitMQ version can delete \
+         messages from classic queues on the other brokers";
     let fix = text![
-        "upgrade to RabbitMQ 4.2.7, 4.3.1 or later; until then, never delete a broker's claim by \
-         hand: see ",
+        "upgrade to RabbitMQ 4.2.7, 4.3.1 or later, and until then never delete a broker's \
+         PVC by hand; see ",
         mqctl!["explain", "BLANK-VOLUME"].offline()
     ];
     Some((message, fix))
@@ -199,14 +203,15 @@ fn exposed_internal_ports(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let service = workload.external_service(&INTERNAL_PORTS)?;
     let kind = service["spec"]["type"].as_str().unwrap_or_default();
 
-    let message = "ports 4369 and 25672 are reachable from outside the cluster: \
-                   anyone with the Erlang cookie can control the broker";
+    let message = "ports 4369 and 25672 are reachable from outside the cluster, so anyone with the \
+         Erlang cookie can control the broker";
     let fix = Text::setting(format!("expose: {{type: {kind}, ports: [amqp]}}"))
-        .comment("and no `service.type` under `values`");
+        .comment("and remove `service.type` from `values`");
     Some(warning(ErrorCode::DistOpen, service, message, fix))
 }
 
-/// Warns of missing peer discovery: each broker would form a cluster of its own.
+/// Warns if peer discovery is off, in which case each broker forms its own cluster.
+///
 /// Source: RabbitMQ documentation, Cluster Formation and Peer Discovery.
 fn no_peer_discovery(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let files = workload.configuration();
@@ -216,16 +221,17 @@ fn no_peer_discovery(workload: &LintedWorkload<'_>) -> Option<Finding> {
     }
 
     let message = format!(
-        "no peer discovery: the {} brokers form separate clusters, \
-         and a client finds the queues of only one",
+        "without peer discovery, the {} brokers form separate clusters, and each client sees \
+         only one broker's queues",
         workload.replicas()
     );
     let fix = workload.fix(ChartSetting::PeerDiscovery);
     Some(warning(ErrorCode::Split, workload.stateful_set(), message, fix))
 }
 
-/// Warns of a deadlock: the first pod never becomes ready, because its broker waits for pods that
-/// Kubernetes creates only after that.
+/// Warns about a deadlock: the first pod never becomes ready, because its broker is waiting for
+/// pods that Kubernetes won't create until it is.
+///
 /// Source: RabbitMQ documentation, Clustering Guide, "Node Restarts, Kubernetes Pod Management and
 /// Health Checks".
 fn deadlock(workload: &LintedWorkload<'_>) -> Option<Finding> {
@@ -237,16 +243,16 @@ fn deadlock(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let code = if has_khepri { ErrorCode::KhepriLeader } else { ErrorCode::BootMnesia };
     let first = format!("{}-0", workload.manifests.name);
     let message = format!(
-        "the brokers cannot start after a full shutdown: {first} waits for the others, \
-         and Kubernetes creates them only when {first} is ready; \
-         `{}` starts them without losing messages",
+        "the brokers won't start after a full shutdown: {first} will wait for the others, \
+         which Kubernetes only creates once {first} is ready (`{}` starts them without losing \
+         messages)",
         mqctl!["recover"]
     );
     Some(warning(code, workload.stateful_set(), message, workload.fix(ChartSetting::Parallel)))
 }
 
-/// The kubectl arguments that make a Service publish pods that are not ready. No chart of
-/// the known families has a value for this, and none reverts the change.
+/// The kubectl arguments that make a Service publish unready pods. None of the known charts has a
+/// value for this, and none reverts it.
 pub(crate) fn publishing(service: &str) -> [&str; 5] {
     ["patch", "service", service, "--patch", r#"{"spec":{"publishNotReadyAddresses":true}}"#]
 }
@@ -262,16 +268,17 @@ fn unpublished_addresses(workload: &LintedWorkload<'_>) -> Option<Finding> {
         return None;
     }
 
-    let message = "the brokers cannot start after a full shutdown: they wait for each other, \
-                   but have no DNS names until they are ready";
+    let message = "the brokers won't start after a full shutdown: they will wait for each other, but \
+         have no DNS names until they are ready";
     let name = service["metadata"]["name"].as_str().unwrap_or_default();
     Some(warning(ErrorCode::Dns, service, message, workload.target.kubectl(&publishing(name))))
 }
 
-/// Warns if a probe kills brokers that wait for their peers. The startup probe is checked first,
-/// because the liveness probe begins only when it has passed.
+/// Warns if a probe kills brokers that are waiting for their peers. The startup probe is checked
+/// first, because the liveness probe doesn't run until it passes.
+///
 /// Source: Kubernetes documentation, Configure Liveness, Readiness and Startup Probes.
-fn killed_while_it_waits(workload: &LintedWorkload<'_>) -> Option<Finding> {
+fn killed_while_waiting(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let broker = workload.broker;
     let (kind, probe) = match (&broker.startup_probe, &broker.liveness_probe) {
         (Some(probe), _) if needs_booted_broker(broker, probe) => (ProbeKind::Startup, probe),
@@ -284,20 +291,20 @@ fn killed_while_it_waits(workload: &LintedWorkload<'_>) -> Option<Finding> {
     }
 
     let message = format!(
-        "the {kind} kills a broker {limit} s after its start, \
-         but a broker may wait {PEER_WAIT} s for its peers"
+        "the {kind} kills a starting broker after {limit} s, but the broker may wait up to \
+         {PEER_WAIT} s for its peers"
     );
-    let (setting, number) = patient_probe(kind, Some(probe));
+    let (setting, number) = tolerant_probe(kind, Some(probe));
     let fix = (workload.render)(setting, number);
     Some(warning(ErrorCode::ProbeKill, workload.stateful_set(), message, fix))
 }
 
 /// The setting that makes a probe wait long enough. A liveness probe gets a longer initial delay:
 /// more allowed failures would also delay the detection of later problems.
-pub(crate) fn patient_probe(kind: ProbeKind, probe: Option<&Probe>) -> (ChartSetting, u64) {
+pub(crate) fn tolerant_probe(kind: ProbeKind, probe: Option<&Probe>) -> (ChartSetting, u64) {
     match probe.filter(|_| kind == ProbeKind::Startup) {
         Some(probe) => {
-            // After a kill, the probe needs more time than it had.
+            // If the probe has already killed a broker, it must allow more time than before.
             let needed = (PEER_WAIT + START_TIME).max(2 * probe.seconds_until_failure());
             let seconds = needed.saturating_sub(probe.initial_delay_seconds.into());
             (ChartSetting::StartupFailures, seconds.div_ceil(probe.period_seconds()) + 1)
@@ -308,43 +315,46 @@ pub(crate) fn patient_probe(kind: ProbeKind, probe: Option<&Probe>) -> (ChartSet
 
 /// Warns if the grace period is too short for a busy broker.
 /// Source: Kubernetes documentation, Pod Lifecycle, "Pod termination".
-fn killed_while_it_stops(workload: &LintedWorkload<'_>) -> Option<Finding> {
+fn killed_while_stopping(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let grace = workload.pod.termination_grace_period_seconds.unwrap_or(30);
-    if grace >= SHORTEST_GRACE {
+    if grace >= MIN_GRACE {
         return None;
     }
 
     let message = format!(
-        "a broker that needs more than {grace} s to stop is killed, \
-         and loses messages that were not confirmed"
+        "a broker that takes more than {grace} s to stop is killed and loses unconfirmed messages"
     );
-    let fix = (workload.render)(ChartSetting::GracePeriod, 2 * SHORTEST_GRACE);
+    let fix = (workload.render)(ChartSetting::GracePeriod, 2 * MIN_GRACE);
     Some(warning(ErrorCode::Grace, workload.stateful_set(), message, fix))
 }
 
-/// Warns of the update strategy `OnDelete`: no pod restarts after a change.
+/// Warns about the `OnDelete` update strategy, under which changes don't restart any pods.
+///
 /// Source: Kubernetes documentation, StatefulSet, "Update strategies".
 fn never_restarted(workload: &LintedWorkload<'_>) -> Option<Finding> {
     if workload.spec.update_strategy.kind != "OnDelete" {
         return None;
     }
 
-    let message =
-        "the update strategy is OnDelete: pods keep their old configuration until you delete them";
+    let message = "the update strategy is OnDelete, so pods keep their old configuration until you \
+         delete them";
     let fix = workload.fix(ChartSetting::RollingUpdate);
     Some(warning(ErrorCode::ConfNotRolled, workload.stateful_set(), message, fix))
 }
 
-/// Says how many failures an even number of brokers survives. One broker less survives as many.
+/// Describes how many failures an even number of brokers tolerates, which is no more than with one
+/// broker fewer.
 pub(crate) fn survived(brokers: u64) -> String {
     match brokers.saturating_sub(1) / 2 {
-        0 => format!("{brokers} brokers survive no failure"),
-        1 => format!("{brokers} brokers survive 1 failure, as {} do", brokers - 1),
-        failures => format!("{brokers} brokers survive {failures} failures, as {} do", brokers - 1),
+        0 => format!("{brokers} brokers can't tolerate any failure"),
+        1 => format!("{brokers} brokers tolerate only 1 failure, the same as {}", brokers - 1),
+        failures => format!(
+            "{brokers} brokers tolerate only {failures} failures, the same as {}",
+            brokers - 1
+        ),
     }
 }
 
-/// Warns of an even number of brokers.
 /// Source: RabbitMQ documentation, Clustering Guide, "Node Count and Quorum".
 fn even_replicas(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let brokers = workload.replicas();
@@ -353,14 +363,15 @@ fn even_replicas(workload: &LintedWorkload<'_>) -> Option<Finding> {
     }
 
     let message = format!(
-        "{}: quorum queues accept no messages if half of the brokers are down",
+        "{}: quorum queues stop accepting messages when half the brokers are down",
         survived(brokers)
     );
     let fix = Text::setting(format!("replicas: {}", brokers + 1));
     Some(warning(ErrorCode::TwoNodes, workload.stateful_set(), message, fix))
 }
 
-/// Warns if there is no PodDisruptionBudget, or if it blocks every drain of a node.
+/// Warns if there is no PodDisruptionBudget, or if it blocks every node drain.
+///
 /// Source: Kubernetes documentation, Disruptions, "Pod disruption budgets".
 fn disruption_budget(workload: &LintedWorkload<'_>) -> Option<Finding> {
     if !workload.is_cluster() {
@@ -371,12 +382,12 @@ fn disruption_budget(workload: &LintedWorkload<'_>) -> Option<Finding> {
         if allows_eviction(budget, workload.replicas()) {
             return None;
         }
-        let message = "the PodDisruptionBudget allows no disruption, so draining a node never ends";
+        let message = "the PodDisruptionBudget allows no disruptions, so node drains will hang";
         let fix = workload.fix(ChartSetting::DisruptionBudget);
         return Some(warning(ErrorCode::PdbDrain, budget, message, fix));
     }
 
-    let message = "no PodDisruptionBudget: draining nodes may stop all brokers at once";
+    let message = "without a PodDisruptionBudget, draining nodes may stop all brokers at once";
     let fix = if ChartSetting::DisruptionBudget.value(workload.manifests.family).is_some() {
         workload.fix(ChartSetting::DisruptionBudget)
     } else {
@@ -393,7 +404,7 @@ fn allows_eviction(budget: &Value, replicas: u64) -> bool {
     min_available.is_none_or(|least| least < replicas) && max_unavailable != Some(0)
 }
 
-/// Reads a number of a PodDisruptionBudget: `1`, `"1"` or `"50%"`. Kubernetes rounds up.
+/// Parses a PodDisruptionBudget count: `1`, `"1"` or `"50%"`. Kubernetes rounds up.
 fn pod_count(value: &Value, replicas: u64) -> Option<u64> {
     let Some(text) = value.as_str() else { return value.as_u64() };
     match text.strip_suffix('%') {
@@ -402,18 +413,18 @@ fn pod_count(value: &Value, replicas: u64) -> Option<u64> {
     }
 }
 
-/// Warns of a memory limit that a broker soon exceeds.
-/// Source: RabbitMQ documentation, Memory Threshold and Alarms; seen with the 384Mi that a preset
-/// of a chart gives.
+/// Warns about a memory limit that a broker will quickly exceed.
+///
+/// Source: RabbitMQ documentation, Memory Threshold and Alarms; seen with a chart's 384Mi preset.
 fn low_memory_limit(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let limit = parse_bytes(workload.broker.resources.limit("memory")?)?;
-    if limit >= LEAST_MEMORY {
+    if limit >= MIN_MEMORY {
         return None;
     }
 
     let message = format!(
-        "a memory limit of {} is too low: brokers are killed under load, \
-         and lose messages that were not confirmed",
+        "a memory limit of {} is too low: brokers will be killed under load and lose \
+         unconfirmed messages",
         output::format_bytes(limit)
     );
     let fix = workload.fix(ChartSetting::MemoryLimit);
@@ -430,8 +441,8 @@ fn generated_certificate(workload: &LintedWorkload<'_>) -> Option<Finding> {
             .any(|key| secret["data"].get(key).is_some() || secret["stringData"].get(key).is_some())
     })?;
 
-    let message = "the chart generates its own certificates: they expire without being renewed, \
-                   and an upgrade may replace them and restart all brokers";
+    let message = "the chart generates its own certificates, which aren't renewed when they expire; an \
+         upgrade may also replace them and restart all brokers";
     Some(warning(ErrorCode::Generated, secret, message, workload.fix(ChartSetting::Certificate)))
 }
 
@@ -452,7 +463,7 @@ impl LintedWorkload<'_> {
         (self.render)(setting, 0)
     }
 
-    /// Whether a pod is not ready while its broker waits for peers.
+    /// Whether a pod stays unready while its broker is waiting for peers.
     fn is_ready_late(&self) -> bool {
         let probe = self.broker.readiness_probe.as_ref();
         probe.is_some_and(|probe| needs_booted_broker(self.broker, probe))

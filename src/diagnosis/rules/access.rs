@@ -1,4 +1,4 @@
-//! The rules for brokers that refuse a password of the profile.
+//! Rules for rejected and weak passwords.
 
 use super::cluster::is_empty_broker;
 use super::probes;
@@ -10,8 +10,8 @@ use crate::text::printable::one_line;
 use crate::text::{Command, mqctl, with_remark};
 
 /// Symptom: logins fail with `invalid credentials`, 401 or `ACCESS_REFUSED`.
-/// Cause: a broker reads the password only at its first boot, and stores it on its volume. The
-/// password in the profile or in the Secret was changed later.
+/// Cause: a broker reads the password only on first boot and stores it on its volume. The password
+/// in the profile or Secret changed after that.
 /// Source: RabbitMQ documentation, Access Control, "Default Virtual Host and User".
 pub(super) fn password(snapshot: &Snapshot) -> Option<Finding> {
     let pods = names(&snapshot.brokers_where(|broker| refuses_password(snapshot, broker)));
@@ -20,15 +20,15 @@ pub(super) fn password(snapshot: &Snapshot) -> Option<Finding> {
     }
 
     if snapshot.profile.unmanaged().is_some() {
-        return first_password(snapshot);
+        return default_user_password(snapshot);
     }
 
     let log_line = snapshot.running().find_map(|broker| {
         let user = &Name::WrongPassword.pattern().captures(&broker.untrusted_logs[0])?["user"];
-        Some(format!("log of {}: user {user} was refused", broker.name()))
+        Some(format!("{} log: user {user} was refused", broker.name()))
     });
-    let finding = Finding::error(ErrorCode::CredPvc, "the brokers refuse the profile's password")
-        .evidence(format!("refused by {}", pods.join(", ")))
+    let finding = Finding::error(ErrorCode::CredPvc, "the brokers reject the profile's password")
+        .evidence(format!("rejected by {}", pods.join(", ")))
         .evidence_lines(log_line)
         .subjects(pods)
         .fix(&snapshot.password_fix)
@@ -37,20 +37,21 @@ pub(super) fn password(snapshot: &Snapshot) -> Option<Finding> {
 }
 
 /// Symptom: an application gets `ACCESS_REFUSED` with the password in its Secret.
-/// Cause: the Secret has changed, or the brokers have an older password again after a restore.
+/// Cause: the Secret changed, or a restore brought back an older password.
 /// Source: RabbitMQ documentation, Access Control, "Troubleshooting Authentication".
 pub(super) fn application_passwords(snapshot: &Snapshot) -> Vec<Finding> {
     let finding = |(user, secret): (&String, &String)| {
         Finding::error(ErrorCode::LoginRefused, format!("`{}` cannot log in", one_line(user)))
-            .evidence(format!("the brokers refuse the password in Secret {}", one_line(secret)))
+            .evidence(format!("the brokers reject the password in Secret {}", one_line(secret)))
             .fix(mqctl!["upgrade", snapshot.profile.name])
-            .risk("clients that use another password for this user are locked out")
+            .risk("clients that use a different password for this user will be locked out")
     };
     snapshot.refused_users.iter().map(finding).collect()
 }
 
 /// Symptom: none, until someone tries the password.
-/// Cause: the first user has a password from a tutorial, and a Service leads in from outside.
+/// Cause: the default user has a password from a tutorial, and a Service exposes the brokers
+/// outside the cluster.
 /// Source: RabbitMQ documentation, Production Deployment Guidelines, "Users".
 pub(super) fn weak_password(snapshot: &Snapshot) -> Option<Finding> {
     let service = &snapshot.cluster.open_services.first()?;
@@ -61,16 +62,16 @@ pub(super) fn weak_password(snapshot: &Snapshot) -> Option<Finding> {
     let broker = snapshot.running().find(accepts).filter(|_| snapshot.has_weak_password)?;
 
     let fix = if snapshot.profile.discovered.is_some() {
-        with_remark(change_password(snapshot, broker), "asks for a new password")
+        with_remark(change_password(snapshot, broker), "prompts for a new password")
     } else {
         mqctl!["credentials", "rotate", snapshot.profile.name].into()
     };
     let title =
-        format!("anyone outside the cluster can guess the password of `{}`", one_line(user));
+        format!("anyone outside the cluster can guess the password for `{}`", one_line(user));
     let finding = Finding::warning(ErrorCode::WeakPassword, title)
         .evidence(format!("Service {} is a {}", service.metadata.name, service.service_type()))
         .fix(fix)
-        .risk("clients that use the current password are locked out");
+        .risk("clients that use the current password will be locked out");
     Some(finding)
 }
 
@@ -79,24 +80,26 @@ fn change_password(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Command {
     ctl.args(["change_password", "--", &snapshot.profile.credentials.username])
 }
 
-/// Clients of another installation may have users of their own, and the first one may be deleted.
-fn first_password(snapshot: &Snapshot) -> Option<Finding> {
+/// In a release that mqctl doesn't manage, clients may have their own users, and the default user
+/// may have been deleted.
+fn default_user_password(snapshot: &Snapshot) -> Option<Finding> {
     let user = &snapshot.profile.credentials.username;
     let broker = snapshot.running().find(|broker| {
         let users = broker.probe.answer.as_ref().and_then(|answer| answer.users.as_ref());
         users.is_some_and(|users| users.iter().any(|known| known.name == *user))
     })?;
 
-    let title = format!("`{}` has another password than the pods are given", one_line(user));
+    let title =
+        format!("the password for `{}` doesn't match the one given to the pods", one_line(user));
     let change = change_password(snapshot, broker);
     let fails_probe = probes::is_login_refused(broker);
     let finding = Finding::error(ErrorCode::CredPvc, title)
         .warning_if(!fails_probe)
-        .evidence("a broker reads that password only at its first boot")
-        .evidence_lines(fails_probe.then_some("the probes log in with it, and fail"))
-        .fix(with_remark(change, "asks for the password; or else correct the Secret"))
-        .risk("clients that use the present password are locked out");
-    // RabbitMQ's default password is one that people should change.
+        .evidence("a broker only reads that password on first boot")
+        .evidence_lines(fails_probe.then_some("the probes are failing because they log in with it"))
+        .fix(with_remark(change, "prompts for the password; alternatively, correct the Secret"))
+        .risk("clients that use the current password will be locked out");
+    // People are supposed to change the password for `guest`.
     (user != "guest").then_some(finding)
 }
 

@@ -1,4 +1,4 @@
-//! The rule for memory and disk alarms, and the change that ends each of them.
+//! The rule for memory and disk alarms, and the fixes that clear them.
 
 use std::collections::BTreeSet;
 
@@ -13,8 +13,8 @@ use crate::rabbitmq::{BrokerStatus, wal};
 use crate::text::{Text, text};
 use crate::ui::output::format_bytes;
 
-/// Symptom: publishers hang in the whole cluster.
-/// Cause: one broker has too little memory or free disk space left, or its limit is too strict.
+/// Symptom: publishers hang throughout the cluster.
+/// Cause: one broker is low on memory or disk space, or its limit is too strict.
 /// Source: RabbitMQ documentation, Memory and Disk Alarms.
 pub(super) fn raised(snapshot: &Snapshot) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -35,19 +35,19 @@ fn finding(snapshot: &Snapshot, resource: &str, pods: &BTreeSet<String>) -> Find
         Some(format!("{}: {}", broker.name(), measure(broker.probe.answer.as_ref()?, is_disk)?))
     });
 
-    let cure = if is_disk { cure_disk } else { cure_memory };
-    let fix = brokers.first().and_then(|broker| cure(snapshot, broker));
-    let fix = fix.unwrap_or_else(|| "let consumers drain queues".into());
+    let remedy = if is_disk { disk_remedy } else { memory_remedy };
+    let fix = brokers.first().and_then(|broker| remedy(snapshot, broker));
+    let fix = fix.unwrap_or_else(|| "let consumers drain the queues".into());
 
     let pods: Vec<&str> = pods.iter().map(String::as_str).collect();
     let title = format!("{resource} alarm on {}: publishers are blocked", pods.join(", "));
     let finding = if is_disk {
         Finding::error(ErrorCode::DiskAlarm, title).risk(
-            "none; but with a very low disk limit the disk may fill up, and the next boot fails",
+            "none; but with a very low disk limit, the disk may fill up and break the next boot",
         )
     } else {
         Finding::error(ErrorCode::Mem, title)
-            .risk("none; the alarm also ends if consumers drain the queues")
+            .risk("none; the alarm also clears if consumers drain the queues")
     };
     let mut finding = finding.subjects(pods).evidence_lines(measurements).fix(fix);
     if !is_disk {
@@ -59,8 +59,9 @@ fn finding(snapshot: &Snapshot, resource: &str, pods: &BTreeSet<String>) -> Find
     }
 }
 
-/// Symptom: a memory alarm stays on although the queues keep their messages on disk.
-/// Cause: the write-ahead log is in memory until it is full, and blocked publishers never fill it.
+/// Symptom: a memory alarm won't clear, even though the queues keep their messages on disk.
+/// Cause: the write-ahead log stays in memory until it's full, and blocked publishers never fill
+/// it.
 /// Source: RabbitMQ documentation, Quorum Queues, "Resource Use"; seen with 4.3.6.
 fn blame_write_ahead_log(
     mut finding: Finding,
@@ -75,7 +76,7 @@ fn blame_write_ahead_log(
         let Some((log, watermark)) = status.wal.zip(status.watermark) else { continue };
 
         finding = finding.evidence(format!(
-            "{}: the write-ahead log of the quorum queues keeps {} in memory until it reaches {}",
+            "{}: the quorum queue write-ahead log keeps {} in memory until it reaches {}",
             broker.name(),
             format_bytes(log.bytes),
             format_bytes(log.limit)
@@ -95,9 +96,13 @@ fn blame_write_ahead_log(
 
     let mut fix = Text::join(roll_overs, "; ");
     if let Some(change) = smaller_log {
-        fix = text![fix, "; then, so that it doesn't return: ", fix::apply(snapshot, &[change])];
+        fix = text![
+            fix,
+            "; then, to keep it from happening again: ",
+            fix::apply(snapshot, &[change])
+        ];
     }
-    finding.fix(fix).risk("none; writing the log to disk ends the alarm without a restart")
+    finding.fix(fix).risk("none; flushing the log to disk clears the alarm without a restart")
 }
 
 /// Returns whether the log is a large part of the broker's memory, and the broker would be below
@@ -110,7 +115,7 @@ fn is_filled_by_log(status: &BrokerStatus) -> bool {
     log.bytes >= used / 5 && used.saturating_sub(log.bytes.saturating_mul(2)) < watermark
 }
 
-/// `420Mi used, the alarm begins at 245Mi`
+/// For example, `420Mi used, alarm threshold 245Mi`.
 fn measure(status: &BrokerStatus, is_disk: bool) -> Option<String> {
     let (bytes, state, limit) = if is_disk {
         (status.disk_free?, "free", status.disk_limit)
@@ -118,22 +123,23 @@ fn measure(status: &BrokerStatus, is_disk: bool) -> Option<String> {
         (status.memory?, "used", status.watermark)
     };
 
-    let limit = limit.map(|limit| format!(", the alarm begins at {}", format_bytes(limit)));
+    let limit = limit.map(|limit| format!(", alarm threshold {}", format_bytes(limit)));
     Some(format!("{} {state}{}", format_bytes(bytes), limit.unwrap_or_default()))
 }
 
 /// Doubles the memory, unless the watermark leaves most of it unused. RabbitMQ's defaults are 0.4
 /// and 0.6.
-fn cure_memory(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Text> {
+fn memory_remedy(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Text> {
     let status = broker.probe.answer.as_ref()?;
     let available = status.memory_limit.into_iter().chain(broker.memory_limit()).min()?;
 
     if status.watermark.is_none_or(|watermark| watermark >= available / 3) {
-        // Without a limit, the broker has the memory of its whole node already.
-        return broker.memory_limit().map(|_| memory::cure(snapshot));
+        // Without a limit, the broker already has all of its node's memory.
+        return broker.memory_limit().map(|_| memory::remedy(snapshot));
     }
 
-    // A fraction refers to the memory that the broker assumes, which may be that of the whole node.
+    // A fraction is relative to the memory that the broker thinks it has, which may be the whole
+    // node's.
     let bytes = (available / 10 * 6).to_string();
     let (line, arguments) = if status.memory_limit == Some(available) {
         (("relative", "0.6"), vec!["0.6"])
@@ -143,8 +149,8 @@ fn cure_memory(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Text> {
     Some(set_limit(snapshot, broker, "vm_memory_high_watermark", line, &arguments))
 }
 
-/// Doubles the volumes, unless the limit keeps most of a volume unused.
-fn cure_disk(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Text> {
+/// Doubles the volume size, unless the limit leaves most of the volume unused.
+fn disk_remedy(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Text> {
     let size = broker.claim.as_ref()?.requested_bytes()?;
 
     if broker.probe.answer.as_ref()?.disk_limit.is_some_and(|limit| limit > size / 2) {
@@ -161,8 +167,8 @@ fn cure_disk(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Text> {
     Some(disk::larger_volumes(snapshot, size))
 }
 
-/// Sets a limit in the running broker and in its configuration. The latter alone would not help if
-/// it has this line already, and a user has changed the limit with `rabbitmqctl`.
+/// Sets a limit both in the running broker and in its configuration. The configuration alone
+/// wouldn't help if it already has this line and someone overrode it with `rabbitmqctl`.
 fn set_limit(
     snapshot: &Snapshot,
     broker: &BrokerSnapshot,
@@ -170,7 +176,7 @@ fn set_limit(
     (form, value): (&str, &str),
     arguments: &[&str],
 ) -> Text {
-    let at_once = snapshot.target.exec(broker.name(), &["rabbitmqctl", &format!("set_{key}")]);
-    let lasting = fix::apply(snapshot, &[Change::configure(&format!("{key}.{form}"), &value)]);
-    text![at_once.args(arguments), "; then ", lasting]
+    let immediate = snapshot.target.exec(broker.name(), &["rabbitmqctl", &format!("set_{key}")]);
+    let persistent = fix::apply(snapshot, &[Change::configure(&format!("{key}.{form}"), &value)]);
+    text![immediate.args(arguments), "; then ", persistent]
 }

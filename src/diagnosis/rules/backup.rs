@@ -1,20 +1,20 @@
-//! The rules for backups that are missing, and for lost data that a backup still has.
+//! Rules for missing backups, and for lost data that a backup can restore.
 
 use crate::context::operation::OperationKind;
 use crate::diagnosis::causes::Layer;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::{Snapshot, duration};
 use crate::error::code::ErrorCode;
-use crate::live::state::backup::{BackupJob, BackupNote, create_command};
+use crate::live::state::backup::{BackupJob, BackupRecord, create_command};
 use crate::live::state::lineage::{CurrentData, DataLoss, LossCause};
 use crate::system::units::count;
 use crate::text::{FixStep, with_remark};
 
-/// Seconds by which the clocks of two computers may differ.
+/// How many seconds two machines' clocks may differ by.
 const CLOCK_SKEW: i64 = 30;
 
 /// Symptom: none, until a backup is needed.
-/// Cause: the job cannot start or reach its repository, or no one makes a backup.
+/// Cause: the job can't start or can't reach its repository, or nobody is taking backups.
 /// Source: Kubernetes documentation, `CronJob`.
 pub(super) fn missing(snapshot: &Snapshot) -> Option<Finding> {
     let Snapshot { cluster, profile, now, .. } = snapshot;
@@ -22,16 +22,16 @@ pub(super) fn missing(snapshot: &Snapshot) -> Option<Finding> {
     let last = cluster.journal.last_backup.as_ref();
     let age = last.map(|last| now.0 - last.time.0);
     let evidence = match age {
-        Some(age) => format!("the last complete backup began {} ago", duration(age)),
+        Some(age) => format!("the last complete backup started {} ago", duration(age)),
         None => "the release has no complete backup".to_owned(),
     };
 
-    // A restore replaces the note of the last backup with an older one.
+    // A restore replaces the record of the last backup with an older one.
     let last_run = cluster.backup_job.as_ref().and_then(BackupJob::last_ended_run);
     let last_run = last_run.filter(|time| !cluster.journal.was_restored_since(*time));
     if last_run > last.map(|last| last.time.plus(CLOCK_SKEW)) {
         let pods = format!("--selector=mqctl/backup={}", snapshot.target.release);
-        let finding = Finding::warning(ErrorCode::Backup, "the last scheduled backup has failed");
+        let finding = Finding::warning(ErrorCode::Backup, "the last scheduled backup failed");
         let logs = snapshot.kubectl(&["logs", &pods]);
         return Some(finding.evidence(evidence).fix(with_remark(logs, "shows why")));
     }
@@ -45,9 +45,9 @@ pub(super) fn missing(snapshot: &Snapshot) -> Option<Finding> {
 
     let is_under_way = cluster.journal.operation_kind() == Some(OperationKind::Backup);
     let title = if !is_under_way && cluster.journal.failed_backup > last.map(|last| last.time) {
-        "the last backup has failed".to_owned()
+        "the last backup failed".to_owned()
     } else if is_expected && gap > profile.backup.longest_gap() {
-        format!("no backup for {}", duration(gap))
+        format!("no backup in {}", duration(gap))
     } else {
         return None;
     };
@@ -56,8 +56,9 @@ pub(super) fn missing(snapshot: &Snapshot) -> Option<Finding> {
     Some(finding.risk("each broker stops while its volume is copied"))
 }
 
-/// Recommends the last backup from before a loss of data. It replaces the advice to import the
-/// definitions, which brings back no messages. A loss that no rule has seen gets its own finding.
+/// Recommends restoring the last backup from before a data loss. This replaces any advice to import
+/// definitions, which doesn't bring back messages. A loss that no rule reported gets its own
+/// finding.
 pub(super) fn offer_restore(snapshot: &Snapshot, findings: &mut Vec<(Layer, Finding)>) {
     let loss = recent_loss(snapshot);
 
@@ -70,11 +71,11 @@ pub(super) fn offer_restore(snapshot: &Snapshot, findings: &mut Vec<(Layer, Find
         }
     }
 
-    let is_settled = snapshot.all_brokers_run() && snapshot.cluster.journal.operation.is_none();
+    let is_settled = snapshot.all_brokers_running() && snapshot.cluster.journal.operation.is_none();
     if let Some(loss) = loss.filter(|_| is_settled && !is_offered) {
         // After a partial loss, a restore may well cost more than it brings back.
-        let title = format!("a backup has data that was lost when {}", loss.cause);
-        let finding = Finding::information(ErrorCode::DataLost, title)
+        let title = format!("a backup contains data that was lost when {}", loss.cause);
+        let finding = Finding::info(ErrorCode::DataLost, title)
             .warning_if(loss.cause == LossCause::AllVolumes);
         findings.push((Layer::Broker, with_restore(finding, snapshot, &loss.backup)));
     }
@@ -97,21 +98,23 @@ fn advises_import(finding: &Finding) -> bool {
         && finding.fix.steps().iter().any(is_import)
 }
 
-/// The last backup, if it is older than the start at which RabbitMQ dropped a damaged file.
-fn before_damaged_start<'a>(snapshot: &'a Snapshot, finding: &Finding) -> Option<&'a BackupNote> {
+/// The last backup, if it predates the boot during which RabbitMQ discarded a damaged file.
+fn before_damaged_start<'a>(snapshot: &'a Snapshot, finding: &Finding) -> Option<&'a BackupRecord> {
     let last = snapshot.cluster.journal.last_backup.as_ref()?;
     let broker = snapshot.running().find(|broker| finding.is_about(broker.name()))?;
 
-    let is_older = snapshot.now.0 - last.time.0 > broker.runs_for(snapshot);
+    let is_older = snapshot.now.0 - last.time.0 > broker.running_for(snapshot);
     (finding.code == ErrorCode::DataLost && is_older).then_some(last)
 }
 
-fn with_restore(finding: Finding, snapshot: &Snapshot, backup: &BackupNote) -> Finding {
+fn with_restore(finding: Finding, snapshot: &Snapshot, backup: &BackupRecord) -> Finding {
     let age = duration(snapshot.now.0 - backup.time.0);
     let messages = count(backup.messages, "message");
 
     finding
-        .evidence(format!("the last backup before the loss was made {age} ago, and has {messages}"))
+        .evidence(format!(
+            "the last backup before the loss was taken {age} ago and contains {messages}"
+        ))
         .fix(backup.restore_command(&snapshot.profile.name))
-        .risk("everything that has changed since that backup is lost")
+        .risk("all changes since that backup will be lost")
 }

@@ -10,7 +10,7 @@ use crate::diagnosis::strategy::{Strategy, recommended};
 use crate::error::code::ErrorCode;
 use crate::text::mqctl;
 
-/// Symptom: the init container `peer-check` fails, or each start of one broker does.
+/// Symptom: the `peer-check` init container fails, or one broker fails on every start.
 /// Cause: the broker's volume is new, and the cluster has not forgotten the broker.
 /// Source: rabbitmq-server pull request 16422; seen with 4.2.5 and 4.3.6.
 pub(super) fn members(snapshot: &Snapshot) -> Option<Finding> {
@@ -21,14 +21,14 @@ pub(super) fn members(snapshot: &Snapshot) -> Option<Finding> {
     }
 
     let title = format!(
-        "{} a blank volume, and can't start until the cluster has forgotten the old one",
+        "{} a blank volume and can't start until the cluster forgets the old one",
         pods_do(&pods, "has", "have")
     );
     let finding = Finding::error(ErrorCode::BlankVolume, title)
         .subjects(pods.clone())
         .evidence_lines(blank.iter().filter_map(|broker| claim_creation(broker)))
         .evidence(if blank[0].pod.is_blank_member() {
-            "the chart holds a blank member back, because its start can harm the others"
+            "the chart holds back a blank member, because starting it can harm the others"
         } else {
             "it has never booted from this volume, and fails each time it tries to join"
         });
@@ -45,7 +45,7 @@ pub(super) fn members(snapshot: &Snapshot) -> Option<Finding> {
         Some(best) => finding.fix(mqctl!["recover", name]).risk(&best.risk),
         None => finding
             .fix(mqctl!["recover", name])
-            .risk(format!("the classic queues of {} are lost", pods.join(", "))),
+            .risk(format!("the classic queues on {} are lost", pods.join(", "))),
     })
 }
 
@@ -55,10 +55,10 @@ pub(super) fn is_blank_member(snapshot: &Snapshot, broker: &BrokerSnapshot) -> b
             && Name::UpgradeLock
                 .pattern()
                 .is_match(&format!("{}{}", broker.log, broker.previous_log))
-            && replaced::proof(snapshot, broker).is_some()
+            && replaced::replacement_evidence(snapshot, broker).is_some()
     };
 
-    // A broker's own evidence calls it separate only if its log shows the failed join.
+    // The evidence only marks a broker as separate if its log shows the failed join.
     broker.pod.is_blank_member() || broker.evidence.is_separate_broker || has_failed_on_new_volume()
 }
 
@@ -67,11 +67,12 @@ fn claim_creation(broker: &BrokerSnapshot) -> Option<String> {
     Some(format!("claim {} was created at {}", metadata.name, metadata.creation_timestamp))
 }
 
-/// Predicts that a lost volume harms the other brokers of a chart that isn't ours. Unlike the image
-/// tag that the lint rule reads, the brokers know their version and whether they use Khepri.
+/// Predicts that, with a third-party chart, a lost volume will harm the other brokers. The lint
+/// rule only has the image tag to go on, whereas the brokers know their version and whether they
+/// use Khepri.
 pub(super) fn unguarded(snapshot: &Snapshot) -> Option<Finding> {
     let is_builtin = snapshot.profile.chart == ChartRef::Builtin;
-    if is_builtin || snapshot.brokers.len() < 2 || !snapshot.all_brokers_run() {
+    if is_builtin || snapshot.brokers.len() < 2 || !snapshot.all_brokers_running() {
         return None;
     }
 

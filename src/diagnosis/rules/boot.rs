@@ -1,5 +1,5 @@
-//! Rules for brokers that start but do not serve clients, because they wait for each other or the
-//! cluster rejects them.
+//! Rules for brokers that start but never serve clients, because they're waiting for each other or
+//! the cluster rejects them.
 
 use regex::Regex;
 
@@ -17,20 +17,20 @@ use crate::rabbitmq::log::events;
 use crate::rabbitmq::{self, BootPhase, pod_of};
 use crate::text::mqctl;
 
-/// Seconds after which the first message of a wait is a finding. A healthy start also logs this
-/// message, several times within milliseconds, and then continues.
+/// How many seconds a broker can sit at its first "waiting" message before it's reported. A healthy
+/// boot logs that message too, several times within milliseconds, and then moves on.
 const FIRST_MESSAGE: i64 = 45;
-/// Seconds without a log line after which a broker counts as waiting for a leader. Khepri logs
-/// nothing during that wait, and an election takes only seconds if a majority runs. The start of
-/// the Erlang VM is not included: it takes a minute on a busy node.
+/// After this many seconds without a log line, a broker is assumed to be waiting for a leader.
+/// Khepri logs nothing while it waits, and an election takes only seconds if a majority is running.
+/// This excludes Erlang VM startup, which can take a minute on a busy node.
 const ELECTION: i64 = 60;
 
-/// Symptom: a broker stops with `inconsistent_cluster`.
+/// Symptom: a broker exits with `inconsistent_cluster`.
 /// Cause: one of two brokers was reset, replaced or restored, and the other still counts it as a
 /// member.
 /// Source: RabbitMQ documentation, Clustering Guide, "Forgetting a Node".
 pub(super) fn inconsistent(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    let event = boot_failure::event_of_stopped_broker(broker, Name::Inconsistent.pattern())?;
+    let event = boot_failure::stopped_broker_event(broker, Name::Inconsistent.pattern())?;
     let groups = Name::Inconsistent.pattern().captures(&event)?;
     let peer = pod_of(&groups["thinks"]);
     let replaced = pod_of(&groups["with"]);
@@ -38,24 +38,25 @@ pub(super) fn inconsistent(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opti
     let title = format!("{replaced} was reset or replaced, but {peer} still counts it as a member");
     let finding = Finding::error(ErrorCode::Inconsistent, title).evidence(format!("log: {event}"));
 
-    // This strategy lets the broker join the cluster again, because its volume is lost.
+    // The broker's volume is lost, and this strategy has it rejoin the cluster.
     let strategies = snapshot.strategies();
     if let Some(option) = recommended(&strategies)
         && option.details.as_ref().is_ok_and(|details| details.lost.contains(&replaced))
     {
         let recover = mqctl!["recover", snapshot.profile.name];
-        return Some(finding.fix(recover).risk(risk_of_recovery(&option.risk)));
+        return Some(finding.fix(recover).risk(recovery_risk(&option.risk)));
     }
 
-    // The cluster runs, and has forgotten the one broker that still counts itself as a member.
+    // The cluster is running, but has forgotten a broker that still considers itself a member.
     if let Ok(details) = evaluate(Strategy::Replace, &snapshot.evidence, Some(&peer)).details
         && details.first.contains(&replaced)
     {
-        let title = format!("the cluster has forgotten {peer}, which cannot start with its data");
+        let title =
+            format!("the cluster has forgotten {peer}, which cannot start with its existing data");
         let name = &snapshot.profile.name;
         let finding = Finding { title, ..finding }
             .fix(mqctl!["recover", name, "--strategy", "replace", "--broker", peer])
-            .risk(format!("classic queues of {peer} are lost with their messages"));
+            .risk(format!("classic queues on {peer} will be lost, along with their messages"));
         return Some(finding);
     }
 
@@ -68,16 +69,16 @@ pub(super) fn inconsistent(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opti
     Some(finding.fix(forget).risk(risk))
 }
 
-/// Symptom: the log repeats `Waiting for Mnesia tables` with fewer retries each time, then the pod
-/// restarts, and this never ends.
-/// Cause: a broker waits for the brokers that stopped after it.
+/// Symptom: the log repeats `Waiting for Mnesia tables` as the retries count down, then the pod
+/// restarts and the cycle begins again.
+/// Cause: a broker is waiting for the brokers that stopped after it.
 /// Source: RabbitMQ documentation, Clustering Guide, "Restarting Cluster Nodes".
 pub(super) fn mnesia(snapshot: &Snapshot) -> Option<Finding> {
     endless_wait(snapshot, ErrorCode::BootMnesia, waits_for_tables)
 }
 
 /// Symptom: the broker logs nothing for a while, and then `timeout_waiting_for_leader`.
-/// Cause: at no time does a majority of the members run.
+/// Cause: a majority of the members is never running at the same time.
 /// Source: RabbitMQ documentation, Metadata Store.
 pub(super) fn khepri_leader(snapshot: &Snapshot) -> Option<Finding> {
     let finding = endless_wait(snapshot, ErrorCode::KhepriLeader, waits_for_leader)?;
@@ -87,7 +88,7 @@ pub(super) fn khepri_leader(snapshot: &Snapshot) -> Option<Finding> {
     let members = quorum.members.len();
     let majority = members / 2 + 1;
     Some(finding.evidence(format!(
-        "volumes with a copy of the metadata: {copies} of {members}, a majority is {majority}"
+        "volumes with a copy of the metadata: {copies} of {members} (a majority is {majority})"
     )))
 }
 
@@ -103,21 +104,20 @@ fn waits_for_tables(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
 }
 
 fn waits_for_leader(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
-    // With Mnesia a start does not stay in this phase: the log is enough where the volume cannot be
-    // read.
+    // Mnesia never lingers in this phase, so the log is enough when the volume can't be read.
     let has_khepri = broker.evidence.reading.as_ref().is_none_or(|reading| {
         reading.store == MetadataStore::Khepri
             || reading.vm.as_ref().is_some_and(|vm| vm.khepri == Some(true))
     });
 
-    let silent = silent_for(snapshot, broker).unwrap_or(i64::MAX).min(broker.runs_for(snapshot));
-    let is_in_vain = silent > ELECTION || is_deadlocked(snapshot, broker);
-    let waits = has_khepri && broker.phase() == BootPhase::MetadataStore && is_in_vain;
+    let silent = silent_for(snapshot, broker).unwrap_or(i64::MAX).min(broker.running_for(snapshot));
+    let is_stuck = silent > ELECTION || is_deadlocked(snapshot, broker);
+    let waits = has_khepri && broker.phase() == BootPhase::MetadataStore && is_stuck;
     (broker.pod.is_running() && waits) || gave_up(broker, Name::NoLeader.pattern())
 }
 
-/// Returns whether the broker needs peers that Kubernetes creates only after it has booted. That is
-/// certain from the first second of its wait.
+/// Whether the broker needs peers that Kubernetes won't create until it has booted. There's no need
+/// to wait before reporting that.
 fn is_deadlocked(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
     let container = &broker.container;
     let probe = container.readiness_probe.as_ref();
@@ -141,8 +141,7 @@ fn is_deadlocked(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
     snapshot.running().next().is_none() && awaited.any(|pod| is_uncreated(&pod))
 }
 
-/// Returns whether the log of this start or of the one before it says that the wait ended without
-/// success.
+/// Whether the current or previous log shows that the wait timed out.
 fn gave_up(broker: &BrokerSnapshot, timeout: &Regex) -> bool {
     timeout.is_match(&broker.log) || timeout.is_match(&broker.previous_log)
 }
@@ -152,12 +151,12 @@ fn last_step(broker: &BrokerSnapshot) -> Option<&str> {
     broker.log.lines().rev().find(|line| rabbitmq::phase_at(line, broker.name()).is_some())
 }
 
-/// Returns the seconds since the last step of the boot; `None` if its line contains no time.
+/// Seconds since the last boot step, or `None` if its log line has no timestamp.
 fn silent_for(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<i64> {
     Some(snapshot.now.0 - last_run::time(last_step(broker)?)?.0)
 }
 
-/// Returns a finding if brokers wait for their peers, and the wait cannot end by itself.
+/// Returns a finding if brokers are waiting for their peers and won't recover on their own.
 fn endless_wait(
     snapshot: &Snapshot,
     code: ErrorCode,
@@ -165,36 +164,39 @@ fn endless_wait(
 ) -> Option<Finding> {
     let (waiting, others): (Vec<&BrokerSnapshot>, Vec<&BrokerSnapshot>) =
         snapshot.brokers.iter().partition(|broker| !broker.runs() && waits(snapshot, broker));
-    // A peer that started recently may still become available, unless Kubernetes creates the others
-    // only afterwards.
+    // A peer that just started may still come up, but that won't help if Kubernetes is holding back
+    // other pods.
     let may_end = others.iter().any(|broker| !broker.runs() && broker.is_young(snapshot));
     if waiting.is_empty() || (may_end && uncreated(snapshot).is_empty()) {
         return None;
     }
 
     let pods = names(&waiting);
-    let (reason, detail) = reason_of_wait(snapshot, &others);
-    let longest = waiting.iter().map(|broker| broker.runs_for(snapshot)).max().unwrap_or_default();
+    let (reason, detail) = wait_reason(snapshot, &others);
+    let longest =
+        waiting.iter().map(|broker| broker.running_for(snapshot)).max().unwrap_or_default();
     let mut waited = format!("waiting for {}", duration(longest));
     if let Some(detail) = detail {
         waited += &format!("; {detail}");
     }
     let restarts: u64 = waiting.iter().map(|broker| broker.pod.restarts).sum();
 
-    let mut finding = Finding::error(code, format!("{} {reason}", pods_do(&pods, "waits", "wait")))
-        .subjects(pods)
-        .evidence(waited)
-        .evidence_lines(waiting.iter().copied().find_map(log_of_wait))
-        .fix(mqctl!["recover", snapshot.profile.name])
-        .risk(risk_of_wait(snapshot));
+    let mut finding =
+        Finding::error(code, format!("{} {reason}", pods_do(&pods, "is waiting", "are waiting")))
+            .subjects(pods)
+            .evidence(waited)
+            .evidence_lines(waiting.iter().copied().find_map(wait_log))
+            .fix(mqctl!["recover", snapshot.profile.name])
+            .risk(wait_risk(snapshot));
     if restarts > 0 {
-        finding = finding.evidence(format!("restarts: {restarts}, each start waits again"));
+        finding =
+            finding.evidence(format!("restarts: {restarts} (the wait starts over each time)"));
     }
     Some(finding)
 }
 
-/// Returns the pods that Kubernetes creates only after the waiting broker is ready. That never
-/// happens, because the broker waits for them.
+/// The pods that Kubernetes won't create until the waiting broker is ready. That never happens,
+/// because the broker is waiting for them.
 fn uncreated(snapshot: &Snapshot) -> Vec<&BrokerSnapshot> {
     if snapshot.is_parallel() { Vec::new() } else { snapshot.missing().collect() }
 }
@@ -210,9 +212,9 @@ fn without_data(snapshot: &Snapshot) -> Vec<&BrokerSnapshot> {
     snapshot.not_running().filter(|broker| broker.evidence.is_blank()).collect()
 }
 
-/// Returns what the brokers wait for, as the end of the title, and the evidence for it. `others`
-/// are the brokers that do not wait.
-fn reason_of_wait(snapshot: &Snapshot, others: &[&BrokerSnapshot]) -> (String, Option<String>) {
+/// Returns what the brokers are waiting for, as the end of the title, and the evidence for it.
+/// `others` are the brokers that aren't waiting.
+fn wait_reason(snapshot: &Snapshot, others: &[&BrokerSnapshot]) -> (String, Option<String>) {
     let uncreated = uncreated(snapshot);
     let without_data = without_data(snapshot);
     let (running, stopped): (Vec<&BrokerSnapshot>, Vec<&BrokerSnapshot>) =
@@ -220,30 +222,33 @@ fn reason_of_wait(snapshot: &Snapshot, others: &[&BrokerSnapshot]) -> (String, O
 
     let (reason, evidence) = if !uncreated.is_empty() {
         let evidence = format!(
-            "missing: {}; Kubernetes creates them only when the previous pod is ready \
+            "missing: {}; Kubernetes only creates a pod once the previous one is ready \
              (podManagementPolicy OrderedReady)",
             names(&uncreated).join(", ")
         );
-        ("for brokers that Kubernetes does not start", evidence)
+        ("for brokers that Kubernetes won't start", evidence)
     } else if !without_data.is_empty() {
         let evidence = format!("empty volume: {}", names(&without_data).join(", "));
-        ("for a broker whose volume is lost", evidence)
+        ("for a broker that lost its volume", evidence)
     } else if running.iter().any(|broker| !is_empty_broker(snapshot, broker)) {
-        return (format!("although {}", pods_do(&names(&running), "runs", "run")), None);
+        return (
+            format!("even though {}", pods_do(&names(&running), "is running", "are running")),
+            None,
+        );
     } else if !running.is_empty() {
         let evidence = format!("empty: {}", names(&running).join(", "));
         ("for brokers that started as an empty cluster", evidence)
     } else if !stopped.is_empty() {
-        ("for brokers that do not run", format!("not running: {}", names(&stopped).join(", ")))
+        ("for brokers that aren't running", format!("not running: {}", names(&stopped).join(", ")))
     } else {
         ("for each other", "all pods exist".to_owned())
     };
     (reason.to_owned(), Some(evidence))
 }
 
-/// Returns what the broker's log says about the wait: why the last one ended, or else how far the
-/// current one is.
-fn log_of_wait(broker: &BrokerSnapshot) -> Option<String> {
+/// Quotes the broker's log on why the last wait failed or, failing that, how far along the current
+/// one is.
+fn wait_log(broker: &BrokerSnapshot) -> Option<String> {
     let message = match boot_failure::last_reasons(broker).into_iter().next() {
         Some(reason) => reason,
         None if matches!(broker.phase(), BootPhase::WaitingForTables { .. }) => {
@@ -251,18 +256,18 @@ fn log_of_wait(broker: &BrokerSnapshot) -> Option<String> {
         }
         None => return None,
     };
-    Some(format!("log of {}: {message}", broker.name()))
+    Some(format!("{} log: {message}", broker.name()))
 }
 
-/// Returns the risk that `mqctl recover` will name before it changes anything.
-fn risk_of_wait(snapshot: &Snapshot) -> String {
+/// The risk that `mqctl recover` will show before it changes anything.
+fn wait_risk(snapshot: &Snapshot) -> String {
     match recommended(&snapshot.strategies()) {
-        Some(option) if option.strategy.destroys() => risk_of_recovery(&option.risk),
+        Some(option) if option.strategy.destroys() => recovery_risk(&option.risk),
         _ => "none; but deleting a volume or forcing a boot loses queues, users and messages"
             .to_owned(),
     }
 }
 
-fn risk_of_recovery(risk: &str) -> String {
+fn recovery_risk(risk: &str) -> String {
     format!("{risk}; `{}` asks first", mqctl!["recover"])
 }

@@ -1,5 +1,5 @@
-//! The rules for the certificate of the built-in chart. They read its Secret, so they also work if
-//! no broker runs.
+//! Rules for the built-in chart's certificate. They read its Secret, so they work even when no
+//! broker is running.
 
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::Snapshot;
@@ -8,7 +8,7 @@ use crate::live::failed_read::Read;
 use crate::text::mqctl;
 
 /// Symptom: new pods do not start, or brokers and CLI tools fail with `Erlang distribution failed`.
-/// Cause: the Secret is missing or incomplete, or the brokers refuse each other's certificate.
+/// Cause: the Secret is missing or incomplete, or the brokers reject each other's certificate.
 /// Source: RabbitMQ documentation, "Securing Cluster (Inter-node) and CLI Tool Communication with
 /// TLS".
 pub(super) fn unusable(snapshot: &Snapshot) -> Option<Finding> {
@@ -31,8 +31,8 @@ pub(super) fn unusable(snapshot: &Snapshot) -> Option<Finding> {
 
 /// Symptom: clients fail with `certificate has expired`, `hostname mismatch` or `unable to get
 /// local issuer certificate`.
-/// Cause: the certificate was not renewed, is for other names, or lacks its intermediate
-/// certificates.
+/// Cause: the certificate wasn't renewed, was issued for other names, or is missing its
+/// intermediates.
 /// Source: RabbitMQ documentation, "Troubleshooting TLS-enabled Connections".
 pub(super) fn refused_by_clients(snapshot: &Snapshot) -> Vec<Finding> {
     let Snapshot { profile, cluster, .. } = snapshot;

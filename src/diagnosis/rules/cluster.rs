@@ -1,4 +1,4 @@
-//! Rules for brokers that run, but have lost the metadata or do not form one cluster.
+//! Rules for running brokers that have lost their metadata or don't form a single cluster.
 
 use std::collections::BTreeSet;
 
@@ -13,9 +13,9 @@ use crate::live::state::PodState;
 use crate::rabbitmq::BootPhase;
 use crate::text::{Text, mqctl, text, with_remark};
 
-/// Symptom: every pod is ready, but there are no users, virtual hosts or queues any more.
-/// Cause: a pod with RabbitMQ 4.3 migrated the metadata of a Mnesia cluster before it refused to
-/// start. The brokers that still run have lost their metadata.
+/// Symptom: every pod is ready, but all users, virtual hosts and queues are gone.
+/// Cause: a RabbitMQ 4.3 pod migrated a Mnesia cluster's metadata and then refused to start,
+/// leaving the running brokers without any.
 /// Source: RabbitMQ documentation, Metadata Store; seen with 4.0.5 and 4.3.6.
 pub(super) fn metadata_lost(snapshot: &Snapshot) -> Option<Finding> {
     let pods: Vec<&str> = snapshot.evidence.damaged().map(|broker| broker.pod.as_str()).collect();
@@ -25,7 +25,7 @@ pub(super) fn metadata_lost(snapshot: &Snapshot) -> Option<Finding> {
 
     let title = format!(
         "{} without metadata: a failed upgrade to 4.3 removed users, virtual hosts and queues",
-        pods_do(&pods, "runs", "run")
+        pods_do(&pods, "is running", "are running")
     );
     let risk = "the data is still in the Khepri stores on the volumes; do not delete a volume or \
                 forget a broker";
@@ -33,15 +33,15 @@ pub(super) fn metadata_lost(snapshot: &Snapshot) -> Option<Finding> {
 
     let finding = Finding::error(ErrorCode::MetadataLost, title)
         .subjects(pods)
-        .evidence(format!("Mnesia has {EMPTY_SCHEMA_TABLES} tables left, of more than 20"))
+        .evidence(format!("Mnesia has only {EMPTY_SCHEMA_TABLES} tables left, out of more than 20"))
         .fix(mqctl!["recover", snapshot.profile.name])
         .risk(if can_repair { format!("none; {risk}") } else { risk.to_owned() });
     Some(finding)
 }
 
-/// Symptom: some clients find no queues, or the list of cluster members changes from request to
-/// request.
-/// Cause: brokers formed clusters of their own behind one Service.
+/// Symptom: some clients can't find their queues, or the member list changes from one request to
+/// the next.
+/// Cause: the brokers formed separate clusters behind one Service.
 /// Source: RabbitMQ documentation, Cluster Formation and Peer Discovery.
 pub(super) fn split(snapshot: &Snapshot) -> Option<Finding> {
     let booted: Vec<&BrokerSnapshot> = snapshot
@@ -54,7 +54,7 @@ pub(super) fn split(snapshot: &Snapshot) -> Option<Finding> {
         return None;
     }
 
-    let title = format!("one Service leads to {} separate clusters", clusters.len());
+    let title = format!("one Service routes to {} separate clusters", clusters.len());
     let finding = Finding::error(ErrorCode::Split, title)
         .subjects(names(&booted))
         .evidence_lines(clusters.iter().map(|members| format!("cluster: {}", members.join(", "))));
@@ -71,15 +71,15 @@ pub(super) fn split(snapshot: &Snapshot) -> Option<Finding> {
     Some(match outside[..] {
         [pod] if largest.len() > 1 => finding
             .fix(mqctl!["recover", name, "--strategy", "replace", "--broker", pod])
-            .risk(format!("all queues of {pod} are given up; let consumers drain them first")),
+            .risk(format!("all queues on {pod} will be lost; let consumers drain them first")),
         _ => finding
-            .fix(with_remark(mqctl!["rebuild", name], "no cluster has all brokers but one"))
-            .risk("all messages are lost; first drain the queues, and export the definitions"),
+            .fix(with_remark(mqctl!["rebuild", name], "replacing a single broker can't fix this"))
+            .risk("all messages will be lost; drain the queues and export the definitions first"),
     })
 }
 
-/// Returns the commands that join brokers without queues to the only cluster that has some, and
-/// their risk. Each command checks again that its broker is empty.
+/// Returns the commands that join empty brokers to the only cluster with queues, and their risk.
+/// Each command rechecks that its broker is empty.
 fn join_empty_brokers(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Option<(Text, String)> {
     const SCRIPT: &str = concat!(
         r#"rabbitmqctl status | grep -qx "Queue count: 0" && rabbitmqctl stop_app"#,
@@ -87,7 +87,7 @@ fn join_empty_brokers(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Optio
     );
     let queues = |broker: &BrokerSnapshot| broker.probe.answer.as_ref()?.queues;
 
-    // Among equals, `max_by_key` takes the last.
+    // `max_by_key` picks the last of any ties, so reverse to prefer the first broker.
     let kept = brokers.iter().rev().max_by_key(|broker| queues(broker))?;
     let members = kept.members()?;
     let mut outside = brokers.to_vec();
@@ -107,21 +107,21 @@ fn join_empty_brokers(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Optio
     if !node.contains('.') && members.len() == 1 {
         let fix = fix::apply(snapshot, &[Change::field(Place::Replicas, &[], 1)]);
         let fix = text!["brokers with short node names can't be clustered, so keep one: ", fix];
-        let risk = format!("none while {} still has no queues", pods.join(", "));
+        let risk = format!("none as long as there are no queues on {}", pods.join(", "));
         return (kept.pod.ordinal() == Some(0)).then_some((fix, risk));
     }
 
     let joins = pods.iter().map(|pod| snapshot.target.exec(pod, &["sh", "-c", SCRIPT, node]));
     let risk = format!(
-        "the users and policies of {} are replaced by those of {}",
+        "the users and policies on {} will be replaced with the ones on {}",
         pods.join(", "),
         kept.name()
     );
     Some((Text::join(joins, " && "), risk))
 }
 
-/// Returns whether the broker is a cluster of its own without any queue, while another broker knows
-/// a larger cluster.
+/// Whether the broker is on its own with no queues, while another broker belongs to a larger
+/// cluster.
 pub(super) fn is_empty_broker(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
     let is_alone = broker.members().is_some_and(|members| members == [broker.name()]);
     let is_empty = broker.probe.answer.as_ref().is_some_and(|answer| answer.queues == Some(0));
@@ -139,7 +139,7 @@ pub(super) fn is_empty_broker(snapshot: &Snapshot, broker: &BrokerSnapshot) -> b
     })
 }
 
-/// Returns the cluster members that the broker knows, from its answer or from its files.
+/// The cluster members according to the broker's response or its files.
 fn known_members(broker: &BrokerSnapshot) -> Vec<String> {
     if let Some(members) = broker.members() {
         return members;
@@ -150,14 +150,14 @@ fn known_members(broker: &BrokerSnapshot) -> Vec<String> {
     of_vm.unwrap_or(&reading.members).clone()
 }
 
-/// Returns whether the broker had booted before mqctl asked the brokers. If a broker joins in
-/// between, those that answered earlier do not know it yet.
+/// Whether the broker had booted before mqctl queried the brokers. If one joins midway, those that
+/// responded earlier don't know about it yet.
 fn has_booted(broker: &BrokerSnapshot) -> bool {
     broker.pod.state == PodState::Ready || broker.evidence.phase == Some(BootPhase::StartupComplete)
 }
 
-/// Returns whether the broker is joining a cluster. It then knows this cluster only since its
-/// current start.
+/// Whether the broker is joining a cluster, in which case it only learned of that cluster during
+/// this boot.
 fn is_joining(broker: &BrokerSnapshot) -> bool {
     matches!(
         broker.evidence.phase,
@@ -165,8 +165,8 @@ fn is_joining(broker: &BrokerSnapshot) -> bool {
     )
 }
 
-/// Symptom: some clients find no queues.
-/// Cause: a pod that lost its volume has booted as a cluster of its own.
+/// Symptom: some clients can't find their queues.
+/// Cause: a pod that lost its volume booted as a separate cluster.
 /// Source: RabbitMQ documentation, Cluster Formation and Peer Discovery.
 pub(super) fn empty_broker(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
     if !broker.runs() || !is_empty_broker(snapshot, broker) {
@@ -178,12 +178,12 @@ pub(super) fn empty_broker(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opti
         format!("its volume claim was created at {}", claim.metadata.creation_timestamp)
     });
 
-    let title = format!("{pod} serves clients as an empty broker outside the cluster");
+    let title = format!("{pod} is serving clients as an empty broker outside the cluster");
     let finding = Finding::error(ErrorCode::EmptyBroker, title)
         .subjects([pod])
         .evidence_lines(created)
-        .evidence("it knows no other members and has no queues")
+        .evidence("it has no peers and no queues")
         .fix(mqctl!["recover", snapshot.profile.name])
-        .risk("messages that clients publish to it are lost when it joins the cluster again");
+        .risk("messages published to it will be lost when it rejoins the cluster");
     Some(finding)
 }

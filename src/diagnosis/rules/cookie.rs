@@ -17,9 +17,9 @@ use crate::system::secret::Fingerprint;
 use crate::system::timestamp::Timestamp;
 use crate::text::{Text, mqctl};
 
-/// Symptom: the log contains `rejected. Invalid challenge reply`, and a broker waits although all
-/// others form a cluster.
-/// Cause: the broker has another Erlang cookie.
+/// Symptom: the log contains `rejected. Invalid challenge reply`, and one broker keeps waiting
+/// while the others form a cluster.
+/// Cause: the broker has a different Erlang cookie.
 /// Source: RabbitMQ documentation, Clustering Guide, "How Nodes Authenticate to Each Other".
 pub(super) fn mismatch(snapshot: &Snapshot) -> Option<Finding> {
     let groups = pods_by_cookie(snapshot);
@@ -32,7 +32,7 @@ pub(super) fn mismatch(snapshot: &Snapshot) -> Option<Finding> {
     let cookies = groups.iter().map(|(cookie, pods)| format!("{cookie}: {}", pods.join(", ")));
     let rejection = snapshot.brokers.iter().find_map(|broker| {
         let peer = pod_of(&Name::CookieRejected.pattern().captures(&broker.log)?["node"]);
-        Some(format!("log of {}: connection attempt from {peer} rejected", broker.name()))
+        Some(format!("{} log: connection attempt from {peer} rejected", broker.name()))
     });
 
     let is_in_secret = snapshot
@@ -48,8 +48,8 @@ pub(super) fn mismatch(snapshot: &Snapshot) -> Option<Finding> {
     Some(wrong_cookie(&pods).evidence_lines(cookies).evidence_lines(rejection).fix(fix))
 }
 
-/// Returns each Erlang cookie that a broker runs with or has on its volume, with its pods. The
-/// right cookie comes first: the one that mqctl stores, or else the cookie of most brokers.
+/// Groups the pods by the Erlang cookie that they're using or have on their volume. The correct
+/// cookie comes first: the one that mqctl stores or, failing that, the most common one.
 fn pods_by_cookie(snapshot: &Snapshot) -> Vec<(String, Vec<&str>)> {
     let mut groups: Vec<(String, Vec<&str>)> = Vec::new();
     for broker in &snapshot.brokers {
@@ -69,20 +69,20 @@ fn pods_by_cookie(snapshot: &Snapshot) -> Vec<(String, Vec<&str>)> {
 
 fn wrong_cookie(pods: &[&str]) -> Finding {
     let title =
-        format!("{} cannot connect to the other brokers: different Erlang cookie", pods.join(", "));
+        format!("{} cannot connect to the other brokers: Erlang cookie mismatch", pods.join(", "));
     Finding::error(ErrorCode::Cookie, title)
         .subjects(pods.iter().copied())
-        .risk("none; do not delete a volume for this")
+        .risk("none; do not delete a volume to fix this")
 }
 
-/// Finds a wrong cookie that could not be read, by the log of a broker that rejected a connection.
+/// When a cookie can't be read, infers a mismatch from a rejected connection in a broker's log.
 fn rejected_peer(snapshot: &Snapshot) -> Option<Finding> {
     for broker in &snapshot.brokers {
         for line in broker.log.lines().rev() {
             let Some(wrong) = broker_with_wrong_cookie(snapshot, broker, line) else { continue };
 
             let finding = wrong_cookie(&[wrong.name()])
-                .evidence(format!("log of {}: {}", broker.name(), events::without_stamp(line)))
+                .evidence(format!("{} log: {}", broker.name(), events::without_stamp(line)))
                 .fix(mqctl!["credentials", "show", snapshot.profile.name]);
             return Some(finding);
         }
@@ -90,9 +90,8 @@ fn rejected_peer(snapshot: &Snapshot) -> Option<Finding> {
     None
 }
 
-/// Returns the broker with the wrong cookie if this line of the broker's log reports a rejected
-/// connection: the one of the two that does not run. Rejected CLI commands say nothing about the
-/// brokers.
+/// If this log line reports a rejected connection, returns the broker with the wrong cookie,
+/// meaning whichever of the two isn't running. Rejected CLI commands say nothing about the brokers.
 fn broker_with_wrong_cookie<'a>(
     snapshot: &'a Snapshot,
     broker: &'a BrokerSnapshot,
@@ -106,40 +105,45 @@ fn broker_with_wrong_cookie<'a>(
         return None;
     }
     let wrong = [peer, broker].into_iter().find(|broker| !broker.runs())?;
-    // Ignore lines from before the last start, because the pod may have read another cookie since.
+    // Ignore lines from before the last start, because the pod may have picked up a different
+    // cookie since.
     let started = wrong.pod.started.as_deref().and_then(Timestamp::read);
     (last_run::time(line) >= started).then_some(wrong)
 }
 
-/// Symptom: a broker stops at once with `must be accessible by owner only` or `eacces`.
-/// Cause: the cookie file has the wrong mode or owner, for example after a change of the volume's
-/// group; or the cookie is empty.
+/// Symptom: a broker exits immediately with `must be accessible by owner only` or `eacces`.
+/// Cause: the cookie file is empty or has the wrong mode or owner, for example because the volume's
+/// group changed.
 /// Source: docker-library/rabbitmq issues 318, 571.
 pub(super) fn unusable_file(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
     let evidence = if let Some(event) =
-        boot_failure::event_of_stopped_broker(broker, Name::CookieUnusable.pattern())
+        boot_failure::stopped_broker_event(broker, Name::CookieUnusable.pattern())
     {
         format!("log: {event}")
     } else {
         let mode = broker.probe.cookie_mode.as_ref().filter(|mode| !mode.ends_with("00"))?;
-        format!("the cookie file has mode {mode}; Erlang accepts 400 and 600")
+        format!("the cookie file has mode {mode}, but Erlang requires 400 or 600")
     };
 
     let pod = broker.name();
-    let when = if broker.runs() { " at its next start" } else { "" };
-    let title = format!("{pod} cannot use its cookie file{when}");
+    let title = if broker.runs() {
+        format!("{pod} won't be able to use its cookie file after a restart")
+    } else {
+        format!("{pod} cannot use its cookie file")
+    };
     let finding =
         Finding::error(ErrorCode::Cookie, title).warning_if(broker.runs()).evidence(evidence);
     Some(match protect_cookie(snapshot, broker) {
         Some(fix) => finding.fix(fix),
         None => finding
             .fix(snapshot.kubectl(&["delete", "pod", pod]))
-            .risk("none; the start writes the file again"),
+            .risk("none; the file is rewritten on startup"),
     })
 }
 
-/// With `fsGroup`, Kubernetes lets the group read all files of a volume whenever it mounts it. Charts
-/// undo that in an init container, and this fix adds one. `None` if the pod has some already.
+/// With `fsGroup`, Kubernetes makes every file on a volume group-readable each time it's mounted.
+/// Charts undo that in an init container, so this fix adds one. Returns `None` if the pod already
+/// has init containers.
 ///
 /// Source: Kubernetes documentation, Configure a Security Context.
 fn protect_cookie(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Text> {
@@ -167,9 +171,9 @@ fn protect_cookie(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Text> 
 }
 
 /// Symptom: none yet.
-/// Cause: a broker will read another cookie at its next start than the one that it runs with, so
-/// that every restart removes one broker from the cluster.
-/// Source: bitnami/charts templates, which recreate a lost Secret with another cookie.
+/// Cause: the cookie that a broker will read on its next start differs from the one it's using, so
+/// each restart drops a broker from the cluster.
+/// Source: bitnami/charts templates, which recreate a lost Secret with a new cookie.
 pub(super) fn file_changed(snapshot: &Snapshot) -> Option<Finding> {
     let groups = pods_by_cookie(snapshot);
     let [(in_use, _)] = &groups[..] else { return None };
@@ -181,7 +185,7 @@ pub(super) fn file_changed(snapshot: &Snapshot) -> Option<Finding> {
     for broker in snapshot.running() {
         let file = broker.probe.answer.as_ref().and_then(|answer| answer.cookie_file.as_deref());
         if let Some(cookie) = file.and_then(Fingerprint::from_hex) {
-            others.push((format!("the cookie file of {}", broker.name()), cookie));
+            others.push((format!("the cookie file on {}", broker.name()), cookie));
         }
     }
     others.retain(|(_, cookie)| !cookie.is(in_use));
@@ -191,14 +195,14 @@ pub(super) fn file_changed(snapshot: &Snapshot) -> Option<Finding> {
 
     let places: Vec<&str> = others.iter().map(|(place, _)| place.as_str()).collect();
     let title = format!(
-        "the brokers run with another Erlang cookie than the one in {}: the next restart splits \
-         the cluster",
+        "the brokers' Erlang cookie differs from the one in {}, so the next restart will \
+         split the cluster",
         places.join(", ")
     );
     let finding = Finding::warning(ErrorCode::Cookie, title)
         .evidence(format!("{in_use}: all running brokers"))
         .evidence_lines(others.iter().map(|(place, cookie)| format!("{}: {place}", cookie.long())))
         .fix(mqctl!["credentials", "adopt", snapshot.profile.name])
-        .risk("none: the running brokers do not change");
+        .risk("none: the running brokers aren't affected");
     Some(finding)
 }

@@ -1,20 +1,20 @@
-//! Rules for pods whose deletion does not end, and for volumes that Kubernetes will delete.
+//! Rules for pods that are stuck terminating, and for volumes that Kubernetes is about to delete.
 
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, duration};
 use crate::error::code::ErrorCode;
 use crate::live::state::PodState;
 
-/// Seconds after the end of its grace period from which a pod counts as stuck. The kubelet and the
-/// API server need some time to delete a pod.
+/// A pod counts as stuck this many seconds after its grace period ends. The kubelet and the API
+/// server need some time to delete it.
 const LATE: i64 = 60;
 
 /// Symptom: a pod stays `Terminating`, and no other pod replaces it.
-/// Cause: its node is gone, or the controller of one of its finalizers is.
+/// Cause: either its node or the controller for one of its finalizers is gone.
 /// Source: Kubernetes documentation, Pod Lifecycle, "Forced Pod termination"; Finalizers.
 pub(super) fn stuck_pod(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
     let metadata = &broker.pod.object.metadata;
-    // The time includes the grace period.
+    // The deletion timestamp already includes the grace period.
     let overdue = snapshot.age(metadata.deletion_timestamp.as_ref()?)?;
     if overdue <= LATE || broker.pod.state == PodState::NodeLost {
         return None;
@@ -26,8 +26,8 @@ pub(super) fn stuck_pod(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<
 
     Some(if metadata.finalizers.is_empty() {
         let node = broker.pod.node.as_deref().unwrap_or("NODE");
-        let risk = "force the deletion only if the node is off; otherwise two pods may write to \
-                    the same volume";
+        let risk = "only force the deletion if the node is powered off; otherwise two pods may \
+             write to the same volume";
         finding
             .evidence(format!("node: {node}"))
             .fix(snapshot.kubectl(&["get", "node", node]))
@@ -41,8 +41,8 @@ pub(super) fn stuck_pod(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<
 }
 
 /// Symptom: none yet.
-/// Cause: a volume claim was deleted while a pod uses it. Kubernetes waits until the pod ends, and
-/// then deletes the volume.
+/// Cause: a volume claim was deleted while a pod was using it. Kubernetes waits for the pod to
+/// stop, then deletes the volume.
 /// Source: Kubernetes documentation, Persistent Volumes, "Storage Object in Use Protection".
 pub(super) fn deleted_claim(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
     const RETAIN: &str = r#"{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}"#;
@@ -56,11 +56,13 @@ pub(super) fn deleted_claim(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opt
 
     let name = &claim.metadata.name;
     let pod = broker.name();
-    let title = format!("Kubernetes deletes {name} and its volume when {pod} stops");
+    let title = format!("Kubernetes will delete {name} and its volume when {pod} stops");
     let finding = Finding::error(ErrorCode::Terminating, title)
         .subjects([name])
-        .evidence(format!("the claim was deleted at {deleted}, and still waits for its pod"))
+        .evidence(format!(
+            "the claim was deleted at {deleted} and only remains because its pod is using it"
+        ))
         .fix(snapshot.kubectl(&["patch", "persistentvolume", volume, "--patch", RETAIN]))
-        .risk(format!("until then, a restart of {pod} loses all data on this volume"));
+        .risk(format!("until this is fixed, restarting {pod} will lose all data on this volume"));
     Some(finding)
 }

@@ -1,6 +1,6 @@
-//! Rules for deprecated features. A denied feature does not always refuse a client, and to permit
-//! it is not always harmless, so each feature has its own effect and its own fix. An end-to-end
-//! test tries each fix with a real client.
+//! Rules for deprecated features. Denying a feature doesn't always break clients, and permitting it
+//! isn't always harmless, so each feature has its own effect and fix. An end-to-end test tries each
+//! fix with a real client.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -24,11 +24,11 @@ static DENIED_TO_CLIENT: LazyLock<Regex> =
 
 const GLOBAL_QOS: &str = "global_qos";
 
-/// The first series with the setting `deprecated_features.permit`.
+/// The first series with the `deprecated_features.permit` setting.
 const HAS_PERMITS: Series = Series(3, 13);
 
-/// The features whose clients fail while they are denied and work once they are permitted, with
-/// that failure. Source: the callers of `rabbit_deprecated_features:is_permitted` in RabbitMQ 4.3.
+/// The features for which a permit fixes failing clients, and how those clients fail.
+/// Source: the callers of `rabbit_deprecated_features:is_permitted` in RabbitMQ 4.3.
 const HELPED_BY_PERMIT: [(&str, &str); 4] = [
     (
         "transient_nonexcl_queues",
@@ -46,16 +46,16 @@ const HELPED_BY_PERMIT: [(&str, &str); 4] = [
 ];
 
 const PERMIT_RISK: &str =
-    "none; a later version removes the feature, so change the clients before that";
+    "none; a later version will remove the feature, so update the clients before then";
 
-/// Symptom: each start ends with `failed_to_deny_deprecated_features`.
+/// Symptom: every start fails with `failed_to_deny_deprecated_features`.
 /// Cause: this version denies a feature that the cluster uses.
 /// Source: RabbitMQ documentation, Deprecated Features.
 pub(super) fn denied_at_start(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
     let reasons = reasons_with(broker, Name::DeniedAtStart.pattern())?;
     let features = captured_names(Name::DeniedAtStart.pattern(), &reasons);
     let title = format!(
-        "{} does not start: its version does not permit {}, which the cluster uses",
+        "{} cannot start: its version does not permit {}, which the cluster uses",
         broker.name(),
         quoted(&features)
     );
@@ -65,13 +65,13 @@ pub(super) fn denied_at_start(snapshot: &Snapshot, broker: &BrokerSnapshot) -> O
         return Some(finding.fix(set_permits(snapshot, features, true)).risk(PERMIT_RISK));
     }
 
-    // The others, such as mirrored queues and RAM nodes, are removed. No setting brings them back.
+    // The others, such as mirrored queues and RAM nodes, were removed. No setting brings them back.
     let risk = "none for a broker that never booted with the new version; stop using the feature \
                 before the next upgrade";
     Some(finding.fix(fix::previous_version(snapshot, broker)).risk(risk))
 }
 
-/// Symptom: clients are refused, or get another behaviour than they ask for.
+/// Symptom: clients are refused, or don't get the behavior they asked for.
 /// Cause: they use a feature that the brokers deny, or a global prefetch with a queue that is not
 /// classic.
 /// Source: RabbitMQ documentation, Deprecated Features; seen with 4.3.6.
@@ -113,7 +113,8 @@ fn failing_clients(
 /// that uses it.
 fn refused_global_prefetch(snapshot: &Snapshot) -> Option<Finding> {
     let refusals = LoggedErrors::find(snapshot, Name::GlobalPrefetch.pattern());
-    let title = "consumers are refused: quorum queues and streams do not support a global prefetch";
+    let title =
+        "consumers are being refused: quorum queues and streams do not support a global prefetch";
     let finding = Finding::warning(ErrorCode::Deprecated, title)
         .evidence(refusals.quote("")?)
         .subjects(refusals.pods);
@@ -121,26 +122,26 @@ fn refused_global_prefetch(snapshot: &Snapshot) -> Option<Finding> {
     let has_permits =
         Series::parse(&snapshot.profile.image.tag).is_some_and(|series| series >= HAS_PERMITS);
     Some(if has_permits {
-        let risk = "a global prefetch then limits each consumer, not its \
-                    channel, on all queues";
+        let risk =
+            "on all queues, a global prefetch will apply per consumer instead of per channel";
         finding.fix(set_permits(snapshot, [GLOBAL_QOS], false)).risk(risk)
     } else {
-        finding.fix("in these clients, call basic.qos without `global`")
+        finding.fix("have these clients call basic.qos without `global`")
     })
 }
 
 fn prefetch_per_consumer(denials: &LoggedErrors<'_>) -> Finding {
-    let title = "clients ask for a global prefetch; the brokers apply it to each consumer, and \
-                 refuse no client";
-    let fix = "none is needed; if you permit `global_qos`, quorum queues and streams refuse these \
-               clients";
-    Finding::information(ErrorCode::Deprecated, title)
+    let title =
+        "clients ask for a global prefetch, which the brokers accept but apply per consumer";
+    let fix = "none needed; if you permit `global_qos`, quorum queues and streams will refuse \
+         these clients";
+    Finding::info(ErrorCode::Deprecated, title)
         .subjects(denials.pods.clone())
         .evidence_lines(denials.quote(GLOBAL_QOS))
         .fix(fix)
 }
 
-/// The errors in the logs of the running brokers that match a pattern.
+/// The errors in the running brokers' logs that match a pattern.
 struct LoggedErrors<'a> {
     pods: Vec<&'a str>,
     errors: Vec<String>,

@@ -1,5 +1,4 @@
-//! Rules for name resolution. A broker that finds no address for its peers waits as if they were
-//! down.
+//! Rules for name resolution. A broker that can't resolve its peers waits as if they were down.
 
 use super::variables;
 use crate::chart::settings::Place;
@@ -15,17 +14,17 @@ use crate::live::state::{BrokerPod, PodState};
 use crate::system::units::is_dns_name;
 use crate::text::mqctl;
 
-/// Seconds until a new address must be known. The Service names a pod at once, but DNS servers
-/// cache answers for 30 s.
+/// How many seconds a new address may take to resolve. The Service lists a pod immediately, but DNS
+/// servers cache answers for 30 s.
 const DNS_DELAY: i64 = 60;
 
-/// Symptom: a broker that starts finds no peer, and waits as if all were down. Brokers that run are
-/// not affected.
-/// Cause: the headless Service was deleted, or does not select the pods of the release.
+/// Symptom: a starting broker finds no peers and waits as if they were all down. Running brokers
+/// aren't affected.
+/// Cause: the headless Service was deleted, or doesn't select the release's pods.
 /// Source: Kubernetes documentation, `StatefulSet`, "Stable Network ID"; Service, "Headless
 /// Services".
 pub(super) fn no_headless_service(snapshot: &Snapshot) -> Option<Finding> {
-    // A single broker with a short node name needs none.
+    // A single broker with a short node name doesn't need one.
     let is_alone = snapshot.profile.unmanaged().is_some() && snapshot.brokers.len() == 1;
     if snapshot.set.is_null() || is_alone {
         return None;
@@ -35,7 +34,7 @@ pub(super) fn no_headless_service(snapshot: &Snapshot) -> Option<Finding> {
     let (problem, evidence) = if is_missing {
         ("is missing", None)
     } else {
-        ("selects none of its pods", Some(useless_selector(snapshot)?))
+        ("selects none of the pods", Some(useless_selector(snapshot)?))
     };
 
     let fix = match snapshot.cluster.release.get() {
@@ -50,17 +49,17 @@ pub(super) fn no_headless_service(snapshot: &Snapshot) -> Option<Finding> {
         _ => mqctl!["upgrade", snapshot.profile.name].into(),
     };
 
-    let title = format!("the headless Service {problem}: the brokers cannot find each other");
+    let title = format!("the headless Service {problem}, so the brokers cannot find each other");
     let finding = Finding::error(ErrorCode::Dns, title)
-        .warning_if(snapshot.all_brokers_run())
+        .warning_if(snapshot.all_brokers_running())
         .subjects(snapshot.not_running().map(BrokerSnapshot::name))
         .evidence_lines(evidence)
         .fix(fix);
     Some(finding)
 }
 
-/// Returns the selector of the headless Service if it selects no pod. A Service without a selector
-/// is ignored, because something else sets its addresses.
+/// Returns the headless Service's selector if it matches no pods. A Service without a selector is
+/// ignored, because something else manages its endpoints.
 fn useless_selector(snapshot: &Snapshot) -> Option<String> {
     let selector = snapshot.headless["spec"]["selector"].as_object()?;
     let pods: Vec<&BrokerPod> =
@@ -76,11 +75,11 @@ fn useless_selector(snapshot: &Snapshot) -> Option<String> {
         .iter()
         .map(|(key, value)| format!("{key}={}", value.as_str().unwrap_or_default()))
         .collect();
-    Some(format!("its selector: {}", labels.join(", ")))
+    Some(format!("selector: {}", labels.join(", ")))
 }
 
-/// Symptom: a broker waits for peers that run, as if they were down.
-/// Cause: its DNS server does not answer, or does not know the peers.
+/// Symptom: a broker waits for running peers as if they were down.
+/// Cause: its DNS server isn't responding, or has no records for the peers.
 /// Source: RabbitMQ documentation, Clustering Guide, "Hostname Resolution Requirements".
 pub(super) fn unresolved_peers(snapshot: &Snapshot) -> Option<Finding> {
     if snapshot.headless.is_null() || useless_selector(snapshot).is_some() {
@@ -93,7 +92,7 @@ pub(super) fn unresolved_peers(snapshot: &Snapshot) -> Option<Finding> {
         if let Some((peer, address)) = unresolved_peer(snapshot, broker) {
             let pod = broker.name();
             pods.push(pod);
-            evidence.push(format!("{pod} finds no address for {peer}, whose pod has {address}"));
+            evidence.push(format!("{pod} cannot resolve {peer}, whose pod IP is {address}"));
         }
     }
     if pods.is_empty() {
@@ -101,29 +100,29 @@ pub(super) fn unresolved_peers(snapshot: &Snapshot) -> Option<Finding> {
     }
 
     let dns = Target { namespace: "kube-system".to_owned(), ..snapshot.target.clone() };
-    let title = format!("{} cannot resolve the host names of other brokers", pods.join(", "));
+    let title = format!("{} cannot resolve other brokers' hostnames", pods.join(", "));
     let finding = Finding::error(ErrorCode::Dns, title)
         .subjects(pods)
         .evidence_lines(evidence)
         .fix(dns.kubectl(&["get", "pods", "--selector", "k8s-app=kube-dns", "--output", "wide"]))
-        .risk("none: the brokers continue by themselves when DNS works again");
+        .risk("none: the brokers will recover on their own once DNS works again");
     Some(finding)
 }
 
-/// Returns a peer that has had an address for a while, but whose name this broker cannot resolve,
-/// and its address.
+/// Returns the name and address of a peer that this broker can't resolve, even though it has had
+/// that address for a while.
 fn unresolved_peer<'a>(
     snapshot: &'a Snapshot,
     broker: &BrokerSnapshot,
 ) -> Option<(&'a str, &'a str)> {
-    if broker.runs() || broker.runs_for(snapshot) <= DNS_DELAY {
+    if broker.runs() || broker.running_for(snapshot) <= DNS_DELAY {
         return None;
     }
 
     snapshot.brokers.iter().filter(|peer| peer.name() != broker.name()).find_map(|peer| {
         let address = peer.pod.object.status.ip.as_deref()?;
         let is_published = peer.pod.state == PodState::Ready || !hides_waiting_pods(snapshot);
-        let should_resolve = is_published && peer.runs_for(snapshot) > DNS_DELAY;
+        let should_resolve = is_published && peer.running_for(snapshot) > DNS_DELAY;
 
         let host = format!("{}.", peer.name());
         let is_unresolved =
@@ -132,14 +131,14 @@ fn unresolved_peer<'a>(
     })
 }
 
-/// Symptom: each start ends at once with `epmd error for host …: nxdomain`.
-/// Cause: the names of the brokers contain another DNS domain than the cluster has.
+/// Symptom: every start fails immediately with `epmd error for host …: nxdomain`.
+/// Cause: the DNS domain in the brokers' names isn't the cluster's.
 /// Source: Kubernetes documentation, DNS for Services and Pods; seen with RabbitMQ 4.3.6.
 pub(super) fn wrong_domain(snapshot: &Snapshot) -> Option<Finding> {
     // A wrong guess would rename brokers that have data, so the domain has to be known.
     let actual = cluster_domain(snapshot)?;
     let (event, assumed) = snapshot.brokers.iter().find_map(|broker| {
-        let event = boot_failure::event_of_stopped_broker(broker, Name::UnresolvedHost.pattern())?;
+        let event = boot_failure::stopped_broker_event(broker, Name::UnresolvedHost.pattern())?;
         let host = Name::UnresolvedHost.pattern().captures(&event)?.name("host")?.as_str();
         let assumed = host.split_once(".svc.")?.1.to_owned();
         (assumed != actual).then_some((event, assumed))
@@ -148,20 +147,19 @@ pub(super) fn wrong_domain(snapshot: &Snapshot) -> Option<Finding> {
     let risk = if snapshot.cluster.secret_annotations.booted.is_none() {
         "none if no broker has ever booted; the change renames the brokers".to_owned()
     } else {
-        format!("the brokers find only data that they wrote with `{actual}` in their names")
+        format!("the brokers will only find data that they wrote with `{actual}` in their names")
     };
-    let title =
-        format!("the brokers' names end with {assumed}, but the cluster's domain is {actual}");
+    let title = format!("the brokers' names end in {assumed}, but the cluster domain is {actual}");
     let finding = Finding::error(ErrorCode::Dns, title)
         .subjects(snapshot.not_running().map(BrokerSnapshot::name))
         .evidence(format!("log: {event}"))
-        .evidence(format!("search domain of the pods: svc.{actual}"))
+        .evidence(format!("pod search domain: svc.{actual}"))
         .fix(fix::apply(snapshot, &[Change::field(Place::ClusterDomain, &[], actual)]))
         .risk(risk);
     Some(finding)
 }
 
-/// Reads the domain from the search domains of a pod. A container that keeps crashing can seldom be
+/// Infers the cluster domain from a pod's search domains. A crash-looping container can rarely be
 /// probed, so the start gate leaves them in its termination message.
 fn cluster_domain(snapshot: &Snapshot) -> Option<&str> {
     snapshot.brokers.iter().find_map(|broker| {
@@ -177,8 +175,8 @@ fn cluster_domain(snapshot: &Snapshot) -> Option<&str> {
 }
 
 /// Symptom: the log contains `epmd error for host …: nxdomain`.
-/// Cause: the headless Service publishes only ready pods, or the cluster has another DNS domain. If
-/// the cause is an outdated answer in a DNS cache, the problem ends within a few restarts.
+/// Cause: the headless Service only publishes ready pods, or the cluster has a different DNS
+/// domain. A stale DNS cache looks the same, but clears up within a few restarts.
 /// Source: RabbitMQ documentation, Clustering Guide, "Hostname Resolution Requirements".
 pub(super) fn unresolved_host(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
     let is_explained =
@@ -187,9 +185,9 @@ pub(super) fn unresolved_host(snapshot: &Snapshot, broker: &BrokerSnapshot) -> O
         return None;
     }
 
-    let event = boot_failure::event_of_stopped_broker(broker, Name::UnresolvedHost.pattern())?;
+    let event = boot_failure::stopped_broker_event(broker, Name::UnresolvedHost.pattern())?;
     let host = Name::UnresolvedHost.pattern().captures(&event)?.name("host");
-    let host = host.map_or("the host name of a peer", |host| host.as_str());
+    let host = host.map_or("a peer's hostname", |host| host.as_str());
 
     let risk =
         "none; but change `clusterDomain` only if it is wrong, because that renames the brokers";

@@ -1,4 +1,4 @@
-//! Rules for a drain of a node that doesn't finish.
+//! Rules for node drains that hang.
 
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::health::stop_safety::StopSafety;
@@ -10,7 +10,7 @@ use crate::live::state::PodState;
 use crate::rabbitmq::queues::ClusterQueues;
 use crate::text::{Text, mqctl, text, with_remark};
 
-/// Seconds. A hook that has nothing to wait for is done sooner.
+/// A hook with nothing to wait for finishes within this many seconds.
 const USUAL_HOOK: i64 = 20;
 
 /// Symptom: `kubectl drain` repeats "Cannot evict pod as it would violate the pod's disruption
@@ -36,7 +36,7 @@ pub(super) fn blocked_eviction(snapshot: &Snapshot, broker: &BrokerSnapshot) -> 
         }
     };
 
-    // Whether a budget holds back a pod that isn't ready depends on further rules.
+    // Different rules govern the eviction of unready pods.
     let status = budget.status;
     if status.disruptions_allowed > 0 || broker.pod.state != PodState::Ready {
         return None;
@@ -56,22 +56,22 @@ pub(super) fn blocked_eviction(snapshot: &Snapshot, broker: &BrokerSnapshot) -> 
             .args([ONE_AT_A_TIME]);
         let finding = finding
             .fix(with_remark(patch, "change it in the chart's values too"))
-            .risk(cost_of_stop(&stop_safety(snapshot, pod), pod));
+            .risk(stop_cost(&stop_safety(snapshot, pod), pod));
         return Some(finding);
     }
 
     let unready = snapshot.brokers_where(|other| other.pod.state != PodState::Ready);
     let finding = finding
         .evidence_lines(unready.iter().map(|other| format!("{}: {}", other.name(), other.state())))
-        .fix(wait(snapshot, "the drain goes on once the other brokers are ready"))
+        .fix(wait(snapshot, "the drain will continue once the other brokers are ready"))
         .risk(format!(
             "none; if you delete {pod} instead, {}",
-            cost_of_stop(&stop_safety(snapshot, pod), pod)
+            stop_cost(&stop_safety(snapshot, pod), pod)
         ));
     Some(finding)
 }
 
-/// Symptom: a pod stays `Terminating` although its broker still runs, and a drain waits for it.
+/// Symptom: a pod stays `Terminating` with its broker still running, which holds up a drain.
 /// Cause: its preStop hook waits until no queue needs the broker for its majority.
 /// Source: Kubernetes documentation, Container Lifecycle Hooks; rabbitmq/cluster-operator#1519.
 pub(super) fn waiting_hook(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
@@ -87,21 +87,21 @@ pub(super) fn waiting_hook(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opti
 
     let pod = broker.name();
     let safety = stop_safety(snapshot, pod);
-    let title = format!("{pod} doesn't stop, because its preStop hook is waiting");
+    let title = format!("{pod} isn't stopping because its preStop hook is waiting");
     let finding = Finding::warning(ErrorCode::PreStop, title)
         .evidence(format!("safe to stop: {safety}"))
         .evidence(format!(
-            "it has waited for {}, and Kubernetes will kill it in {}",
+            "it has been waiting for {}, and Kubernetes will kill it in {}",
             duration(waited),
             duration(left)
         ));
 
     // Unlike a forced deletion, this lets the broker write out its data.
     let stop = snapshot.target.exec(pod, &["rabbitmqctl", "stop"]);
-    let cost = cost_of_stop(&safety, pod);
+    let cost = stop_cost(&safety, pod);
     Some(match safety {
         StopSafety::ClusterNeedsIt | StopSafety::QueuesNeedIt { may_recover: true, .. } => {
-            finding.fix(wait(snapshot, "it stops once the missing members are back")).risk(
+            finding.fix(wait(snapshot, "it will stop once the missing members are back")).risk(
                 text!["none; you can end the wait with `", stop, "`, but then ", cost].to_string(),
             )
         }
@@ -120,11 +120,11 @@ fn stop_safety(snapshot: &Snapshot, pod: &str) -> StopSafety {
     StopSafety::of(pod, ClusterQueues::mildest(reports), uses_khepri)
 }
 
-fn cost_of_stop(safety: &StopSafety, pod: &str) -> String {
+fn stop_cost(safety: &StopSafety, pod: &str) -> String {
     match (safety, safety.reason()) {
         (StopSafety::OnlyBroker, _) => format!("clients can't connect until {pod} is back"),
         (_, Some(reason)) => format!("{reason} until {pod} is back"),
         (StopSafety::Unknown, None) => format!("queues may be unavailable until {pod} is back"),
-        (_, None) => format!("the clients of {pod} have to reconnect"),
+        (_, None) => format!("clients connected to {pod} have to reconnect"),
     }
 }

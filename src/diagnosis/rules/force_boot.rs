@@ -1,5 +1,5 @@
-//! The rule for a force boot that is still enabled, by a file on a broker's volume or by a setting
-//! of its pod.
+//! The rule for a force boot that was left enabled, either by a file on the broker's volume or by a
+//! pod setting.
 
 use crate::chart::ChartRef;
 use crate::diagnosis::catalog::Name;
@@ -15,9 +15,9 @@ use crate::rabbitmq::log::stamp::Stamp;
 use crate::text::mqctl;
 
 /// Symptom: after a full shutdown, each broker loads its own copy of the metadata.
-/// Cause: a force boot is still enabled. This can be a file on the volume, a value of the chart, or
-/// the command of an interrupted `mqctl force-boot`. The value sets a variable of the image
-/// (bitnami) or adds a command before the server (stable).
+/// Cause: force boot is still enabled by a file on the volume, a chart value, or the command left
+/// by an interrupted `mqctl force-boot`. The value either sets an environment variable (bitnami) or
+/// runs a command before the server (stable).
 /// Source: RabbitMQ documentation, rabbitmqctl, `force_boot`; bitnami/charts issue 16081.
 pub(super) fn enabled(snapshot: &Snapshot) -> Vec<Finding> {
     let by_file = snapshot.brokers.iter().filter_map(|broker| by_file(snapshot, broker));
@@ -37,7 +37,7 @@ fn by_file(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
 }
 
 fn by_setting(snapshot: &Snapshot) -> Option<Finding> {
-    // A chart of no known family may run `force_boot` in its command only under a condition.
+    // An unknown chart's command may only run `force_boot` conditionally.
     let is_conditional = snapshot.profile.chart == ChartRef::Unknown;
     let is_in_template = |broker: &BrokerSnapshot| {
         snapshot
@@ -53,31 +53,30 @@ fn by_setting(snapshot: &Snapshot) -> Option<Finding> {
 
     let place =
         if is_in_template(brokers.first()?) { "the StatefulSet" } else { "the pod or the image" };
-    let finding = still_enabled(&brokers).evidence(format!("the setting in {place}"));
+    let finding = still_enabled(&brokers).evidence(format!("it's set in {place}"));
 
     Some(match snapshot.interrupted_recovery() {
         Some(recovery) => finding
-            .evidence(format!("the recovery {} was interrupted", recovery.strategy.word()))
+            .evidence(format!("a recovery ({}) was interrupted", recovery.strategy.word()))
             .fix(mqctl!["recover", snapshot.profile.name]),
         None => finding.fix(fix::apply(snapshot, &[Change::Chart(ChartSetting::NoForceBoot, 0)])),
     })
 }
 
-/// Returns the reading of a broker whose volume has the file that forces the next boot.
+/// Returns the broker's reading if its volume contains the `force_load` file.
 fn reading_with_file(broker: &BrokerSnapshot) -> Option<&BrokerReading> {
     broker.evidence.reading.as_ref().filter(|reading| reading.force_load)
 }
 
-/// The start script of an image or a chart prints these words, so their line has no stamp of the
-/// broker.
+/// This message comes from an image or chart startup script, so it has no broker timestamp.
 fn is_forced_by_script(log: &str) -> bool {
     log.lines().any(|line| {
         Name::ForcedBoot.pattern().is_match(line) && Stamp::find(line.as_bytes()).is_none()
     })
 }
 
-/// Returns whether the container forces a boot. If it has the variable, the variable decides,
-/// because the command of the image or the chart reads it.
+/// Whether the container forces a boot. If the variable is set, it takes precedence, because the
+/// image or chart command reads it.
 fn forces_boot(container: &Container, pod: &str, is_conditional: bool) -> bool {
     let command = container.command();
     let is_ours = command.contains(FORCE_BOOT_MARKER);
@@ -93,16 +92,16 @@ fn forces_boot(container: &Container, pod: &str, is_conditional: bool) -> bool {
 
 fn still_enabled(brokers: &[&BrokerSnapshot]) -> Finding {
     let pods = names(brokers);
-    let enabled = format!("a force boot is still enabled for {}", pods.join(", "));
+    let enabled = format!("force boot is still enabled for {}", pods.join(", "));
     let has_khepri =
         brokers.iter().all(|broker| broker.evidence.store() == Some(MetadataStore::Khepri));
 
     let finding = if has_khepri {
         let title = format!("{enabled}, but has no effect on Khepri");
-        Finding::information(ErrorCode::ForcebootOn, title)
+        Finding::info(ErrorCode::ForcebootOn, title)
     } else {
         let title =
-            format!("{enabled}: the next start ignores newer metadata of the other brokers");
+            format!("{enabled}, so the next start will ignore newer metadata on the other brokers");
         Finding::warning(ErrorCode::ForcebootOn, title)
     };
     finding

@@ -12,18 +12,17 @@ use crate::helm::manifest_diff::object_name;
 use crate::live::ownership;
 use crate::text::{mqctl, text, with_remark};
 
-/// Seconds after which a pending operation of Helm counts as interrupted, if the profile has no
-/// longer time limit.
-const LONGEST_OPERATION: u64 = 600;
+/// A pending Helm operation counts as interrupted after this many seconds, unless the profile sets
+/// a longer timeout.
+const MAX_OPERATION: u64 = 600;
 
-/// Symptom: Helm refuses to work with `another operation (install/upgrade/rollback) is in
-/// progress`.
-/// Cause: Helm or its computer was interrupted, and the release record stays `pending-…`. If the
-/// operation started recently, Helm may still be running.
+/// Symptom: Helm fails with `another operation (install/upgrade/rollback) is in progress`.
+/// Cause: Helm was interrupted or its machine went down, leaving the release record `pending-…`. If
+/// the operation started recently, Helm may still be running.
 /// Source: helm issues 4558, 7476, 13570.
 pub(super) fn pending(snapshot: &Snapshot) -> Option<Finding> {
     let release = snapshot.cluster.release.get()?;
-    // A record that Helm cannot read must be repaired first, and has a finding of its own.
+    // A record that Helm can't read has to be repaired first, and gets its own finding.
     if !release.pending() || snapshot.cluster.unusable_record.is_some() {
         return None;
     }
@@ -34,24 +33,26 @@ pub(super) fn pending(snapshot: &Snapshot) -> Option<Finding> {
 
     if let Some(lease) = snapshot.active_lease() {
         let title = format!("mqctl is changing the release: {lease}");
-        return Some(Finding::information(ErrorCode::HelmPending, title).evidence(evidence));
+        return Some(Finding::info(ErrorCode::HelmPending, title).evidence(evidence));
     }
 
-    let limit = snapshot.profile.timeouts.install.as_secs().max(LONGEST_OPERATION);
+    let limit = snapshot.profile.timeouts.install.as_secs().max(MAX_OPERATION);
     let is_recent = release
         .started_at()
         .is_some_and(|began| snapshot.now.0 < began.as_second().saturating_add_unsigned(limit));
     if is_recent && snapshot.cluster.lease.is_none() && snapshot.cluster.journal.operation.is_none()
     {
         let title = "Helm may still be changing the release";
-        let finding = Finding::information(ErrorCode::HelmPending, title)
+        let finding = Finding::info(ErrorCode::HelmPending, title)
             .evidence(evidence)
-            .fix(text!["wait until Helm has finished, then: ", mqctl!["doctor", name]]);
+            .fix(text!["wait for Helm to finish, then: ", mqctl!["doctor", name]]);
         return Some(finding);
     }
 
-    let title =
-        format!("an interrupted Helm operation left the release {status}, which blocks all others");
+    let title = format!(
+        "an interrupted Helm operation left the release {status}, which blocks further \
+             changes"
+    );
     let command = if status == "pending-install" { "install" } else { "upgrade" };
     let finding = Finding::error(ErrorCode::HelmPending, title)
         .evidence(evidence)
@@ -61,19 +62,19 @@ pub(super) fn pending(snapshot: &Snapshot) -> Option<Finding> {
 }
 
 /// Symptom: upgrade and uninstall fail with `unable to build kubernetes objects`.
-/// Cause: the release record names an API that Kubernetes has removed, or a custom resource whose
-/// definition was deleted.
+/// Cause: the release record refers to an API that Kubernetes has removed, or to a custom resource
+/// whose definition was deleted.
 /// Source: Helm documentation, Deprecated Kubernetes APIs; seen with helm 3 and 4.
 pub(super) fn record_api(snapshot: &Snapshot) -> Option<Finding> {
     let unusable = snapshot.cluster.unusable_record.as_ref()?;
     let removed = unusable.removed.first()?;
     let revision = unusable.revision;
-    // After a failed uninstall or an interrupted Helm operation, every further command fails,
-    // although the brokers run.
+    // After a failed uninstall or an interrupted Helm operation, every later command fails, even
+    // though the brokers are running.
     let is_stuck = snapshot.cluster.release.get().is_some_and(HelmRelease::pending);
 
     let title = format!(
-        "Helm's record contains {} of {}, which this cluster does not serve",
+        "Helm's release record contains {} with API version {}, which this cluster does not serve",
         removed.object, removed.api
     );
     let evidence =
@@ -82,39 +83,39 @@ pub(super) fn record_api(snapshot: &Snapshot) -> Option<Finding> {
         .warning_if(!is_stuck)
         .evidence(evidence)
         .fix(unusable.fix(&snapshot.target))
-        .risk("none; but `helm uninstall` fails and leaves the release `uninstalling`");
+        .risk("none; but `helm uninstall` would fail and leave the release `uninstalling`");
     Some(finding)
 }
 
 /// Symptom: every install and upgrade is refused.
-/// Cause: another chart installed the release of this name.
+/// Cause: a release with this name was installed from a different chart.
 /// Source: Helm documentation, `helm upgrade`.
 pub(super) fn other_chart(snapshot: &Snapshot) -> Option<Finding> {
     let chart = snapshot.cluster.foreign_chart(&snapshot.profile)?;
 
     let title = format!(
-        "chart `{chart}` installed the release, but the profile uses {}",
+        "the release was installed from chart `{chart}`, but the profile uses {}",
         snapshot.profile.chart_title()
     );
     let risk = "none; do not run `helm uninstall`, which may delete the only copy of the Erlang \
                 cookie and the password";
     let finding = Finding::error(ErrorCode::ReleaseTaken, title)
-        .evidence("helm: the chart of the last revision")
+        .evidence("helm: the latest revision uses that chart")
         .fix(profile_hint(chart))
         .risk(risk);
     Some(finding)
 }
 
 /// Symptom: Helm fails with `invalid ownership metadata`, or fields change back and forth.
-/// Cause: the StatefulSet or its Service has the Helm annotations of another release. Or it has
-/// none, and the release does not exist.
+/// Cause: the StatefulSet or its Service carries another release's Helm annotations, or it has none
+/// and the release doesn't exist.
 /// Source: helm, pkg/action/validate.go.
 pub(super) fn other_owner(snapshot: &Snapshot) -> Option<Finding> {
     if snapshot.profile.discovered.is_some() {
         return None;
     }
 
-    // If Helm's answer could not be read, the release may exist.
+    // If Helm couldn't be queried, the release may exist.
     let may_exist =
         snapshot.cluster.release.is_present() || !snapshot.unread(Layer::Helm).is_empty();
     let mut foreign: Vec<&Value> = vec![&snapshot.set, &snapshot.headless];
@@ -129,8 +130,8 @@ pub(super) fn other_owner(snapshot: &Snapshot) -> Option<Finding> {
     let belong = pods_do(&names, "belongs", "belong");
 
     Some(if let Some(other) = owner {
-        let risk = "two releases overwrite each other's changes; delete neither before you know \
-                    which one owns the object";
+        let risk = "the two releases overwrite each other's changes; don't delete either until you \
+             know which one owns the object";
         Finding::warning(ErrorCode::Ownership, format!("{belong} to Helm release `{other}`"))
             .fix(snapshot.target.helm(&["status", other]))
             .risk(risk)
@@ -141,12 +142,12 @@ pub(super) fn other_owner(snapshot: &Snapshot) -> Option<Finding> {
     })
 }
 
-/// Symptom: mqctl commands wait.
-/// Cause: another mqctl process is changing the release, or was killed while it did.
+/// Symptom: mqctl commands block.
+/// Cause: another mqctl process is changing the release, or was killed while doing so.
 /// Source: the Lease that allows only one mqctl process at a time to change a release.
 pub(super) fn locked(snapshot: &Snapshot) -> Option<Finding> {
     let lease = snapshot.cluster.lease.as_ref()?;
-    // Another finding names the process already.
+    // Another finding already mentions the process.
     if snapshot.cluster.recovery().is_some()
         || snapshot.cluster.unfinished(&snapshot.profile).is_some()
         || snapshot.cluster.release.get().is_some_and(HelmRelease::pending)
@@ -156,12 +157,12 @@ pub(super) fn locked(snapshot: &Snapshot) -> Option<Finding> {
 
     let name = &snapshot.profile.name;
     Some(if lease.is_expired {
-        let title = format!("an mqctl process was killed while it changed the release: {lease}");
-        Finding::information(ErrorCode::Locked, title)
+        let title = format!("an mqctl process was killed while changing the release: {lease}");
+        Finding::info(ErrorCode::Locked, title)
             .fix(with_remark(mqctl!["plan", name], "shows the remaining changes"))
     } else {
         let title = format!("another mqctl process is changing the release: {lease}");
-        Finding::information(ErrorCode::Locked, title)
-            .fix(with_remark(mqctl!["abandon", name], "if that process hangs"))
+        Finding::info(ErrorCode::Locked, title)
+            .fix(with_remark(mqctl!["abandon", name], "if that process is stuck"))
     })
 }

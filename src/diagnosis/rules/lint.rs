@@ -1,6 +1,6 @@
-//! Rules that predict problems of a running release from its objects: at the next full shutdown,
-//! under load, or when it is stopped or deleted. If a broker is down, nothing is predicted, because
-//! that problem comes first.
+//! Rules that use a running release's objects to predict problems at the next full shutdown, under
+//! load, or when it's stopped or deleted. Nothing is predicted while a broker is down, because that
+//! problem comes first.
 
 use serde_json::Value;
 
@@ -12,10 +12,10 @@ use crate::diagnosis::lint::{ChartSetting, Manifests, forecast_with};
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 
-/// Returns the predictions with these codes. The number of brokers, missing volumes and secrets
-/// have rules of their own. The doctor does not read the configuration and the disruption budgets.
+/// Returns the predictions with these codes. The broker count, missing volumes and secrets have
+/// their own rules, and the configuration and disruption budgets aren't linted here.
 pub(super) fn forecasts(snapshot: &Snapshot, codes: &[ErrorCode]) -> Vec<Finding> {
-    if snapshot.interrupted_recovery().is_some() || !snapshot.all_brokers_run() {
+    if snapshot.interrupted_recovery().is_some() || !snapshot.all_brokers_running() {
         return Vec::new();
     }
 
@@ -30,7 +30,7 @@ pub(super) fn forecasts(snapshot: &Snapshot, codes: &[ErrorCode]) -> Vec<Finding
     };
 
     let render = |setting, number| match setting {
-        ChartSetting::MemoryLimit => memory::cure(snapshot),
+        ChartSetting::MemoryLimit => memory::remedy(snapshot),
         _ => fix::apply(snapshot, &[Change::Chart(setting, number)]),
     };
     forecast_with(&manifests, &snapshot.target, &render)
@@ -42,7 +42,7 @@ pub(super) fn forecasts(snapshot: &Snapshot, codes: &[ErrorCode]) -> Vec<Finding
 
 fn adapt(snapshot: &Snapshot, mut warning: Finding) -> Finding {
     if matches!(warning.code, ErrorCode::BootMnesia | ErrorCode::KhepriLeader) {
-        // The brokers report their metadata store. The tag of the image may not reveal it.
+        // Trust the metadata store that the brokers report, since the image tag may not reveal it.
         let mut stores = snapshot.brokers.iter().map(|broker| broker.evidence.store());
         if stores.any(|store| store == Some(MetadataStore::Khepri)) {
             warning.code = ErrorCode::KhepriLeader;
@@ -51,7 +51,7 @@ fn adapt(snapshot: &Snapshot, mut warning: Finding) -> Finding {
         warning.fix = fix::apply(snapshot, &[Change::Chart(ChartSetting::InternalPorts, 0)]);
     }
 
-    // The page shows the evidence of a finding, but not its subjects.
+    // The report shows a finding's evidence, but not its subjects.
     warning.evidence.clone_from(&warning.subjects);
     warning
 }

@@ -1,4 +1,4 @@
-//! Findings from the known messages in the logs of running brokers, and in the events of nodes.
+//! Findings based on known messages in running brokers' logs and in node events.
 
 use super::applications::blame;
 use crate::diagnosis::catalog::{self, ComputedFix, Match, Name, Origin};
@@ -9,17 +9,17 @@ use crate::diagnosis::remedy;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, duration, names};
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::log::events;
-use crate::rabbitmq::log::trusted::{self, Complaint};
+use crate::rabbitmq::log::trusted::{self, LoggedProblem};
 use crate::rabbitmq::traffic::ClientId;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::count;
 
-/// Seconds for which a message counts. A problem that still exists is logged again.
+/// Messages older than this many seconds are ignored. An ongoing problem gets logged again.
 const RECENT: i64 = 600;
-/// Seconds for which the losses of a start are reported.
+/// How long data lost during a boot is reported, in seconds.
 const DAY: i64 = 86400;
-/// The maximum number of characters that are quoted of a message.
-const LONGEST_QUOTE: usize = 300;
+/// The most characters to quote from a message.
+const MAX_QUOTE_LEN: usize = 300;
 
 struct Occurrence<'a> {
     broker: &'a BrokerSnapshot,
@@ -28,8 +28,9 @@ struct Occurrence<'a> {
     found: Match,
 }
 
-/// Adds a finding for each recent message. A message about a state, such as a virtual host that is
-/// down, only becomes evidence of the finding for that state: the log does not say when it ends.
+/// Adds a finding for each recent message. A message about a state, such as a virtual host being
+/// down, only adds evidence to an existing finding, because the log doesn't say when that state
+/// ends.
 pub(super) fn add(snapshot: &Snapshot, findings: &mut Vec<(Layer, Finding)>) {
     let mut groups: Vec<Vec<Occurrence<'_>>> = Vec::new();
     for occurrence in snapshot.running().flat_map(|broker| occurrences(snapshot, broker)) {
@@ -40,12 +41,12 @@ pub(super) fn add(snapshot: &Snapshot, findings: &mut Vec<(Layer, Finding)>) {
         }
     }
 
-    let of_rules = findings.len();
+    let rule_findings = findings.len();
     for group in &groups {
         let Occurrence { broker, found, .. } = &group[0];
         let code = found.message.code;
         let needs_other_user = found.message.computed == Some(ComputedFix::OwnUser);
-        let confirmed = findings[..of_rules].iter_mut().find(|(_, finding)| {
+        let confirmed = findings[..rule_findings].iter_mut().find(|(_, finding)| {
             finding.code == code
                 || (finding.code == ErrorCode::LoginRefused
                     && (code == ErrorCode::CredPvc || needs_other_user))
@@ -53,7 +54,7 @@ pub(super) fn add(snapshot: &Snapshot, findings: &mut Vec<(Layer, Finding)>) {
 
         match (found.message.origin, confirmed) {
             (origin, Some((_, finding))) if origin == Origin::State || needs_other_user => {
-                finding.evidence.push(format!("log of {}: {}", broker.name(), found.cause()));
+                finding.evidence.push(format!("{} log: {}", broker.name(), found.cause()));
                 if found.message.computed.is_some() {
                     finding.fix = remedy::fix(found, snapshot, broker);
                 }
@@ -67,14 +68,14 @@ pub(super) fn add(snapshot: &Snapshot, findings: &mut Vec<(Layer, Finding)>) {
 
 fn occurrences<'a>(snapshot: &Snapshot, broker: &'a BrokerSnapshot) -> Vec<Occurrence<'a>> {
     let log = &broker.untrusted_logs[0];
-    let losses: &[Origin] = match (broker.runs_for(snapshot) < DAY, snapshot.brokers.len()) {
+    let losses: &[Origin] = match (broker.running_for(snapshot) < DAY, snapshot.brokers.len()) {
         (true, 1) => &[Origin::Loss, Origin::LossOfCopy],
         (true, _) => &[Origin::Loss],
         (false, _) => &[],
     };
 
     let mut occurrences = Vec::new();
-    for Complaint { stamp, is_refusal, user, address, text } in trusted::complaints(log) {
+    for LoggedProblem { stamp, is_refusal, user, address, text } in trusted::logged_problems(log) {
         let origins = match (is_refusal, is_recent(&stamp, snapshot.now)) {
             (true, true) => vec![Origin::Client],
             (true, false) => Vec::new(),
@@ -86,7 +87,8 @@ fn occurrences<'a>(snapshot: &Snapshot, broker: &'a BrokerSnapshot) -> Vec<Occur
         }
     }
 
-    // The reason of a crash is in the middle of its report. It is only quoted, and decides nothing.
+    // The reason for a crash is buried in the middle of its report. It's only quoted, and never
+    // causes a finding.
     for error in events::errors(log) {
         let found = catalog::find(&[Origin::State], &[error]);
         occurrences.extend(found.map(|found| Occurrence {
@@ -103,20 +105,20 @@ fn is_recent(stamp: &str, now: Timestamp) -> bool {
     last_run::time(stamp).is_some_and(|time| now.0 - time.0 < RECENT)
 }
 
-/// The recent refusals in the log of one broker, each with the address of its client.
+/// The recent refusals in one broker's log, each with the client's address.
 pub(crate) fn refusals(log: &str, now: Timestamp) -> impl Iterator<Item = (String, String)> {
-    let complaints = trusted::complaints(log).into_iter();
-    complaints
+    let logged_problems = trusted::logged_problems(log).into_iter();
+    logged_problems
         .filter(move |complaint| is_recent(&complaint.stamp, now))
         .filter_map(|complaint| Some((complaint.address?, complaint.text)))
 }
 
-/// One entry for each recent login with a wrong user name or password.
+/// One entry for each recent login with the wrong username or password.
 pub(crate) fn refused_logins(log: &str, now: Timestamp) -> impl Iterator<Item = ClientId> {
     refusals(log, now).filter_map(|(address, reason)| {
         let captures = Name::WrongPassword.pattern().captures(&reason)?;
-        let is_of_broker = reason.starts_with(&captures[0]);
-        is_of_broker.then(|| ClientId { address, user: captures["user"].to_owned() })
+        let is_from_broker = reason.starts_with(&captures[0]);
+        is_from_broker.then(|| ClientId { address, user: captures["user"].to_owned() })
     })
 }
 
@@ -131,9 +133,9 @@ fn finding(snapshot: &Snapshot, group: &[Occurrence<'_>]) -> Finding {
         frequency += &format!(" in the last {} minutes", RECENT / 60);
     }
     if let Some(user) = user {
-        frequency += &format!(", last by the user `{user}`");
+        frequency += &format!(", most recently by user `{user}`");
     }
-    let quote: String = found.line.chars().take(LONGEST_QUOTE).collect();
+    let quote: String = found.line.chars().take(MAX_QUOTE_LEN).collect();
 
     let mut clients = Vec::new();
     for Occurrence { address, user, .. } in group {
@@ -141,10 +143,10 @@ fn finding(snapshot: &Snapshot, group: &[Occurrence<'_>]) -> Finding {
         clients.extend(address.clone().map(|address| ClientId { address, user }));
     }
 
-    let new = if message.minor { Finding::information } else { Finding::warning };
+    let new = if message.minor { Finding::info } else { Finding::warning };
     new(message.code, found.cause())
         .subjects(pods)
-        .evidence(format!("log of {}: {quote}", broker.name()))
+        .evidence(format!("{} log: {quote}", broker.name()))
         .evidence(frequency)
         .evidence_lines(blame(snapshot, "client:", clients.iter().collect()))
         .fix(remedy::fix(found, snapshot, broker))
@@ -165,7 +167,7 @@ pub(super) fn node_events(snapshot: &Snapshot) -> Vec<Finding> {
         };
 
         let pods = names(&brokers);
-        let title = format!("node {node} of {} {}", pods.join(", "), found.cause());
+        let title = format!("node {node} (hosting {}) {}", pods.join(", "), found.cause());
         if age < RECENT && findings.iter().all(|known| known.title != title) {
             let finding = Finding::warning(found.message.code, title)
                 .subjects(pods)

@@ -1,5 +1,5 @@
-//! Rules for brokers that lack memory. They all get the same fix, because separate ones would
-//! contradict each other: the limit and the memory that the broker assumes must change together.
+//! Rules for brokers that are short on memory. They share one fix, because separate ones would
+//! conflict: the container limit and the amount that the broker thinks it has must change together.
 //!
 //! Source: RabbitMQ documentation, Memory Threshold; Kubernetes documentation, Resource Management.
 
@@ -11,7 +11,7 @@ use crate::chart::settings::Place;
 use crate::diagnosis::evidence::probe_script::Process;
 use crate::diagnosis::finding::{Finding, pods_do};
 use crate::diagnosis::fix::{self, Change};
-use crate::diagnosis::lint::LEAST_MEMORY;
+use crate::diagnosis::lint::MIN_MEMORY;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
 use crate::system::pattern::pattern;
@@ -21,23 +21,23 @@ use crate::text::Text;
 use crate::ui::output::{format_age, format_bytes};
 
 const MI: u64 = 1 << 20;
-/// Seconds for which a container that was killed is a finding.
+/// How long an OOM kill is reported, in seconds.
 const RECENT: i64 = 3600;
-/// Seconds after which a CLI command counts as hanging. No command takes this long, and mqctl ends
-/// its own earlier.
+/// A CLI command counts as hung after this many seconds. No command should take this long, and
+/// mqctl's own time out sooner.
 const HANG_SECONDS: u64 = 120;
 const OVERRIDE: &str = "total_memory_available_override_value";
 
-/// A broker logs this while it boots, so it's also known for one that no longer answers.
+/// A broker logs this during boot, so it's available even if the broker no longer responds.
 static WATERMARK: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"Memory high watermark set to .*?\((?<alarm>\d+) bytes\) of .*?\((?<total>\d+) bytes\)",
     )
 });
 
-/// Symptom: the container ends with `OOMKilled`, or will under load.
-/// Cause: the broker's alarm doesn't come before its limit, hanging commands in the container use
-/// its memory (CLI-HUNG), or else the limit is too small for the load.
+/// Symptom: the container is `OOMKilled`, or will be under load.
+/// Cause: the broker hits its limit before its alarm triggers, hung commands in the container are
+/// using its memory (CLI-HUNG), or the limit is simply too low for the load.
 pub(super) fn shortage(snapshot: &Snapshot) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut others = Vec::new();
@@ -52,15 +52,15 @@ pub(super) fn shortage(snapshot: &Snapshot) -> Vec<Finding> {
     findings
 }
 
-/// Returns the fix for all findings about memory.
-pub(in crate::diagnosis) fn cure(snapshot: &Snapshot) -> Text {
+/// The fix that all memory findings share.
+pub(in crate::diagnosis) fn remedy(snapshot: &Snapshot) -> Text {
     let mut budgets = snapshot.brokers.iter().map(|broker| Budget::of(snapshot, broker));
     let mistake = budgets.find_map(|budget| budget.mistake(snapshot));
     let limit = template_limit(snapshot);
 
-    // More memory only helps a broker that respects its limit. Any other would fill that too.
+    // More memory only helps a broker that respects its limit. Otherwise it would fill that too.
     let new_limit = match limit {
-        Some(limit) if limit < LEAST_MEMORY => Some(1024 * MI),
+        Some(limit) if limit < MIN_MEMORY => Some(1024 * MI),
         Some(_) if mistake.is_some() => None,
         Some(limit) => Some(2 * limit),
         None => Some(first_limit(snapshot)),
@@ -98,16 +98,16 @@ fn template_limit(snapshot: &Snapshot) -> Option<u64> {
     snapshot.brokers.iter().find_map(BrokerSnapshot::memory_limit)
 }
 
-/// The memory of one broker, in bytes.
+/// One broker's memory budget, in bytes.
 struct Budget {
     limit: Option<u64>,
-    /// What the broker believes that it may use.
+    /// How much the broker thinks it has.
     assumed: Option<u64>,
-    /// Where it blocks its publishers.
+    /// The level at which it blocks publishers.
     alarm: Option<u64>,
 }
 
-/// A way in which the broker's settings don't fit its container.
+/// A mismatch between the broker's settings and its container.
 #[derive(Clone, Copy)]
 enum Mistake {
     AssumesMore { assumed: u64, limit: u64 },
@@ -134,7 +134,7 @@ impl Budget {
         let (limit, assumed) = self.limit.zip(self.assumed)?;
         let is_alarm_late = self.alarm.is_none_or(|alarm| alarm > limit / 10 * 9);
 
-        // What the broker assumes doesn't matter if an absolute watermark comes in time.
+        // The broker's assumption doesn't matter if an absolute watermark triggers in time.
         if assumed > limit / 20 * 21 {
             return is_alarm_late.then_some(Mistake::AssumesMore { assumed, limit });
         }
@@ -146,7 +146,6 @@ impl Budget {
 }
 
 impl Mistake {
-    /// Says what these brokers do wrong.
     fn describe(self, pods: &[&str]) -> String {
         match self {
             Self::AssumesMore { .. } => {
@@ -179,10 +178,10 @@ fn hanging_commands(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Find
     // The first VM is the broker's own.
     let hanging: Vec<&Process> =
         broker.probe.vms.iter().skip(1).filter(|vm| vm.age > HANG_SECONDS).collect();
-    let (commands_hang, use_memory) = match hanging.len() {
+    let (commands, are) = match hanging.len() {
         0 => return None,
-        1 => ("1 command hangs".to_owned(), "uses its memory"),
-        count => (format!("{count} commands hang"), "use its memory"),
+        1 => ("1 hung command".to_owned(), "is"),
+        count => (format!("{count} hung commands"), "are"),
     };
 
     let pod = broker.name();
@@ -190,14 +189,14 @@ fn hanging_commands(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Find
     let pids = hanging.iter().map(|vm| vm.pid.to_string());
     let was_killed = was_killed(snapshot, broker);
 
-    let title = format!("{commands_hang} in the container of {pod} and {use_memory}");
+    let title = format!("{commands} {are} using memory in {pod}");
     let finding = Finding::error(ErrorCode::CliHung, title)
         .warning_if(!was_killed)
         .subjects([pod])
-        .evidence(format!("Erlang VMs besides the broker's, by age: {}", ages.join(", ")))
+        .evidence(format!("extra Erlang VMs, running for: {}", ages.join(", ")))
         .evidence_lines(was_killed.then_some("the container was OOMKilled"))
         .fix(snapshot.target.exec(pod, &["kill"]).args(pids))
-        .risk("none; about seven such commands use so much memory that the broker is killed");
+        .risk("none; about seven hung commands use enough memory to get the broker killed");
     Some(finding)
 }
 
@@ -221,8 +220,8 @@ fn killed(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
         .subjects([pod])
         .evidence(format!("OOMKilled at {time}; limit {limit}"))
         .evidence_lines(cause.map(Mistake::evidence))
-        .fix(cure(snapshot))
-        .risk("each kill loses the messages that were not confirmed");
+        .fix(remedy(snapshot))
+        .risk("unconfirmed messages are lost each time the broker is killed");
     Some(finding)
 }
 
@@ -243,6 +242,6 @@ fn mismatch(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Option<Finding>
     let finding = Finding::warning(ErrorCode::Mem, mistake.describe(&pods))
         .subjects(pods)
         .evidence(mistake.evidence())
-        .fix(cure(snapshot));
+        .fix(remedy(snapshot));
     Some(finding)
 }

@@ -1,4 +1,4 @@
-//! The rule for pods that refer to objects which don't exist.
+//! The rule for pods that refer to nonexistent objects.
 
 use std::sync::LazyLock;
 
@@ -35,7 +35,7 @@ pub(super) fn referenced(snapshot: &Snapshot) -> Option<Finding> {
     };
     let fix = match first.creation(&snapshot.target) {
         Some(create) => with_remark(create, text!["or ", correct]),
-        None => text!["provide the object, or ", correct],
+        None => text!["create the object, or ", correct],
     };
 
     let title = format!("{} cannot start: {first}", pods.join(", "));
@@ -44,7 +44,9 @@ pub(super) fn referenced(snapshot: &Snapshot) -> Option<Finding> {
         .evidence_lines(snapshot.missing_references[1..].iter().map(|it| format!("also: {it}")))
         .evidence_lines(snapshot.brokers.iter().find_map(complaint))
         .fix(fix)
-        .risk("none; leave the running pods alone, because their successors couldn't start either");
+        .risk(
+            "none; leave the running pods alone, because their replacements couldn't start either",
+        );
     Some(finding)
 }
 
@@ -53,7 +55,7 @@ pub(crate) fn waiting_brokers(snapshot: &Snapshot) -> Vec<&BrokerSnapshot> {
     snapshot.brokers_where(|broker| complaint(broker).is_some())
 }
 
-/// Whether this rule reports why the broker doesn't start.
+/// Whether this rule explains why the broker won't start.
 pub(super) fn explains(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
     !snapshot.missing_references.is_empty() && complaint(broker).is_some()
 }

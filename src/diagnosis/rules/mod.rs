@@ -1,4 +1,4 @@
-//! The rules of `mqctl doctor`. Each is a pure function from the snapshot to its findings.
+//! The `mqctl doctor` rules. Each is a pure function from the snapshot to its findings.
 
 use std::cmp::Reverse;
 
@@ -45,23 +45,23 @@ mod scheduling;
 mod serving;
 mod variables;
 
-/// A rule, by what it examines.
+/// A rule, classified by what it examines.
 pub enum Rule {
-    /// Examines one broker. The finding is about its pod, unless the rule names other subjects.
+    /// Examines one broker. The finding is about its pod, unless the rule sets other subjects.
     Broker(fn(&Snapshot, &BrokerSnapshot) -> Option<Finding>),
     /// Examines the whole release.
     Release(fn(&Snapshot) -> Option<Finding>),
     /// Examines the whole release, and may find several problems.
     Several(fn(&Snapshot) -> Vec<Finding>),
-    /// Examines one queue that the profile does not exempt.
+    /// Examines one queue, unless the profile ignores it.
     Queue(fn(&Snapshot, &QueueTraffic) -> Option<Finding>),
     /// Examines the clients that have the same workload and user.
     Application(fn(&Snapshot, &[&ClientId]) -> Option<Finding>),
-    /// Predicts problems with these codes from the objects of a running release. Each lint rule
-    /// names its source.
+    /// Predicts problems with these codes from a running release's objects. Each lint rule cites
+    /// its own source.
     Forecast(&'static [ErrorCode]),
-    /// Passes on the problems with these codes that `health` has found, and `status` shows too. For
-    /// its other problems, a rule of its own finds the deeper cause.
+    /// Passes through the `health` problems with these codes, which `status` also shows. The other
+    /// `health` problems have dedicated rules that find the root cause.
     Verdict(&'static [ErrorCode]),
 }
 
@@ -173,23 +173,23 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Deletion, Forecast(&[ErrorCode::Grace, ErrorCode::Retention, ErrorCode::NodeName])),
 ];
 
-/// Returns the findings of all rules, then those for brokers whose problem no rule explains.
+/// Runs all rules, then adds findings for broker problems that no rule explains.
 pub fn findings(snapshot: &Snapshot) -> Vec<(Layer, Finding)> {
     let mut findings = Vec::new();
     for (layer, rule) in RULES {
         findings.extend(rule.apply(snapshot).into_iter().map(|finding| (*layer, finding)));
     }
 
-    // These passes need the findings of the rules: they add only what no rule explains.
+    // These passes run after the rules, because they only add what's still unexplained.
     let unexplained = not_ready::unexplained(snapshot, &findings);
     for finding in unexplained {
-        // The peers of a broker with a damaged file wait for it, so the file is the cause.
+        // Peers wait for a broker with a damaged file, so the file is the root cause.
         let layer = if finding.code == ErrorCode::DamagedData { Layer::Start } else { Layer::Boot };
         findings.push((layer, finding));
     }
     logged::add(snapshot, &mut findings);
 
-    // Then the fixes are adapted to what the user has.
+    // Finally, adapt the fixes to the user's setup.
     backup::offer_restore(snapshot, &mut findings);
     for (_, finding) in &mut findings {
         without_profile::adapt(snapshot, finding);
@@ -198,8 +198,8 @@ pub fn findings(snapshot: &Snapshot) -> Vec<(Layer, Finding)> {
     merge_shared_fixes(findings)
 }
 
-/// Findings of one kind that the same change of the pods cures become one, so that the user applies
-/// that change once.
+/// Merges findings that have the same code and are fixed by the same pod change, so that the user
+/// only applies it once.
 fn merge_shared_fixes(mut findings: Vec<(Layer, Finding)>) -> Vec<(Layer, Finding)> {
     findings.sort_by_key(|(_, finding)| (Reverse(finding.severity), finding.forecast));
 

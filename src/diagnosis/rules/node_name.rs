@@ -20,25 +20,25 @@ pub(super) fn changing(snapshot: &Snapshot) -> Option<Finding> {
         let migrate = mqctl!["migrate", snapshot.profile.name, "--chart", "builtin"];
         let finding = Finding::warning(ErrorCode::NodeName, TITLE)
             .subjects([pod])
-            .evidence("RABBITMQ_NODENAME contains the name or the address of the pod")
+            .evidence("RABBITMQ_NODENAME contains the pod's name or IP address")
             .fix(with_remark(migrate, "moves its messages to a broker with a stable name"));
         return Some(finding);
     }
 
-    let cure = fix::apply(snapshot, &[hostname::change(snapshot)?]);
+    let remedy = fix::apply(snapshot, &[hostname::change(snapshot)?]);
     let finding = match hostname::left_behind(snapshot) {
         Some(data) => {
             let title = format!(
-                "{pod} ignores {} of queues and messages, because it's named after its pod",
+                "{pod} is ignoring {} of queues and messages because the broker is named \
+                 after its pod",
                 format_bytes(data.bytes)
             );
             let earlier = hostname::host_of(data)?;
             Finding::error(ErrorCode::NodeName, title)
-                .evidence(format!("the data on its volume belongs to the earlier pod {earlier}"))
+                .evidence(format!("the data on its volume belongs to an earlier pod, {earlier}"))
         }
-        None => Finding::warning(ErrorCode::NodeName, TITLE).evidence(
-            "RabbitMQ finds its data by its hostname, and the Deployment doesn't set one",
-        ),
+        None => Finding::warning(ErrorCode::NodeName, TITLE)
+            .evidence("RabbitMQ locates its data by hostname, and the Deployment doesn't set one"),
     };
-    Some(finding.subjects([pod]).fix(cure))
+    Some(finding.subjects([pod]).fix(remedy))
 }

@@ -1,4 +1,4 @@
-//! The rule for brokers that are not ready, and whose problem no other rule has found.
+//! The catch-all rule for unready brokers that no other rule explains.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use crate::diagnosis::catalog::{self, Match, Origin};
 use crate::diagnosis::causes::Layer;
 use crate::diagnosis::finding::{Finding, pods_do};
 use crate::diagnosis::remedy::Remedy;
-use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, USUAL_START, names};
+use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, TYPICAL_START_TIME, names};
 use crate::diagnosis::strategy::{Strategy, evaluate};
 use crate::error::code::ErrorCode;
 use crate::live::state::PodState;
@@ -15,13 +15,13 @@ use crate::rabbitmq::BootPhase;
 use crate::rabbitmq::log::events;
 use crate::text::{Command, mqctl, text};
 
-/// Seconds within which a StatefulSet creates its pods.
+/// How long a StatefulSet may take to create its pods, in seconds.
 const POD_CREATION: i64 = 60;
-/// Seconds that a long boot takes.
+/// How long a slow boot takes, in seconds.
 const LONG_BOOT: i64 = 300;
 
-/// Returns findings for brokers that are not ready for longer than a start takes, if no other
-/// finding explains it.
+/// Returns findings for brokers that have been unready for longer than a boot takes, unless another
+/// finding explains why.
 pub(super) fn unexplained(snapshot: &Snapshot, findings: &[(Layer, Finding)]) -> Vec<Finding> {
     let is_release_gone = findings
         .iter()
@@ -36,7 +36,7 @@ pub(super) fn unexplained(snapshot: &Snapshot, findings: &[(Layer, Finding)]) ->
         let is_explained = findings
             .iter()
             .any(|(_, finding)| finding.is_error() && finding.is_about(broker.name()));
-        let has_failed = has_met_damage(broker)
+        let has_failed = hit_damaged_data(broker)
             || logged_cause(snapshot, broker).is_some_and(|found| !found.message.transient)
             || (!broker.is_young(snapshot) && has_certainly_failed(snapshot, broker));
         if is_explained || !has_failed {
@@ -62,14 +62,14 @@ pub(super) fn unexplained(snapshot: &Snapshot, findings: &[(Layer, Finding)]) ->
 pub(super) fn logged_cause(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Match> {
     let has_failed = matches!(broker.pod.state, PodState::Crashed(_))
         || fails_again(broker)
-        || has_met_damage(broker);
+        || hit_damaged_data(broker);
 
-    // The previous container says nothing about one that has just begun, since its cause may have
-    // been cured. Nor does a message prove much that a successful start can log too.
+    // The previous container says nothing about one that just started, since the problem may have
+    // been fixed. Likewise, a message that a successful boot also logs doesn't prove much.
     let was_killed = broker.probe_failure.as_ref().is_some_and(|kill| kill.ended(&broker.last_end));
     let previous = (has_failed || was_killed).then_some(&broker.previous_log);
     let is_conclusive = |found: &Match| {
-        let is_overdue = was_killed || broker.runs_for(snapshot) > USUAL_START;
+        let is_overdue = was_killed || broker.running_for(snapshot) > TYPICAL_START_TIME;
         has_failed || (!found.message.minor && (is_overdue || !found.message.transient))
     };
 
@@ -89,21 +89,21 @@ fn not_ready(
     brokers: &[&BrokerSnapshot],
     remedy: Option<&Remedy>,
 ) -> Finding {
-    let goal = if remedy.is_some() { "start" } else { "become ready" };
+    let goal = if remedy.is_some() { "starting" } else { "becoming ready" };
     let logs = mqctl!["logs", snapshot.profile.name, "--tail", "100"];
     let (code, fix, mut risk) = match (remedy, replacement(snapshot, brokers)) {
         (Some(remedy), _) => (remedy.code, remedy.fix.clone(), remedy.risk.clone()),
         (None, Some((replace, risk))) => {
-            (ErrorCode::NotReady, text![logs, "; if the cause is in its data: ", replace], risk)
+            (ErrorCode::NotReady, text![logs, "; if its data is the cause: ", replace], risk)
         }
         (None, None) => (ErrorCode::NotReady, logs.into(), "none".to_owned()),
     };
     if code != ErrorCode::DamagedData {
-        risk += "; never delete a volume to make a broker start";
+        risk += "; never delete a volume to get a broker to start";
     }
 
     let pods = names(brokers);
-    let title = format!("{} not {goal}: {reason}", pods_do(&pods, "does", "do"));
+    let title = format!("{} not {goal}: {reason}", pods_do(&pods, "is", "are"));
     Finding::error(code, title)
         .subjects(pods)
         .evidence_lines(evidence(brokers, remedy))
@@ -111,8 +111,9 @@ fn not_ready(
         .risk(risk)
 }
 
-/// The command that replaces a broker, and its loss, if that broker fails each start while the
-/// others run from the same template. Little but its volume differs then.
+/// Returns the command that replaces a broker, and what that loses, if the broker fails on every
+/// start while the others run fine from the same template. In that case, its volume is about the
+/// only difference.
 fn replacement(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Option<(Command, String)> {
     let [broker] = brokers else { return None };
     let has_same_template = snapshot.running().all(|peer| peer.pod.revision == broker.pod.revision);
@@ -134,7 +135,7 @@ fn evidence(brokers: &[&BrokerSnapshot], remedy: Option<&Remedy>) -> Vec<String>
         .unwrap_or_default();
     let mut warning = brokers.iter().find_map(|broker| broker.warning.as_ref());
 
-    // The line that names the cause is always shown.
+    // Always show the line that gives the cause.
     if let Some(Remedy { line, .. }) = remedy {
         if brokers.iter().any(|broker| kubernetes_messages(broker).contains(line)) {
             warning = Some(line);
@@ -156,13 +157,13 @@ fn evidence(brokers: &[&BrokerSnapshot], remedy: Option<&Remedy>) -> Vec<String>
 
     let failing = brokers.iter().filter(|broker| fails_again(broker));
     if let Some(restarts) = failing.map(|broker| broker.pod.restarts).max() {
-        evidence.push(format!("restarts: {restarts}, each start fails"));
+        evidence.push(format!("restarts: {restarts} (every start fails)"));
     }
     evidence
 }
 
-/// Returns whether the broker certainly has a problem: it failed, or it is older than a long boot
-/// takes. A missing pod has a problem if the StatefulSet had enough time to create it.
+/// Whether the broker definitely has a problem: it failed, or it has taken longer than even a slow
+/// boot. A missing pod counts once the StatefulSet has had time to create it.
 fn has_certainly_failed(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
     match broker.pod.state {
         PodState::Missing => {
@@ -181,24 +182,26 @@ fn has_certainly_failed(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
         }
         PodState::Booting(_) if broker.phase() == BootPhase::RecoveringQueues => false,
         _ => {
-            broker.pod.restarts > 1 || fails_again(broker) || broker.runs_for(snapshot) > LONG_BOOT
+            broker.pod.restarts > 1
+                || fails_again(broker)
+                || broker.running_for(snapshot) > LONG_BOOT
         }
     }
 }
 
-/// Returns whether a damaged file has ended the current start. The container may still run.
-fn has_met_damage(broker: &BrokerSnapshot) -> bool {
+/// Whether a damaged file aborted the current boot. The container may still be running.
+fn hit_damaged_data(broker: &BrokerSnapshot) -> bool {
     broker.evidence.damage.is_some() && !events::reasons(&broker.log).is_empty()
 }
 
-/// Returns whether the last two starts both ended with an error, so that waiting does not help.
+/// Whether the last two starts both failed, so waiting won't help.
 fn fails_again(broker: &BrokerSnapshot) -> bool {
     broker.pod.restarts > 0
         && !events::reasons(&broker.log).is_empty()
         && !events::reasons(&broker.previous_log).is_empty()
 }
 
-/// Returns why the broker failed, or else its last error, or else the last event in its log.
+/// Returns why the broker failed, falling back to its last error and then to its last log event.
 fn last_messages(broker: &BrokerSnapshot) -> Vec<String> {
     let reasons = boot_failure::last_reasons(broker);
     if !reasons.is_empty() {
@@ -206,6 +209,6 @@ fn last_messages(broker: &BrokerSnapshot) -> Vec<String> {
     }
 
     let logs = &broker.untrusted_logs;
-    let error = logs.iter().find_map(|log| events::most_telling(log));
+    let error = logs.iter().find_map(|log| events::most_informative(log));
     error.or_else(|| logs.iter().find_map(|log| events::last_event(log))).into_iter().collect()
 }

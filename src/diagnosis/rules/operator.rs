@@ -1,4 +1,4 @@
-//! Rules for releases that the RabbitMQ Cluster Operator runs.
+//! Rules for releases managed by the RabbitMQ Cluster Operator.
 
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::Snapshot;
@@ -8,8 +8,8 @@ use crate::live::state::operator::show_pods;
 use crate::text::mqctl;
 
 /// Symptom: the StatefulSet is missing or does not change, or the RabbitmqCluster does not go away.
-/// Cause: the operator is paused, does not run, or refuses the change, as it does with fewer
-/// replicas.
+/// Cause: the operator is paused, isn't running, or refuses the change, as it does with a
+/// scale-down.
 /// Source: rabbitmq/cluster-operator 2.20.0, `internal/controller`.
 pub(super) fn not_reconciled(snapshot: &Snapshot) -> Option<Finding> {
     let state = &snapshot.cluster;
@@ -17,7 +17,7 @@ pub(super) fn not_reconciled(snapshot: &Snapshot) -> Option<Finding> {
     let name = &snapshot.profile.name;
 
     if let Some(time) = &cluster.metadata.deletion_timestamp {
-        let title = "the deletion of the RabbitmqCluster waits for the operator";
+        let title = "the RabbitmqCluster is waiting for the operator to finish deleting it";
         let finding = Finding::error(ErrorCode::Operator, title)
             .evidence(format!("it was deleted at {time}"))
             .fix(show_pods(&snapshot.target));
@@ -40,7 +40,7 @@ pub(super) fn not_reconciled(snapshot: &Snapshot) -> Option<Finding> {
             .fix(mqctl!["plan", name])
     } else if !state.is_reconciled() {
         Finding::error(ErrorCode::Operator, "the operator has not applied the RabbitmqCluster")
-            .evidence("the StatefulSet is missing, or has other replicas or values")
+            .evidence("the StatefulSet is missing, or its replicas or values don't match")
             .fix(show_pods(&snapshot.target))
     } else {
         return None;

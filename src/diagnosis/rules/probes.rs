@@ -1,5 +1,5 @@
-//! Rules for failing probes. A probe is rarely the cause itself, so these rules trace it to the
-//! reason for its failure, and stay silent if another finding has that reason.
+//! Rules for failing probes. A probe is rarely the root cause, so these rules work out why it's
+//! failing, and stay silent if another finding already covers that.
 //!
 //! Source: RabbitMQ documentation, Monitoring, "Health Checks"; Kubernetes documentation, Configure
 //! Probes.
@@ -12,15 +12,17 @@ use crate::diagnosis::finding::Finding;
 use crate::diagnosis::fix::{self, Change};
 use crate::diagnosis::lint::{self, ChartSetting};
 use crate::diagnosis::probe_failure::ProbeKind;
-use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, USUAL_START, duration};
+use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, TYPICAL_START_TIME, duration};
 use crate::error::code::ErrorCode;
 use crate::live::state::PodState;
 use crate::system::timestamp::Timestamp;
+use crate::system::units::count;
 use crate::text::Text;
 
-/// Seconds that a probe may take. It starts an Erlang VM, which is slow on a busy node.
+/// The recommended probe timeout, in seconds. A probe starts an Erlang VM, which is slow on a busy
+/// node.
 const TIMEOUT: u32 = 20;
-/// Seconds for which a kill is reported after the broker has come back.
+/// How long a kill is reported after the broker comes back, in seconds.
 const RECENT: i64 = 3600;
 
 /// Symptom: the pod restarts at regular intervals.
@@ -31,7 +33,7 @@ pub(super) fn kill(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Findi
     let end = &broker.last_end;
     let kill = broker.probe_failure.as_ref().filter(|kill| kill.ended(end))?;
     let restarts = broker.pod.restarts;
-    let is_over = broker.runs() && broker.runs_for(snapshot) > RECENT;
+    let is_over = broker.runs() && broker.running_for(snapshot) > RECENT;
     if restarts == 0 || is_over || end.reason == "OOMKilled" {
         return None;
     }
@@ -40,22 +42,22 @@ pub(super) fn kill(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Findi
         return None;
     }
 
-    // Any probe may fail during the boot, so a timeout only counts afterwards.
+    // Any probe may fail during boot, so a timeout only counts afterward.
     let had_booted = broker.runs() || broker.previous_log.contains("Server startup complete");
     let reason = reason(kill.output.as_deref())
         .filter(|found| had_booted || found.message.computed != Some(ComputedFix::LongerTimeout));
 
     let (pod, probe) = (broker.name(), kill.probe);
     let finding = if let Some(found) = reason {
-        let title = format!("the {probe} restarts {pod}: {}", found.cause());
+        let title = format!("the {probe} is restarting {pod}: {}", found.cause());
         Finding::error(ErrorCode::ProbeKill, title)
             .warning_if(broker.runs())
             .evidence(format!("kubelet: {}", found.line))
-            .fix(cure(snapshot, broker, probe, &found))
+            .fix(remedy(snapshot, broker, probe, &found))
     } else if had_booted {
         return None;
     } else {
-        let title = format!("the {probe} restarts {pod} before it has booted");
+        let title = format!("the {probe} is restarting {pod} before it can finish booting");
         Finding::error(ErrorCode::ProbeKill, title)
             .evidence(format!("kubelet: {}", kill.message))
             .fix(more_time_to_boot(snapshot, broker, probe)?)
@@ -65,14 +67,12 @@ pub(super) fn kill(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Findi
     let started = end.started_at.as_deref().and_then(Timestamp::read);
     let finished = end.finished_at.as_deref().and_then(Timestamp::read);
     let lifetime = duration(started.zip(finished).map_or(0, |(start, end)| end.0 - start.0));
-    Some(
-        finding
-            .evidence(format!("exit code {} after {lifetime}, {restarts} restarts", end.exit_code)),
-    )
+    let restarts = count(restarts, "restart");
+    Some(finding.evidence(format!("exit code {} after {lifetime}, {restarts}", end.exit_code)))
 }
 
-/// Symptom: the broker runs, but the Service sends no client to it.
-/// Cause: its readiness probe fails, for example because it logs in with another password.
+/// Symptom: the broker is running, but the Service doesn't route any clients to it.
+/// Cause: its readiness probe is failing, for example because it logs in with the wrong password.
 pub(super) fn readiness(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
     let is_unready = broker.runs() && matches!(broker.pod.state, PodState::Booting(_));
     let is_explained = snapshot.problems.iter().any(|problem| {
@@ -82,18 +82,21 @@ pub(super) fn readiness(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<
     });
     let uptime = broker.probe.answer.as_ref()?.uptime?;
     let is_explained = is_explained || has_old_password(snapshot, broker);
-    if !is_unready || is_explained || uptime < USUAL_START.unsigned_abs() {
+    if !is_unready || is_explained || uptime < TYPICAL_START_TIME.unsigned_abs() {
         return None;
     }
 
     let probe = ProbeKind::Readiness;
     let output = broker.readiness_failure.as_deref()?;
-    let title = format!("{} runs, but gets no clients: its readiness probe fails", broker.name());
+    let title = format!(
+        "{} is running but gets no clients because its readiness probe is failing",
+        broker.name()
+    );
 
-    // The broker has answered mqctl, so the probe must be at fault.
+    // The broker responded to mqctl, so the probe must be at fault.
     let finding = match reason(Some(output)) {
-        Some(found) => Finding::error(ErrorCode::NotReady, format!("{title}; {}", found.cause()))
-            .fix(cure(snapshot, broker, probe, &found)),
+        Some(found) => Finding::error(ErrorCode::NotReady, format!("{title}: {}", found.cause()))
+            .fix(remedy(snapshot, broker, probe, &found)),
         None => Finding::error(ErrorCode::NotReady, title).fix(check_port(snapshot, broker, probe)),
     };
     Some(finding.evidence(format!("Kubernetes: {output}")))
@@ -124,32 +127,33 @@ pub(super) fn start_hook(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option
         let wait = Change::Prepend {
             list: "lifecycle/postStart/exec/command",
             items: vec!["sh", "-c", WAIT],
-            instruction: "let the postStart hook repeat `rabbitmqctl await_startup` until that succeeds",
+            instruction: "make the postStart hook retry `rabbitmqctl await_startup` until it succeeds",
         };
         fix::apply(snapshot, &[wait])
     } else {
-        fix::by_hand(snapshot, "correct the postStart hook, or remove it", None)
+        fix::by_hand(snapshot, "correct or remove the postStart hook", None)
     };
 
-    let title = format!("Kubernetes restarts {}, because its postStart hook fails", broker.name());
+    let title = format!("Kubernetes restarted {} because its postStart hook failed", broker.name());
     let finding = Finding::error(ErrorCode::NotReady, title)
         .warning_if(is_ready)
         .evidence_lines(
-            is_too_early.then_some("the hook uses RabbitMQ's tools before the broker runs"),
+            is_too_early
+                .then_some("the hook calls RabbitMQ's CLI tools before the broker is running"),
         )
         .fix(fix);
     Some(finding)
 }
 
-/// Whether the broker isn't ready because it refuses the login of a probe.
+/// Whether the broker is unready because it rejects a probe's login.
 pub(super) fn is_login_refused(broker: &BrokerSnapshot) -> bool {
-    let of_kill = broker.probe_failure.as_ref().and_then(|kill| kill.output.as_deref());
-    let reasons = [broker.readiness_failure.as_deref(), of_kill].map(reason);
+    let kill_output = broker.probe_failure.as_ref().and_then(|kill| kill.output.as_deref());
+    let reasons = [broker.readiness_failure.as_deref(), kill_output].map(reason);
     broker.pod.state != PodState::Ready
         && reasons.iter().flatten().any(|found| found.message.name == Some(Name::ProbeRefused))
 }
 
-/// The rule for passwords reports this cause, whose cure also lets the clients log in.
+/// The password rule reports this cause, and its fix lets clients log in too.
 fn has_old_password(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
     let is_reported = snapshot.profile.credentials.username != "guest";
     is_reported && is_login_refused(broker) && access::refuses_password(snapshot, broker)
@@ -159,8 +163,8 @@ fn reason(output: Option<&str>) -> Option<Match> {
     catalog::find(&[Origin::Probe], &[output?.to_owned()])
 }
 
-/// A probe that has had its longer timeout already is replaced.
-fn cure(snapshot: &Snapshot, broker: &BrokerSnapshot, probe: ProbeKind, found: &Match) -> Text {
+/// Raises the probe's timeout if that could help, and otherwise replaces it with a port check.
+fn remedy(snapshot: &Snapshot, broker: &BrokerSnapshot, probe: ProbeKind, found: &Match) -> Text {
     let timeout = probe.of(&broker.container).and_then(|probe| probe.timeout_seconds).unwrap_or(1);
     if found.message.computed != Some(ComputedFix::LongerTimeout) || timeout >= TIMEOUT {
         return check_port(snapshot, broker, probe);
@@ -174,7 +178,7 @@ fn cure(snapshot: &Snapshot, broker: &BrokerSnapshot, probe: ProbeKind, found: &
     change_probe(snapshot, probe, Change::field(place, &["timeoutSeconds"], TIMEOUT))
 }
 
-/// A connection to the AMQP port needs no login, no tool and no Erlang VM.
+/// Connecting to the AMQP port doesn't require a login, a CLI tool or an Erlang VM.
 fn check_port(snapshot: &Snapshot, broker: &BrokerSnapshot, probe: ProbeKind) -> Text {
     let serving = broker.probe.answer.as_ref().and_then(|answer| answer.serving.as_ref());
     let port =
@@ -188,7 +192,8 @@ fn check_port(snapshot: &Snapshot, broker: &BrokerSnapshot, probe: ProbeKind) ->
     change_probe(snapshot, probe, Change::Chart(setting, port))
 }
 
-/// The built-in chart has no values for its probes, so someone has changed them in the cluster.
+/// The built-in chart has no values for its probes, so someone must have changed them in the
+/// cluster.
 fn change_probe(snapshot: &Snapshot, probe: ProbeKind, change: Change) -> Text {
     match (&snapshot.profile.chart, probe) {
         (ChartRef::Builtin, ProbeKind::Liveness) => {
@@ -210,6 +215,6 @@ fn more_time_to_boot(
         return None;
     }
 
-    let (setting, number) = lint::patient_probe(kind, probe);
+    let (setting, number) = lint::tolerant_probe(kind, probe);
     Some(change_probe(snapshot, kind, Change::Chart(setting, number)))
 }

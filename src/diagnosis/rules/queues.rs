@@ -1,11 +1,11 @@
-//! Rules for queues and virtual hosts that do not run, and for queues that lack members.
+//! Rules for queues and virtual hosts that are down, and for queues with missing members.
 
 use std::collections::BTreeSet;
 
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::fix;
 use crate::diagnosis::health::queue_faults::{self, FaultCause, QueueFault, queues_have};
-use crate::diagnosis::snapshot::{Snapshot, USUAL_START};
+use crate::diagnosis::snapshot::{Snapshot, TYPICAL_START_TIME};
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queues::{ClusterQueues, QueueType};
@@ -13,10 +13,9 @@ use crate::text::{mqctl, with_remark};
 
 /// Symptom: clients fail with `timed out consuming from quorum queue`, `process is stopped by
 /// supervisor` or `vhost is down`, although pods and logs may look fine.
-/// Cause: half of the members of a quorum queue or a stream do not run (QQ-LEADERLESS), or a
-/// classic queue or its virtual host does not run (STOPPED-Q). A queue that runs with fewer members
-/// survives fewer failures (QQ-MEMBERS). While a broker is starting, this is normal and ends by
-/// itself.
+/// Cause: half the members of a quorum queue or stream are down (QQ-LEADERLESS), or a classic queue
+/// or its virtual host is down (STOPPED-Q). A queue running with fewer members tolerates fewer
+/// failures (QQ-MEMBERS). While a broker is starting, this is normal and resolves on its own.
 /// Source: RabbitMQ documentation, Quorum Queues, "Leader Election"; Classic Queues; seen with
 /// 3.10.8, 4.0.5 and 4.3.6.
 pub(super) fn queues(snapshot: &Snapshot) -> Vec<Finding> {
@@ -29,7 +28,7 @@ pub(super) fn queues(snapshot: &Snapshot) -> Vec<Finding> {
     let (classic, replicated): (Vec<_>, Vec<_>) =
         down.into_iter().partition(|fault| fault.queue.kind == QueueType::Classic);
 
-    // A virtual host that fails at the boot does not start its quorum queues either.
+    // A virtual host that fails during boot doesn't start its quorum queues either.
     let findings = [
         stopped_vhosts(snapshot, cluster),
         leaderless(snapshot, &replicated),
@@ -46,7 +45,7 @@ fn leaderless(snapshot: &Snapshot, faults: &[&QueueFault<'_>]) -> Option<Finding
 
     let title = format!("{} no leader", queues_have(faults));
     let finding = error_unless_changing(snapshot, ErrorCode::QqLeaderless, title)
-        .risk("none; but deleting such a queue loses its messages");
+        .risk("none; but deleting an affected queue loses its messages");
     Some(with_faults(snapshot, finding, faults))
 }
 
@@ -55,8 +54,8 @@ fn stopped_vhosts(snapshot: &Snapshot, cluster: &ClusterQueues) -> Option<Findin
         cluster.stopped_vhosts.iter().map(|stopped| stopped.vhost.as_str()).collect();
     let title = match vhosts.len() {
         0 => return None,
-        1 => "1 virtual host refuses clients".to_owned(),
-        count => format!("{count} virtual hosts refuse clients"),
+        1 => "1 virtual host is refusing clients".to_owned(),
+        count => format!("{count} virtual hosts are refusing clients"),
     };
 
     let finding = error_unless_changing(snapshot, ErrorCode::StoppedQ, title)
@@ -69,33 +68,33 @@ fn stopped_vhosts(snapshot: &Snapshot, cluster: &ClusterQueues) -> Option<Findin
 fn stopped_classic_queues(snapshot: &Snapshot, faults: &[&QueueFault<'_>]) -> Option<Finding> {
     let members = faults.iter().flat_map(|fault| &fault.queue.members);
     let pods: BTreeSet<String> = members.map(|member| pod_of(member)).collect();
-    let of_pods = pods.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
+    let hosts = pods.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
     let title = match faults.len() {
         0 => return None,
-        1 => format!("1 classic queue of {of_pods} is unavailable"),
-        count => format!("{count} classic queues of {of_pods} are unavailable"),
+        1 => format!("1 classic queue on {hosts} is unavailable"),
+        count => format!("{count} classic queues on {hosts} are unavailable"),
     };
     let finding = error_unless_changing(snapshot, ErrorCode::StoppedQ, title);
     let finding = with_faults(snapshot, finding, faults);
 
-    // Only the evidence of all brokers shows which broker started with an empty volume, as a
-    // separate cluster.
+    // It takes evidence from all brokers to tell which one started as a separate cluster on an
+    // empty volume.
     let blank = snapshot
         .evidence
         .pods_where(|broker| pods.contains(&broker.pod) && broker.is_blank())
         .join(", ");
     Some(if blank.is_empty() {
-        finding.risk("deleting such a queue, or the volume of its broker, loses its messages")
+        finding.risk("deleting an affected queue or its broker's volume loses its messages")
     } else {
         finding
             .evidence(format!("empty volume: {blank}"))
             .fix(mqctl!["recover", snapshot.profile.name])
-            .risk(format!("none; the messages in the classic queues of {blank} are already lost"))
+            .risk(format!("none; the messages in the classic queues on {blank} are already lost"))
     })
 }
 
-/// Other rules report a broker that is down. Members that may still start by themselves are
-/// information only.
+/// Other rules report brokers that are down. Members that may still start on their own are only
+/// informational.
 fn missing_members(snapshot: &Snapshot, mut faults: Vec<&QueueFault<'_>>) -> Option<Finding> {
     faults.retain(|fault| fault.is_too_small() || !fault.has(FaultCause::BrokerDown));
     if faults.is_empty() {
@@ -104,40 +103,38 @@ fn missing_members(snapshot: &Snapshot, mut faults: Vec<&QueueFault<'_>>) -> Opt
 
     let has_just_started = |pod: &str| {
         snapshot.is_changing()
-            || snapshot
-                .running()
-                .any(|broker| broker.name() == pod && broker.runs_for(snapshot) < USUAL_START)
+            || snapshot.running().any(|broker| {
+                broker.name() == pod && broker.running_for(snapshot) < TYPICAL_START_TIME
+            })
     };
     let title = queue_faults::describe_missing_copies(&faults);
-    let finding = if faults.iter().any(|fault| fault.lacks_copies(has_just_started)) {
-        let are_all_too_small =
-            !faults.iter().any(|fault| fault.lacks_member() && !fault.has(FaultCause::BrokerDown));
+    let finding = if faults.iter().any(|fault| fault.is_under_replicated(has_just_started)) {
+        let are_all_too_small = !faults
+            .iter()
+            .any(|fault| fault.is_missing_member() && !fault.has(FaultCause::BrokerDown));
         Finding::error(ErrorCode::QqMembers, title).warning_if(are_all_too_small)
     } else {
-        Finding::information(ErrorCode::QqMembers, title)
+        Finding::info(ErrorCode::QqMembers, title)
     };
 
-    let risk = "none; until then, the failure of one more broker may stop them";
+    let risk =
+        "none; until this is fixed, one more broker failure may take the affected queues down";
     Some(with_faults(snapshot, finding, &faults).risk(risk))
 }
 
 fn error_unless_changing(snapshot: &Snapshot, code: ErrorCode, title: String) -> Finding {
-    if snapshot.is_changing() {
-        Finding::information(code, title)
-    } else {
-        Finding::error(code, title)
-    }
+    if snapshot.is_changing() { Finding::info(code, title) } else { Finding::error(code, title) }
 }
 
 /// Adds the queues, their causes and the fix.
 fn with_faults(snapshot: &Snapshot, finding: Finding, faults: &[&QueueFault<'_>]) -> Finding {
     let name = &snapshot.profile.name;
     let fix = if faults.iter().any(|fault| fault.has(FaultCause::BrokerDown)) {
-        with_remark(mqctl!["status", name], "shows the brokers that must run again")
+        with_remark(mqctl!["status", name], "shows which brokers need to come back")
     } else if faults.iter().any(|fault| fault.can_run()) {
         mqctl!["recover", name].into()
     } else {
-        fix::by_hand(snapshot, "if the volume of a lost broker exists, raise `replicas`", None)
+        fix::by_hand(snapshot, "if a lost broker's volume still exists, raise `replicas`", None)
     };
 
     finding

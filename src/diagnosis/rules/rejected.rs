@@ -14,9 +14,9 @@ use crate::error::code::ErrorCode;
 use crate::rabbitmq::versions::Series;
 use crate::text::{Text, mqctl, text, with_remark};
 
-/// Symptom: each start ends with `previous_upgrade_failed`.
-/// Cause: a broker of RabbitMQ 3 was killed during its first start or during a schema upgrade, and
-/// its lock file is still on the volume.
+/// Symptom: every start fails with `previous_upgrade_failed`.
+/// Cause: a RabbitMQ 3 broker was killed during its first boot or a schema upgrade, and left its
+/// lock file on the volume.
 /// Source: RabbitMQ 3.x, `rabbit_upgrade.erl`, `ensure_backup_taken`.
 pub(super) fn upgrade_lock(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
     let reasons = reasons_with(broker, Name::UpgradeLock.pattern())?;
@@ -25,21 +25,20 @@ pub(super) fn upgrade_lock(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opti
     }
 
     let title = format!(
-        "{} was killed during a schema upgrade, and its lock file blocks each start",
+        "{} was killed during a schema upgrade, and the leftover lock file keeps it from starting",
         broker.name()
     );
-    let risk = "none for a first start; after an upgrade, keep the folder NODE-upgrade-backup \
-                until you see all queues; if the volume was replaced, `recover` says what is lost";
+    let risk = "none on a first boot; after an upgrade, keep the NODE-upgrade-backup directory \
+         until all queues are back; if the volume was replaced, `recover` shows what was lost";
     let finding = failed_start(ErrorCode::UpgradeLock, title, &reasons)
         .fix(mqctl!["recover", snapshot.profile.name])
         .risk(risk);
     Some(finding)
 }
 
-/// Symptom: each start ends with `required feature flag not enabled`, or with `unsupported;
-/// aborting`.
+/// Symptom: every start fails with `required feature flag not enabled` or `unsupported; aborting`.
 /// Cause: RabbitMQ was upgraded before the feature flag was enabled, or the upgrade skipped a
-/// version that is required in between.
+/// required intermediate version.
 /// Source: RabbitMQ documentation, Feature Flags, "Required feature flags"; Upgrading RabbitMQ;
 /// seen with 4.0.5 and 4.3.6.
 pub(super) fn feature_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
@@ -52,7 +51,7 @@ fn missing_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding>
     let flags = captured_names(Name::FlagRequired.pattern(), &reasons);
     let noun = if flags.len() == 1 { "flag" } else { "flags" };
     let title = format!(
-        "{} does not start: its version needs the feature {noun} {}",
+        "{} cannot start: its version needs the feature {noun} {}",
         broker.name(),
         quoted(&flags)
     );
@@ -71,8 +70,7 @@ fn missing_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding>
     Some(failed_start(ErrorCode::VersionStep, title, &reasons).fix(fix))
 }
 
-/// If the cluster also lost its metadata, there is no finding here, because METADATA-LOST names the
-/// fix.
+/// Reports nothing if the cluster also lost its metadata, because METADATA-LOST has the fix.
 fn unsupported_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
     let reasons = reasons_with(broker, Name::FlagUnsupported.pattern())?;
     let previous = running_tag(snapshot)?;
@@ -81,7 +79,7 @@ fn unsupported_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Find
     }
 
     let title = format!(
-        "{} does not start: the other brokers do not support its feature flag {}",
+        "{} cannot start: the other brokers do not support its feature flag {}",
         broker.name(),
         quoted(&captured_names(Name::FlagUnsupported.pattern(), &reasons))
     );
@@ -99,8 +97,8 @@ fn unsupported_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Find
     Some(failed_start(ErrorCode::VersionStep, title, &reasons).fix(fix))
 }
 
-/// Returns why the last start of a stopped broker failed, if one of the reasons matches `cause`.
-/// Those that match come first.
+/// Returns the reasons why a stopped broker last failed to start, if any of them matches `cause`.
+/// Matching reasons come first.
 pub(super) fn reasons_with(broker: &BrokerSnapshot, cause: &Regex) -> Option<Vec<String>> {
     if broker.runs() {
         return None;
@@ -111,7 +109,7 @@ pub(super) fn reasons_with(broker: &BrokerSnapshot, cause: &Regex) -> Option<Vec
     cause.is_match(reasons.first()?).then_some(reasons)
 }
 
-/// Returns the names in the first group of each match. A group may be a list with commas.
+/// Returns the names in the first group of each match. A group may be a comma-separated list.
 pub(super) fn captured_names<'a>(pattern: &Regex, lines: &'a [String]) -> BTreeSet<&'a str> {
     let mut names = BTreeSet::new();
     for groups in lines.iter().flat_map(|line| pattern.captures_iter(line)) {
@@ -122,7 +120,7 @@ pub(super) fn captured_names<'a>(pattern: &Regex, lines: &'a [String]) -> BTreeS
     names
 }
 
-/// The image tag of the brokers that run. After a failed upgrade, it is the previous one.
+/// The running brokers' image tag. After a failed upgrade, that's the previous one.
 fn running_tag(snapshot: &Snapshot) -> Option<&str> {
     snapshot.running().find_map(|broker| broker.pod.tag())
 }

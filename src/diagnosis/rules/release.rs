@@ -10,10 +10,10 @@ use crate::error::code::ErrorCode;
 use crate::live::state::{PodState, ScaledToZero};
 use crate::text::{Text, mqctl, text, with_remark};
 
-/// Seconds without a new pod after which a rollout counts as stopped.
+/// A rollout counts as stalled after this many seconds without a new pod.
 const ROLLOUT_PAUSE: i64 = 600;
 
-/// Symptom: no broker answers.
+/// Symptom: no broker responds.
 /// Cause: the StatefulSet was scaled to zero, or it does not exist. The release was never installed
 /// or was deleted, or the StatefulSet was deleted without its pods and not recreated.
 /// Source: Kubernetes documentation, StatefulSet, "Deleting a StatefulSet".
@@ -26,7 +26,8 @@ pub(super) fn not_installed(snapshot: &Snapshot) -> Option<Finding> {
         return stopped(snapshot);
     }
 
-    // Other rules say why the operator has not created the StatefulSet, or why it has another name.
+    // Other rules explain why the operator hasn't created the StatefulSet, or why it has a
+    // different name.
     let awaits_operator =
         cluster.rabbitmq_cluster.as_ref().is_some_and(|cluster| !cluster.is_paused());
     if awaits_operator || cluster.foreign_chart(&snapshot.profile).is_some() {
@@ -36,7 +37,7 @@ pub(super) fn not_installed(snapshot: &Snapshot) -> Option<Finding> {
     let title = if cluster.pods.is_empty() {
         "the release is not installed"
     } else {
-        "the pods run without a StatefulSet"
+        "the pods are running without a StatefulSet"
     };
     let volumes: Vec<&str> =
         cluster.claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
@@ -57,17 +58,17 @@ pub(super) fn not_installed(snapshot: &Snapshot) -> Option<Finding> {
     let finding = Finding::error(ErrorCode::NotInstalled, title)
         .evidence(evidence)
         .fix(fix)
-        .risk(risk_of_a_start(snapshot));
+        .risk(start_risk(snapshot));
     Some(finding)
 }
 
-/// Reports a cluster that `mqctl stop` or another program has stopped. That is not an error: the
-/// brokers start again from their volumes.
+/// Reports a cluster that was stopped by `mqctl stop` or another tool. That isn't an error, because
+/// the brokers can start again from their volumes.
 fn stopped(snapshot: &Snapshot) -> Option<Finding> {
     let scaled = ScaledToZero::read(&snapshot.set, snapshot.cluster.journal.stop.as_ref())?;
 
-    let title = "the cluster was stopped on purpose: it has zero replicas";
-    let finding = Finding::information(ErrorCode::ScaledToZero, title)
+    let title = "the cluster was stopped on purpose (scaled to zero)";
+    let finding = Finding::info(ErrorCode::ScaledToZero, title)
         .evidence(scaled.to_string())
         .fix(snapshot.cluster.start_command(&snapshot.profile));
     Some(finding)
@@ -75,9 +76,9 @@ fn stopped(snapshot: &Snapshot) -> Option<Finding> {
 
 /// Returns the risk of an install, which starts all brokers together. The volumes show which broker
 /// stopped last, but only a recovery reads them.
-fn risk_of_a_start(snapshot: &Snapshot) -> String {
+fn start_risk(snapshot: &Snapshot) -> String {
     if snapshot.cluster.claims.len() < 2 {
-        return "none: existing volumes are used without changes".to_owned();
+        return "none: existing volumes are reused as is".to_owned();
     }
 
     format!(
@@ -94,22 +95,23 @@ pub(super) fn namespace(snapshot: &Snapshot) -> Option<Finding> {
     let reason = snapshot.cluster.namespace_deletion.as_ref()?;
 
     let title = format!("namespace `{}` is being deleted", snapshot.profile.namespace);
-    let risk = "Kubernetes also deletes the volume claims; only volumes with the reclaim policy \
-                Retain stay";
+    let risk = "Kubernetes will also delete the volume claims; only volumes with the Retain reclaim \
+         policy will survive";
     let finding = Finding::error(ErrorCode::Namespace, title)
         .fix(snapshot.kubectl(&["get", "persistentvolumes"]))
         .risk(risk);
     Some(if reason.is_empty() { finding } else { finding.evidence(reason) })
 }
 
-/// Symptom: brokers are missing, but no pod fails.
+/// Symptom: brokers are missing, but no pod is failing.
 /// Cause: the StatefulSet was scaled down, but not through the profile.
 /// Source: Kubernetes documentation, StatefulSet, "Deployment and Scaling Guarantees".
 pub(super) fn scaled_down(snapshot: &Snapshot) -> Option<Finding> {
     let ordinals = snapshot.ordinals();
     let replicas = ordinals.len();
     let desired = snapshot.brokers.len();
-    // If the ordinals start later or a command is running, brokers are held back on purpose.
+    // If the ordinals start above zero or a command is running, brokers are being held back on
+    // purpose.
     let is_on_purpose = ordinals.start > 0
         || snapshot.active_lease().is_some()
         || snapshot.interrupted_recovery().is_some()
@@ -122,7 +124,7 @@ pub(super) fn scaled_down(snapshot: &Snapshot) -> Option<Finding> {
         broker.pod.ordinal().is_some_and(|ordinal| !ordinals.contains(&ordinal))
     });
 
-    // kubectl can bring members back, but it gives the queues no members on brokers that are new.
+    // kubectl can bring members back, but it won't add queue replicas on new brokers.
     let members =
         snapshot.running().filter_map(BrokerSnapshot::members).map(|members| members.len()).max();
     let has_profile = snapshot.profile.discovered.is_none();
@@ -148,8 +150,9 @@ pub(super) fn scaled_down(snapshot: &Snapshot) -> Option<Finding> {
 pub(super) fn even_number(snapshot: &Snapshot) -> Option<Finding> {
     let ordinals = snapshot.ordinals();
     let replicas = ordinals.len();
-    // If the ordinals start later, a recovery holds the first brokers back to start the newest one
-    // first. If the profile requests more brokers, there is a finding about that.
+    // If the ordinals start above zero, a recovery is holding brokers back so that the most
+    // up-to-date one starts first. If the profile asks for more brokers, another finding covers
+    // that.
     if replicas == 0 || replicas % 2 == 1 || ordinals.start > 0 || snapshot.brokers.len() > replicas
     {
         return None;
@@ -162,9 +165,8 @@ pub(super) fn even_number(snapshot: &Snapshot) -> Option<Finding> {
 }
 
 /// Symptom: a value was changed, but the broker behaves as before.
-/// Cause: pods still run with the previous template, and no rollout is in progress that would
-/// replace them. Possible reasons are a partition, the update strategy `OnDelete`, or a rollout
-/// that stopped.
+/// Cause: pods are still running the previous template, and no rollout is replacing them. That can
+/// be due to a rollout partition, the `OnDelete` update strategy, or a stalled rollout.
 /// Source: Kubernetes documentation, StatefulSet, "Update strategies".
 pub(super) fn old_template(snapshot: &Snapshot) -> Option<Finding> {
     let revision = snapshot.cluster.stateful_set.as_ref()?.revision.as_ref()?;
@@ -172,18 +174,23 @@ pub(super) fn old_template(snapshot: &Snapshot) -> Option<Finding> {
         broker.pod.revision.as_ref().is_some_and(|of_pod| of_pod != revision)
     });
     let is_settled = snapshot.brokers.iter().all(|broker| {
-        broker.pod.state == PodState::Ready && broker.runs_for(snapshot) > ROLLOUT_PAUSE
+        broker.pod.state == PodState::Ready && broker.running_for(snapshot) > ROLLOUT_PAUSE
     });
     if outdated.is_empty() || !is_settled {
         return None;
     }
 
     let pods = names(&outdated);
-    let title = format!("{} without the last change of the release", pods_do(&pods, "runs", "run"));
+    let title = format!(
+        "{} without the release's latest changes",
+        pods_do(&pods, "is running", "are running")
+    );
     let finding = Finding::warning(ErrorCode::ConfNotRolled, title)
-        .evidence(format!("StatefulSet: revision {revision}; no pod was recreated for 10 minutes"))
+        .evidence(format!(
+            "StatefulSet: revision {revision}; no pod was recreated in the last 10 minutes"
+        ))
         .fix(snapshot.kubectl(&["delete", "pod", pods[0]]))
-        .risk("none; delete the next pod only when all brokers are ready again")
+        .risk("none; wait until all brokers are ready again before deleting the next pod")
         .subjects(pods);
     Some(finding)
 }
@@ -200,11 +207,11 @@ pub(super) fn pod_management_policy(snapshot: &Snapshot) -> Option<Finding> {
         return None;
     }
 
-    let title = "the StatefulSet has the podManagementPolicy Parallel, but the profile requests \
-                 OrderedReady";
+    let title = "the StatefulSet's podManagementPolicy is Parallel, but the profile specifies \
+         OrderedReady";
     let finding = Finding::warning(ErrorCode::Immutable, title)
         .evidence("StatefulSet: podManagementPolicy Parallel")
         .fix(with_remark(Text::setting(snapshot.profile.parallel_setting()), "in the profile"))
-        .risk("none: with Parallel, the brokers start by themselves after a full shutdown");
+        .risk("none: with Parallel, the brokers start on their own after a full shutdown");
     Some(finding)
 }

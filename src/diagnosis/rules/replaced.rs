@@ -1,5 +1,5 @@
-//! The rule for volumes that are newer than the cluster. The broker joins the cluster again by
-//! itself, but the data that only its earlier volume contained is lost.
+//! Rules for volumes that are newer than the cluster. The broker rejoins on its own, but any data
+//! that was only on its old volume is lost.
 
 use crate::diagnosis::evidence::last_run::LastRun;
 use crate::diagnosis::finding::Finding;
@@ -9,19 +9,19 @@ use crate::helm::HelmRelease;
 use crate::system::timestamp::Timestamp;
 use crate::text::{mqctl, text};
 
-/// Seconds that may pass between the creation of two volumes in the same installation: each broker
-/// may wait until the one before it is ready.
+/// The most seconds between the creation of two volumes in one install. Each broker may have to
+/// wait for the previous one to become ready.
 const MAX_CREATION_GAP: i64 = 3600;
-/// Seconds for which a replaced volume is reported.
+/// How long a replaced volume is reported, in seconds.
 const REPORTED_FOR: i64 = 7 * 86400;
-/// Seconds by which the clocks of two nodes may differ.
+/// How many seconds two nodes' clocks may differ by.
 const CLOCK_SKEW: i64 = 30;
 
-/// Symptom: all brokers run, but classic queues are empty.
+/// Symptom: all brokers are running, but classic queues are empty.
 /// Cause: a volume was deleted, and Kubernetes created a new one.
 pub(super) fn volume(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    const ADVICE: &str = "publish the messages again; for messages that must survive the loss of a \
-                          volume, use quorum queues";
+    const ADVICE: &str =
+        "republish the messages, and use quorum queues for any that must survive losing a volume";
 
     let created = volume_creation(broker)?;
     let oldest = snapshot.brokers.iter().filter_map(volume_creation).min()?;
@@ -31,44 +31,50 @@ pub(super) fn volume(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Fin
     }
 
     let pod = broker.name();
-    let finding = if let Some(proof) = proof(snapshot, broker) {
+    let finding = if let Some(replacement_evidence) = replacement_evidence(snapshot, broker) {
         let title = format!(
-            "the volume was replaced: any messages in the classic queues of {pod} are lost"
+            "a volume was replaced, so any messages in the classic queues on {pod} are lost"
         );
-        Finding::warning(ErrorCode::VolumeReplaced, title).evidence(proof).fix(ADVICE)
+        Finding::warning(ErrorCode::VolumeReplaced, title)
+            .evidence(replacement_evidence)
+            .fix(ADVICE)
     } else if created.0 - oldest.0 <= MAX_CREATION_GAP || was_added(snapshot, created) {
         return None;
     } else {
         let title = format!(
-            "{pod} has a newer volume than the others: either the broker is new in the cluster, or \
-             its volume was replaced and the messages in its classic queues are lost"
+            "{pod} has a newer volume than the others: either the broker is new to the \
+             cluster, or its volume was replaced and the messages in its classic queues were \
+             lost"
         );
-        Finding::information(ErrorCode::VolumeReplaced, title)
+        Finding::info(ErrorCode::VolumeReplaced, title)
             .fix(format!("if the volume was replaced, {ADVICE}"))
     };
 
     let age = duration(age);
     let oldest_age = duration(snapshot.now.0 - oldest.0);
-    Some(finding.evidence(format!("created {age} ago, the oldest volume {oldest_age} ago")))
+    Some(
+        finding
+            .evidence(format!("created {age} ago; the oldest volume was created {oldest_age} ago")),
+    )
 }
 
-/// Symptom: the brokers run, but have no queues, and only their first user.
-/// Cause: every volume was deleted, such as the one of a single broker. A StatefulSet creates its
-/// first claim at once, so none of them can be much newer than it.
+/// Symptom: the brokers are running, but have no queues and only the default user.
+/// Cause: every volume was deleted (for a single broker, that's just one). A StatefulSet creates
+/// its first claim immediately, so the oldest claim shouldn't be much newer than the StatefulSet.
 pub(super) fn all_volumes(snapshot: &Snapshot) -> Option<Finding> {
     let set_age = snapshot.age(&snapshot.cluster.stateful_set.as_ref()?.created)?;
     let oldest = snapshot.brokers.iter().filter_map(volume_creation).min()?;
     let newest = snapshot.brokers.iter().filter_map(volume_creation).max()?;
     let age = snapshot.now.0 - oldest.0;
 
-    // Volumes that were replaced one at a time have got the data of the others.
+    // Volumes that were replaced one at a time got their data from the others.
     let is_one_event = newest.0 - oldest.0 <= CLOCK_SKEW;
     if age >= REPORTED_FOR || set_age - age <= CLOCK_SKEW || !is_one_event {
         return None;
     }
 
-    let title =
-        "no volume is as old as the release: its earlier queues, users and messages are lost";
+    let title = "every volume is newer than the release, so its earlier queues, users and messages \
+         are lost";
     let import = mqctl!["definitions", "import", snapshot.profile.name, "--file", "BACKUP"];
     let finding = Finding::warning(ErrorCode::VolumeReplaced, title)
         .subjects(snapshot.brokers.iter().map(BrokerSnapshot::name))
@@ -77,7 +83,7 @@ pub(super) fn all_volumes(snapshot: &Snapshot) -> Option<Finding> {
             duration(age),
             duration(set_age)
         ))
-        .fix(text!["unless you have restored a snapshot, restore the queues and users: ", import]);
+        .fix(text!["unless you restored a snapshot, import the queues and users: ", import]);
     Some(finding)
 }
 
@@ -85,7 +91,7 @@ pub(super) fn all_volumes(snapshot: &Snapshot) -> Option<Finding> {
 ///
 /// Source: Kubernetes documentation, `StatefulSet`, "Deployment and Scaling Guarantees": volumes
 /// are created in the order of the pods' ordinals.
-pub(super) fn proof(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<String> {
+pub(super) fn replacement_evidence(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<String> {
     let created = volume_creation(broker)?;
     let later_but_older = snapshot.brokers.iter().find(|other| {
         other.pod.ordinal() > broker.pod.ordinal()
@@ -94,16 +100,16 @@ pub(super) fn proof(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Stri
     if let Some(other) = later_but_older {
         let pod = other.name();
         return Some(format!(
-            "it is newer than the volume of {pod}, although Kubernetes creates that one later"
+            "it's newer than {pod}'s volume, which Kubernetes would have created after it"
         ));
     }
 
     let peer =
         snapshot.brokers.iter().find(|peer| was_peer_before(peer, broker.name(), created))?;
-    Some(format!("{} was in a cluster with it before", peer.name()))
+    Some(format!("{} was clustered with it before this volume existed", peer.name()))
 }
 
-/// Returns whether a revision of the release has added the broker.
+/// Whether a release revision added the broker.
 fn was_added(snapshot: &Snapshot, created: Timestamp) -> bool {
     let revision = snapshot.cluster.release.get().and_then(HelmRelease::started_at);
     revision.is_some_and(|began| {
@@ -112,9 +118,9 @@ fn was_added(snapshot: &Snapshot, created: Timestamp) -> bool {
     })
 }
 
-/// Returns whether the log of `peer` names the broker as a member of its cluster before its volume
-/// was created. A broker whose volume is replaced stops just before that time, and a new broker
-/// comes up some time after it.
+/// Whether `peer` logged the broker as a cluster member before the broker's volume was created. A
+/// broker whose volume is replaced stops just before that time, whereas a new broker comes up some
+/// time after it.
 fn was_peer_before(peer: &BrokerSnapshot, pod: &str, created: Timestamp) -> bool {
     let Some(run) = LastRun::from_log(&peer.log) else { return false };
     run.peer_events.iter().any(|event| {

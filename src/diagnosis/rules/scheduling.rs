@@ -14,14 +14,14 @@ use crate::error::code::ErrorCode;
 use crate::live::state::{PodState, VolumeNode};
 use crate::text::{Text, mqctl, text, with_remark};
 
-/// Seconds after which a pod should be scheduled. This takes only a few seconds, even if a volume
-/// must be created first.
+/// A pod should be scheduled within this many seconds. It normally takes only a few, even if a
+/// volume has to be created first.
 const SCHEDULING: i64 = 30;
 
-const FOLLOW_POLICY: &str = "change the fields of the pod that the message names";
+const FOLLOW_POLICY: &str = "change the pod fields listed in the message";
 
 /// Symptom: the StatefulSet exists, but its pods do not.
-/// Cause: a quota or a policy rejects them. Only an event of the StatefulSet says so.
+/// Cause: a quota or policy rejects them. The only sign of that is an event on the StatefulSet.
 /// Source: Kubernetes documentation, Resource Quotas; Pod Security Admission.
 pub(super) fn admission(snapshot: &Snapshot) -> Option<Finding> {
     let rejected = snapshot.brokers_where(|broker| {
@@ -42,7 +42,7 @@ pub(super) fn admission(snapshot: &Snapshot) -> Option<Finding> {
     };
 
     let pods = names(&rejected);
-    let title = format!("Kubernetes rejects {}", pods.join(", "));
+    let title = format!("Kubernetes rejected {}", pods.join(", "));
     Some(Finding::error(ErrorCode::Admission, title).subjects(pods).evidence(message).fix(fix))
 }
 
@@ -65,19 +65,19 @@ pub(super) fn volume_pending(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Op
     let fix = remedy.map(|remedy| remedy.fix).or_else(|| use_existing_class(snapshot, broker));
     let fix = fix.unwrap_or_else(|| {
         let next = match snapshot.profile.unmanaged() {
-            Some(_) => "the claim needs one of these that works, or a PersistentVolume that fits",
-            None => "then `storage: {class: …}` in the profile",
+            Some(_) => "the claim needs a working StorageClass or a matching PersistentVolume",
+            None => "then set `storage: {class: …}` in the profile",
         };
         with_remark(snapshot.kubectl(&["get", "storageclasses"]), next)
     });
     let risk = if claim.spec.volume_name.is_empty() {
         "none: the claim never had a volume"
     } else {
-        "the claim had a volume: do not delete the claim"
+        "the claim used to have a volume, so do not delete it"
     };
 
     let finding =
-        Finding::error(ErrorCode::PvcPending, format!("{} gets no volume", broker.name()))
+        Finding::error(ErrorCode::PvcPending, format!("{} cannot get a volume", broker.name()))
             .subjects([name])
             .evidence(format!("{name}: {}, StorageClass {class}", claim.status.phase))
             .evidence_lines(&broker.claim_warning)
@@ -87,7 +87,8 @@ pub(super) fn volume_pending(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Op
     Some(finding)
 }
 
-/// Replaces a StorageClass that doesn't exist with the cluster's default, or else its first.
+/// Replaces a nonexistent StorageClass with the cluster's default, or with its first if there's no
+/// default.
 fn use_existing_class(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Text> {
     let claim = broker.claim.as_ref()?;
     let classes = &snapshot.storage_classes;
@@ -98,7 +99,7 @@ fn use_existing_class(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Te
 }
 
 /// Symptom: a pod stays `Pending` with a message about the node affinity of its volume.
-/// Cause: the volume is local to a node that is deleted, or does not answer.
+/// Cause: the volume is local to a node that was deleted or isn't responding.
 /// Source: Kubernetes documentation, Volumes, "local".
 pub(super) fn volume_on_lost_node(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
     if !broker.pod.has_lost_its_node() {
@@ -107,12 +108,12 @@ pub(super) fn volume_on_lost_node(snapshot: &Snapshot, broker: &BrokerSnapshot) 
 
     let pod = broker.name();
     let node = match &broker.pod.volume_node {
-        VolumeNode::Lost(node) => format!("node {node}"),
-        _ => "a node".to_owned(),
+        VolumeNode::Lost(node) => format!("node {node}, which"),
+        _ => "a node that".to_owned(),
     };
     let finding = Finding::error(
         ErrorCode::NodeLost,
-        format!("the volume of {pod} is on {node}, which is lost"),
+        format!("{pod}'s volume is on {node} is gone or unreachable"),
     )
     .evidence_lines(scheduler_message(broker));
 
@@ -120,12 +121,12 @@ pub(super) fn volume_on_lost_node(snapshot: &Snapshot, broker: &BrokerSnapshot) 
     Some(if strategy::evaluate(Strategy::Replace, &snapshot.evidence, Some(pod)).details.is_ok() {
         let replace = mqctl!["recover", name, "--strategy", "replace", "--broker", pod];
         finding
-            .fix(with_remark(replace, "if the node does not come back"))
-            .risk(format!("classic queues of {pod} are lost with their messages"))
+            .fix(with_remark(replace, "if the node isn't coming back"))
+            .risk(format!("classic queues on {pod} will be lost, along with their messages"))
     } else {
         finding
             .fix(text!["bring the node back, then: ", mqctl!["doctor", name, "--wait"]])
-            .risk("too few brokers run to replace this one; do not delete its claim")
+            .risk("too few brokers are running to replace this one; do not delete its claim")
     })
 }
 
@@ -158,7 +159,7 @@ pub(super) fn unschedulable(snapshot: &Snapshot) -> Option<Finding> {
         .subjects(pods)
         .evidence(message)
         .fix(fix)
-        .risk("none; the volumes and their data stay");
+        .risk("none; the volumes and their data are kept");
     Some(finding)
 }
 
@@ -167,8 +168,10 @@ pub(super) fn unschedulable(snapshot: &Snapshot) -> Option<Finding> {
 /// Source: Kubernetes documentation, Volumes, "emptyDir".
 pub(super) fn ephemeral(snapshot: &Snapshot) -> Option<Finding> {
     let spec = snapshot.cluster.stateful_set_spec()?;
-    let has_own_volume =
-        spec.template.spec.has_lasting_volume(&snapshot.names.container, &snapshot.names.data_dir);
+    let has_own_volume = spec
+        .template
+        .spec
+        .has_persistent_volume(&snapshot.names.container, &snapshot.names.data_dir);
     if spec.template.spec.containers.is_empty()
         || !spec.volume_claim_templates.is_empty()
         || has_own_volume
@@ -177,11 +180,13 @@ pub(super) fn ephemeral(snapshot: &Snapshot) -> Option<Finding> {
     }
 
     let migrate = mqctl!["migrate", snapshot.profile.name, "--chart", "builtin"];
-    let title = "the brokers keep their data in their pods, and lose it with them";
+    let title = "the brokers store their data in their pods, so deleting a pod deletes its data";
     let finding = Finding::warning(ErrorCode::Ephemeral, title)
         .evidence(format!("{} is not on a persistent volume", snapshot.names.data_dir))
         .fix(with_remark(migrate, "moves the messages to brokers with volumes"))
-        .risk("none; until then, a broker loses its messages whenever its pod is replaced");
+        .risk(
+            "none; until this is fixed, a broker loses its messages whenever its pod is replaced",
+        );
     Some(finding)
 }
 
@@ -194,7 +199,7 @@ fn has_no_volume(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
     claim.status.phase == "Lost" || (claim.status.phase == "Pending" && waits_for_claim)
 }
 
-/// Returns why the scheduler finds no node for the pod.
+/// The scheduler's reason for not placing the pod.
 fn scheduler_message(broker: &BrokerSnapshot) -> Option<&String> {
     match &broker.pod.state {
         PodState::Unschedulable(message) => Some(message),

@@ -23,7 +23,7 @@ pub(super) fn unexpanded(snapshot: &Snapshot) -> Option<Finding> {
         order[user].name, order[needed].name
     );
 
-    // Variables that refer to each other in a circle have no right order, hence the limit.
+    // Circular references have no valid order, hence the limit.
     for _ in 0..order.len().pow(2) {
         let Some((user, needed)) = first_forward_reference(&order) else { break };
         order[user..=needed].rotate_right(1);
@@ -32,7 +32,7 @@ pub(super) fn unexpanded(snapshot: &Snapshot) -> Option<Finding> {
     let pod = json!({"containers": [{"name": container.name, "$setElementOrder/env": names}]});
 
     let fix = if snapshot.target.has_operator {
-        fix::by_hand(snapshot, "define each variable before those that use it", None)
+        fix::by_hand(snapshot, "define each variable before the ones that use it", None)
     } else {
         fix::apply(snapshot, &[Change::Pod(pod)])
     };

@@ -2,10 +2,10 @@
 
 use super::{Evaluation, NO_LOSS, StrategyDetails};
 use crate::diagnosis::evidence::Evidence;
-use crate::diagnosis::evidence::damage::loss_of_repair;
+use crate::diagnosis::evidence::damage::repair_loss;
 
-/// Adds what the repairs lose. Refuses the strategy if it could start no broker. If it can start
-/// others, it is the way to `replace`, which needs them.
+/// Adds the repairs' losses to the risk, and refuses the strategy if it can't start any broker.
+/// Starting only the undamaged ones is still useful, because `replace` needs them running.
 pub(super) fn with_repairs(
     evidence: &Evidence,
     details: StrategyDetails,
@@ -17,7 +17,7 @@ pub(super) fn with_repairs(
     let mut losses = Vec::new();
     for (pod, damage) in evidence.damaged_files() {
         match damage.repairable(has_peers) {
-            Some(file) => losses.extend(loss_of_repair(file, has_peers)),
+            Some(file) => losses.extend(repair_loss(file, has_peers)),
             None if can_start_others => {}
             None => return Err(format!("{pod} cannot start: {}", damage.cause)),
         }

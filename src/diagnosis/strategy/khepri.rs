@@ -1,7 +1,7 @@
-//! The strategies on Khepri: any majority of the volumes boots by itself.
+//! Strategies for Khepri, where any majority of the volumes boots unaided.
 //!
-//! A member with a blank volume must be forgotten before it starts. Otherwise it can crash the
-//! metadata store of a healthy peer (seen with 4.2.5), or fail at each start (seen with 4.3.6).
+//! A member with a blank volume must be forgotten before it starts. Otherwise it can crash a
+//! healthy peer's metadata store (seen with 4.2.5) or fail on every start (seen with 4.3.6).
 
 use super::{
     Evaluation, NO_LOSS, NOTHING_DAMAGED, NOTHING_LOST, Strategy, StrategyDetails, details_without,
@@ -18,17 +18,17 @@ pub(super) fn evaluate(
 ) -> Evaluation {
     match strategy {
         Strategy::Together => together(evidence, quorum),
-        Strategy::NewestFirst => Err("on Khepri the order does not matter".to_owned()),
+        Strategy::NewestFirst => Err("the start order doesn't matter on Khepri".to_owned()),
         Strategy::Forget => forget(evidence, quorum),
         Strategy::ForceBoot => {
             let instead = if quorum.majority() {
-                ": use `together`"
+                "; use `together`"
             } else if standalone(evidence, quorum, None).is_ok() {
-                ": use `khepri-standalone`"
+                "; use `khepri-standalone`"
             } else {
                 ""
             };
-            Err(format!("on Khepri a force boot has no effect{instead}"))
+            Err(format!("a force boot has no effect on Khepri{instead}"))
         }
         Strategy::KhepriStandalone => standalone(evidence, quorum, requested_pod),
         Strategy::Replace => replace::evaluate(evidence, requested_pod),
@@ -36,7 +36,7 @@ pub(super) fn evaluate(
     }
 }
 
-/// Evaluates a strategy while some brokers run, and other members have blank volumes.
+/// Evaluates a strategy when some brokers are running and others have blank volumes.
 pub(super) fn with_running_brokers(
     strategy: Strategy,
     evidence: &Evidence,
@@ -48,19 +48,17 @@ pub(super) fn with_running_brokers(
     let may_have_majority = quorum.majority() || evidence.unknown().next().is_some();
 
     match strategy {
-        // No member can be forgotten until enough brokers with data run.
+        // No member can be forgotten until enough brokers with data are running.
         Strategy::Together if !has_leader && may_have_majority => {
             Ok((StrategyDetails::default(), rejoin_warning(&blank)))
         }
         Strategy::Together => Err(format!(
-            "the volume of {} is blank: the cluster must forget it before it starts",
-            blank.join(", ")
+            "{} and must be forgotten before starting",
+            super::have_blank_volumes(&blank)
         )),
-        Strategy::Forget if !has_leader => {
-            Err("the brokers that run are not a majority".to_owned())
-        }
+        Strategy::Forget if !has_leader => Err("the running brokers aren't a majority".to_owned()),
         Strategy::Forget if replace::evaluate(evidence, None).is_ok() => {
-            Err("all other brokers run: use `replace`".to_owned())
+            Err("all other brokers are running; use `replace`".to_owned())
         }
         Strategy::Forget => {
             Ok((details_without(evidence, running.to_vec(), &blank), loss_of_queues(&blank)))
@@ -75,7 +73,7 @@ fn forget(evidence: &Evidence, quorum: &Quorum) -> Evaluation {
         return Err(NOTHING_LOST.to_owned());
     }
     if !quorum.majority() {
-        return Err("only a majority of the volumes can forget a member".to_owned());
+        return Err("forgetting a member requires a majority of the volumes".to_owned());
     }
     Ok((details_without(evidence, quorum.with_data.clone(), &blank), loss_of_queues(&blank)))
 }
@@ -86,7 +84,8 @@ fn forget(evidence: &Evidence, quorum: &Quorum) -> Evaluation {
 /// pod's volume was blank.
 fn together(evidence: &Evidence, quorum: &Quorum) -> Evaluation {
     if !quorum.majority() {
-        let why = "no majority of volumes is left: blank brokers would form a new, empty cluster";
+        let why =
+            "without a majority of the volumes, blank brokers would form a new, empty cluster";
         return Err(why.to_owned());
     }
 
@@ -99,27 +98,29 @@ fn together(evidence: &Evidence, quorum: &Quorum) -> Evaluation {
 
 fn standalone(evidence: &Evidence, quorum: &Quorum, requested_pod: Option<&str>) -> Evaluation {
     if quorum.majority() {
-        return Err("a majority of volumes is left and boots by itself: use `together`".to_owned());
+        return Err(
+            "a majority of the volumes survived and can boot normally; use `together`".to_owned()
+        );
     }
     if let Some(BrokerEvidence { pod, .. }) = evidence.unknown().next() {
-        return Err(format!("the volume of {pod} could not be read, and may complete a majority"));
+        return Err(format!("could not read {pod}'s volume, which may complete a majority"));
     }
 
     let [survivor] = quorum.with_data.as_slice() else {
         return Err(format!(
-            "several volumes have data ({}): the second one would crash the metadata store of the \
-             first",
+            "several volumes have data ({}), and the second would crash the first one's \
+             metadata store",
             quorum.with_data.join(", ")
         ));
     };
     if let Some(pod) = requested_pod
         && pod != survivor
     {
-        return Err(format!("the volume of {pod} is blank: only {survivor} has data"));
+        return Err(format!("{pod} has a blank volume; only {survivor} has data"));
     }
 
     let lost: Vec<String> = quorum.members.iter().filter(|pod| *pod != survivor).cloned().collect();
-    let risk = format!("{}; what only they knew is lost", rejoin_warning(&lost));
+    let risk = format!("{}; anything stored only there is lost", rejoin_warning(&lost));
     Ok((details_without(evidence, vec![survivor.clone()], &lost), risk))
 }
 
@@ -140,14 +141,15 @@ fn is_stopped_and_blank(node: &BrokerEvidence) -> bool {
     !node.runs && node.is_blank()
 }
 
-/// Returns what is lost if members rejoin with blank volumes. The other members know all queues,
-/// but not the messages of classic queues.
+/// Returns what is lost if members rejoin with blank volumes. The other members have every queue's
+/// definition, but not the messages in classic queues.
+///
 /// Source: RabbitMQ documentation, Clustering Guide, "What is Replicated?"; seen with 4.0.5 and
 /// 4.3.6.
 fn rejoin_warning(blank: &[String]) -> String {
     if blank.is_empty() {
         NO_LOSS.to_owned()
     } else {
-        format!("classic queues of {} come back empty", blank.join(", "))
+        format!("classic queues on {} come back empty", blank.join(", "))
     }
 }

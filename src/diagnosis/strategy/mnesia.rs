@@ -1,5 +1,5 @@
-//! The strategies for stopped brokers on Mnesia: only the broker that stopped last is sure to have
-//! all metadata.
+//! Strategies for a stopped Mnesia cluster, where only the broker that stopped last is guaranteed
+//! to have all the metadata.
 
 use super::{
     Evaluation, NO_LOSS, NOTHING_DAMAGED, NOTHING_LOST, Strategy, StrategyDetails,
@@ -45,7 +45,7 @@ impl FullShutdown<'_> {
     fn together(&self) -> Evaluation {
         if !self.order.together_is_safe() {
             return Err(format!(
-                "loads the copy of {}: queues and users declared after it stopped would be lost",
+                "it would load {}'s copy and lose queues and users created after it stopped",
                 self.order.lowest
             ));
         }
@@ -61,7 +61,7 @@ impl FullShutdown<'_> {
         let risk = if first.len() == 1 {
             NO_LOSS.to_owned()
         } else {
-            format!("loses nothing that {} knew", first[0])
+            format!("loses nothing stored on {}", first[0])
         };
         Ok((StrategyDetails { first, ..StrategyDetails::default() }, risk))
     }
@@ -74,7 +74,7 @@ impl FullShutdown<'_> {
 
         let mut risk = loss_of_queues(self.lost);
         if self.order.confidence != Confidence::Certain {
-            risk.push_str("; and what only they knew");
+            risk.push_str(", plus anything stored only there");
         }
         Ok((details_without(self.evidence, first, self.lost), risk))
     }
@@ -82,30 +82,32 @@ impl FullShutdown<'_> {
     fn force_boot(&self) -> Evaluation {
         let order = self.order;
         if self.lost.is_empty() && order.together_is_safe() {
-            return Err("starting all together loses nothing: use `together`".to_owned());
+            return Err("starting all brokers together loses nothing; use `together`".to_owned());
         }
 
-        // The request for a lost member is refused below, with a more exact reason.
+        // A request for a lost member is refused below with a more specific reason.
         let requests_lost_member =
             self.requested_pod.is_some_and(|pod| self.lost.iter().any(|lost| lost == pod));
         if !self.lost.is_empty() && !requests_lost_member {
-            return Err("the lost member must be forgotten first: use `forget`".to_owned());
+            return Err("the lost member must be forgotten first; use `forget`".to_owned());
         }
 
         let pod = match self.requested_pod {
             Some(pod) => pod,
             None if order.confidence == Confidence::Tie => {
                 let tied = order.newest.join(" and ");
-                return Err(format!("{tied} tie: use `newest-first`, or name one with --broker"));
+                return Err(format!(
+                    "{tied} are tied; use `newest-first`, or pick one with --broker"
+                ));
             }
             None => order.newest.first().map(String::as_str).unwrap_or_default(),
         };
         self.require_data(pod)?;
 
         let risk = if order.newest.iter().any(|newest| newest == pod) {
-            "what only other brokers knew".to_owned()
+            "loses anything stored only on other brokers".to_owned()
         } else {
-            format!("queues and users declared after {pod} stopped, with their messages")
+            format!("loses queues and users created after {pod} stopped, and their messages")
         };
         Ok((StrategyDetails { first: vec![pod.to_owned()], ..StrategyDetails::default() }, risk))
     }
@@ -114,10 +116,11 @@ impl FullShutdown<'_> {
     fn first_pods(&self) -> Result<Vec<String>, String> {
         let mut first = self.order.newest.clone();
         if let Some(unread) = first.iter().find(|pod| self.order.unread.contains(*pod)) {
-            return Err(format!("{unread} may be the newest and could not be read"));
+            return Err(format!("{unread} may be the newest but could not be read"));
         }
         if first.is_empty() {
-            let why = "the evidence is contradictory: mqctl cannot tell which broker stopped last";
+            let why =
+                "the evidence is contradictory, so mqctl cannot tell which broker stopped last";
             return Err(why.to_owned());
         }
 
@@ -135,12 +138,10 @@ impl FullShutdown<'_> {
             Some(MetadataStore::Mnesia) => Ok(()),
             Some(MetadataStore::Blank) => {
                 let can_forget = Self { requested_pod: None, ..*self }.forget().is_ok();
-                let instead = if can_forget { ": use `forget`" } else { "" };
-                Err(format!(
-                    "the volume of {pod} is blank, and it would boot as an empty broker{instead}"
-                ))
+                let instead = if can_forget { "; use `forget`" } else { "" };
+                Err(format!("{pod} has a blank volume and would boot as an empty broker{instead}"))
             }
-            _ => Err(format!("the volume of {pod} could not be read")),
+            _ => Err(format!("could not read {pod}'s volume")),
         }
     }
 }

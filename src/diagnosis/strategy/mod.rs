@@ -1,4 +1,4 @@
-//! The recovery strategies, the least harmful first. The evidence allows or refuses each of them.
+//! The recovery strategies, least harmful first. Each is allowed or refused based on the evidence.
 
 use super::evidence::broker_reading::MetadataStore;
 use super::evidence::metadata_repair::MetadataRepair;
@@ -15,9 +15,9 @@ pub mod tried;
 
 const NO_LOSS: &str = "loses nothing";
 
-const NOTHING_DAMAGED: &str = "no broker runs without its metadata";
+const NOTHING_DAMAGED: &str = "no broker is running without its metadata";
 
-const NOTHING_LOST: &str = "no volume is lost";
+const NOTHING_LOST: &str = "no volume was lost";
 
 /// How a strategy is carried out and what it loses, or why it is refused.
 type Evaluation = Result<(StrategyDetails, String), String>;
@@ -46,22 +46,24 @@ impl StrategyOption {
         let lost = lost.join(" and ");
 
         let start = match self.strategy {
-            Strategy::Together if first.is_empty() => "start all together".to_owned(),
+            Strategy::Together if first.is_empty() => "start all brokers together".to_owned(),
             Strategy::Together => format!("start {first} together, then the others"),
             Strategy::NewestFirst => format!("start {first} first, then the others"),
             Strategy::Forget => format!("keep {first}, forget {lost}, then let it rejoin"),
-            Strategy::Replace => format!("give up the data of {lost}, then let it rejoin"),
-            Strategy::ForceBoot => format!("force boot of {first}, then the others"),
+            Strategy::Replace => format!("discard the data on {lost}, then let it rejoin"),
+            Strategy::ForceBoot => format!("force-boot {first}, then start the others"),
             Strategy::KhepriStandalone => {
                 format!("continue with {first} alone, then let {lost} rejoin")
             }
-            Strategy::Repair => "boot all brokers on Khepri, which has the metadata now".to_owned(),
+            Strategy::Repair => {
+                "boot all brokers on Khepri, which now holds the metadata".to_owned()
+            }
         };
 
         if self.repairs.is_empty() {
             return start;
         }
-        format!("repair the file of {}, {start}", self.repairs.join(" and "))
+        format!("repair the file on {}, {start}", self.repairs.join(" and "))
     }
 
     /// Returns the estimated duration, such as `about 30 s`.
@@ -96,7 +98,8 @@ pub fn evaluate(
 pub fn recommended(options: &[StrategyOption]) -> Option<&StrategyOption> {
     let allowed = || options.iter().filter(|option| option.details.is_ok());
 
-    // Forgetting a blank member deletes its empty queues, but its mere start can empty full ones.
+    // Forgetting a blank member deletes its empty queues, but simply starting it can wipe full
+    // ones.
     let forget = allowed().find(|option| option.strategy == Strategy::Forget);
     forget.or_else(|| allowed().find(|option| option.strategy != Strategy::ForceBoot))
 }
@@ -113,7 +116,7 @@ pub fn has_rejoined(evidence: &Evidence, pod: &str) -> bool {
 /// Returns the members that were lost when the recovery began, have not rejoined, and still count
 /// as members.
 pub fn still_missing(evidence: &Evidence, lost: &[String]) -> Vec<String> {
-    let members = members_of_mnesia(evidence);
+    let members = mnesia_members(evidence);
 
     let mut missing = lost.to_vec();
     missing.retain(|pod| {
@@ -131,13 +134,13 @@ fn check(strategy: Strategy, evidence: &Evidence, requested_pod: Option<&str>) -
         return Err(format!("the release has no pod `{pod}`"));
     }
     if evidence.damaged().next().is_some() {
-        return only_repair(strategy, evidence, "would make the damage worse");
+        return only_repair(strategy, evidence, "a normal recovery would make the damage worse");
     }
     if strategy == Strategy::Replace {
         return replace::evaluate(evidence, requested_pod);
     }
     if evidence.healthy() {
-        return Err("all brokers run: there is nothing to recover".to_owned());
+        return Err("all brokers are running, so there is nothing to recover".to_owned());
     }
 
     let (details, risk) = match &evidence.conclusion {
@@ -145,11 +148,12 @@ fn check(strategy: Strategy, evidence: &Evidence, requested_pod: Option<&str>) -
         Conclusion::Mnesia(order) => mnesia::evaluate(strategy, evidence, order, requested_pod),
         Conclusion::Khepri(quorum) => khepri::evaluate(strategy, evidence, quorum, requested_pod),
         Conclusion::Blank if evidence.unknown().next().is_some() => {
-            Err("no volume that could be read contains data".to_owned())
+            Err("none of the readable volumes contain data".to_owned())
         }
-        Conclusion::Blank => Err("no volume contains data: there is nothing to recover".to_owned()),
-        // The evidence also looks like this after a refused upgrade to 4.3, if all brokers were
-        // stopped since.
+        Conclusion::Blank => {
+            Err("no volume contains data, so there is nothing to recover".to_owned())
+        }
+        // A refused upgrade to 4.3 also looks like this once all brokers have been stopped.
         Conclusion::Mixed => only_repair(
             strategy,
             evidence,
@@ -170,19 +174,19 @@ fn only_repair(strategy: Strategy, evidence: &Evidence, refusal: &str) -> Evalua
     }
 
     match repair {
-        Ok(_) => Err(format!("{refusal}: use `repair`")),
+        Ok(_) => Err(format!("{refusal}; use `repair`")),
         Err(why) => Err(format!("{refusal}, and `repair` is not possible: {why}")),
     }
 }
 
-/// Evaluates a strategy while some brokers serve clients. The others copy the data from them when
-/// they start. Only a lost volume needs more than a start.
+/// Evaluates a strategy while some brokers are serving clients. The others copy their data on
+/// startup, so starting them is enough unless a volume was lost.
 fn with_running_brokers(strategy: Strategy, evidence: &Evidence, running: &[String]) -> Evaluation {
     if !khepri::blank_members(evidence).is_empty() {
         return khepri::with_running_brokers(strategy, evidence, running);
     }
 
-    let members = members_of_mnesia(evidence);
+    let members = mnesia_members(evidence);
     let lost =
         evidence.pods_where(|node| !node.runs && node.is_blank() && members.contains(&&node.pod));
 
@@ -197,24 +201,23 @@ fn with_running_brokers(strategy: Strategy, evidence: &Evidence, running: &[Stri
         }
         Strategy::Repair => Err(NOTHING_DAMAGED.to_owned()),
         _ => Err(format!(
-            "not needed: the stopped brokers copy their data from {}",
+            "not needed, since the stopped brokers will copy their data from {}",
             running.join(", ")
         )),
     }
 }
 
-/// Adds the volumes that could not be read to the risk: the data is lost if such a volume was
-/// replaced.
+/// Adds a caveat for unreadable volumes, since their data is gone if they were replaced.
 fn with_unread_volumes(evidence: &Evidence, risk: String) -> String {
     let unread: Vec<&str> = evidence.unknown().map(|node| node.pod.as_str()).collect();
     if unread.is_empty() {
         risk
     } else {
-        format!("{risk}, unless the volume of {} was replaced", unread.join(", "))
+        format!("{risk}, unless the volume for {} was replaced", unread.join(", "))
     }
 }
 
-fn members_of_mnesia(evidence: &Evidence) -> Vec<&String> {
+fn mnesia_members(evidence: &Evidence) -> Vec<&String> {
     evidence
         .readings()
         .filter(|reading| reading.store == MetadataStore::Mnesia)
@@ -222,8 +225,8 @@ fn members_of_mnesia(evidence: &Evidence) -> Vec<&String> {
         .collect()
 }
 
-/// Returns the details of a strategy that gives up the `lost` members, including data in separate
-/// brokers.
+/// Returns the details for a strategy that discards the `lost` members, including any data they
+/// hold as separate brokers.
 fn details_without(evidence: &Evidence, first: Vec<String>, lost: &[String]) -> StrategyDetails {
     let separate_brokers =
         evidence.pods_where(|node| node.is_separate_broker && lost.contains(&node.pod));
@@ -231,12 +234,16 @@ fn details_without(evidence: &Evidence, first: Vec<String>, lost: &[String]) -> 
 }
 
 fn blank_volume_refusal(lost: &[String]) -> String {
-    format!(
-        "the volume of {} is blank: it would start as a separate, empty broker",
-        lost.join(", ")
-    )
+    format!("{} and would start empty, outside the cluster", have_blank_volumes(lost))
+}
+
+fn have_blank_volumes(pods: &[String]) -> String {
+    match pods {
+        [pod] => format!("{pod} has a blank volume"),
+        _ => format!("{} have blank volumes", pods.join(", ")),
+    }
 }
 
 fn loss_of_queues(lost: &[String]) -> String {
-    format!("loses the classic queues of {} with their messages", lost.join(", "))
+    format!("loses the classic queues on {} and their messages", lost.join(", "))
 }

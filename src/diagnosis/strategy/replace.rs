@@ -1,4 +1,4 @@
-//! The strategy that gives up the data of one broker while all others run.
+//! The strategy that discards one broker's data while all the others are running.
 
 use super::{Evaluation, Strategy, StrategyDetails, StrategyOption, khepri, loss_of_queues};
 use crate::chart::ResourceNames;
@@ -9,15 +9,15 @@ pub(super) fn evaluate(evidence: &Evidence, requested_pod: Option<&str>) -> Eval
     let damaged = evidence.damaged_files().next().map(|(pod, _)| pod);
     let blank = khepri::blank_members(evidence);
     let Some(pod) = requested_pod.or(damaged).or(blank.first().map(String::as_str)) else {
-        return Err("name the broker whose data is given up with --broker".to_owned());
+        return Err("use --broker to choose whose data to discard".to_owned());
     };
 
     let others = evidence.pods_where(|node| node.pod != pod);
     if others.len() < 2 {
-        return Err("it needs two other brokers, which are a majority".to_owned());
+        return Err("at least two other brokers are needed for a majority".to_owned());
     }
     if let Some(down) = evidence.nodes.iter().find(|node| node.pod != pod && !node.runs) {
-        return Err(format!("{} does not run, and all other brokers must", down.pod));
+        return Err(format!("all other brokers must be running, but {} isn't", down.pod));
     }
 
     let lost = vec![pod.to_owned()];
@@ -26,14 +26,15 @@ pub(super) fn evaluate(evidence: &Evidence, requested_pod: Option<&str>) -> Eval
 }
 
 impl StrategyOption {
-    /// Adds what only Kubernetes knows: no start helps a pod whose node or volume is out of reach,
-    /// and no helper pod can mount that volume.
+    /// Factors in what only Kubernetes knows. If a pod's node or volume is unreachable, starting it
+    /// won't help, and no helper pod can mount the volume.
     pub(crate) fn with_placement(mut self, state: &ClusterState, names: &ResourceNames) -> Self {
         if self.strategy == Strategy::Together
             && self.details.is_ok()
             && let Some(pod) = state.stranded_pods().next()
         {
-            self.details = Err(format!("{} cannot start: its node or volume is lost", pod.name));
+            self.details =
+                Err(format!("{} cannot start because its node or volume was lost", pod.name));
             self.risk.clear();
         }
 

@@ -1,30 +1,24 @@
-//! The table of recovery strategies, each with its risk and duration, or with the reason for its
-//! refusal.
+//! The table of recovery strategies, showing each one's risk and duration or why it was refused.
 
 use super::{StrategyOption, evaluate_all, recommended};
 use crate::diagnosis::evidence::{BrokerEvidence, Conclusion, Evidence};
 use crate::text::{Style, Text, mqctl, text};
 use crate::ui::page::{Page, Table};
 
-const ABOUT_MNESIA: &str = "\
-    On Mnesia, only the broker that stopped last is sure to have all queues and users. \
-    If brokers that saw each other run\n\
-    start together, and none of them recorded that it stopped last, the one with the lowest name \
-    loads its own copy. This\n\
-    copy may be old, and the others take it over. \
-    That is why the newest brokers start first, and the others join them.\n\
-    A force boot makes one broker load its own copy. \
-    Queues, users and messages that only others had are lost.";
+const ABOUT_MNESIA: &str = "On Mnesia, only the broker that stopped last is sure to have every queue and\nuser. If \
+     brokers that last saw each other running start together, and none\nrecorded that it \
+     stopped last, the one whose name sorts first loads its own\ncopy. The others adopt that \
+     copy even if it's stale. That's why the newest\nbrokers start first and the others join \
+     them.\nA force boot makes one broker load its own copy. Any queues, users and\nmessages \
+     that exist only on other brokers are lost.";
 
-const ABOUT_KHEPRI: &str = "\
-    On Khepri, a majority of the volumes boots by itself. The order does not matter.\n\
-    Without a majority, one broker must continue alone. What only the others had is lost.";
+const ABOUT_KHEPRI: &str = "On Khepri, any majority of the volumes can boot, in any order.\nWithout a majority, one \
+     broker has to continue alone, and anything that\nexists only on the others is lost.";
 
-const ABOUT_REPAIR: &str = "\
-    A refused upgrade to 4.3 has moved the metadata from Mnesia to Khepri. \
-    Only `repair` restores it.";
+const ABOUT_REPAIR: &str = "A refused upgrade to 4.3 moved the metadata from Mnesia to Khepri.\nOnly `repair` can \
+     restore it.";
 
-/// Returns the background that the user can read before choosing a strategy.
+/// Returns background information to help the user choose a strategy.
 pub(crate) fn explanation(evidence: &Evidence) -> &'static str {
     if evidence.without_metadata().next().is_some() {
         ABOUT_REPAIR
@@ -35,8 +29,8 @@ pub(crate) fn explanation(evidence: &Evidence) -> &'static str {
     }
 }
 
-/// The allowed strategies with numbers, then the refused ones. With `folds_refused`, these are only
-/// counted, unless no strategy is recommended.
+/// Lists the allowed strategies, numbered, and then the refused ones. `folds_refused` collapses the
+/// latter into a count, unless there's no recommendation.
 pub(crate) fn page(options: &[StrategyOption], folds_refused: bool) -> Page {
     let best = recommended(options).map(|option| option.strategy);
 
@@ -62,20 +56,21 @@ pub(crate) fn page(options: &[StrategyOption], folds_refused: bool) -> Page {
     }
 
     let mut page = Page::new();
-    page.line("recovery strategies");
+    page.line("Recovery strategies");
     page.table(Table::new(allowed).indent(2));
     if folds_refused && best.is_some() && !refused.is_empty() {
-        page.line(format!("  {} more refused; choose `explain` to see why", refused.len()));
+        // A line that starts with the count would look like another numbered option.
+        page.line(format!("  Choose `explain` to see why mqctl refused {} more.", refused.len()));
     } else {
         page.table(Table::new(refused).indent(2));
     }
     page
 }
 
-/// Returns a command, with its cost, if no strategy is allowed. It suggests a rebuild only if every
-/// volume was read and is empty.
+/// Returns a fallback command and its cost if no strategy is allowed. Only suggests a rebuild if
+/// every volume was read and found empty.
 pub fn last_resort(name: &str, evidence: &Evidence) -> Option<Text> {
-    // `--broker` is ignored: the refusal of one broker does not rule out a strategy.
+    // Ignore `--broker`, since a strategy that's refused for one broker may work for another.
     if evidence.healthy()
         || evaluate_all(evidence, None).iter().any(|option| option.details.is_ok())
     {
@@ -89,7 +84,7 @@ pub fn last_resort(name: &str, evidence: &Evidence) -> Option<Text> {
 
     if evidence.damaged_files().next().is_some() {
         let explain = mqctl!["explain", "DAMAGED-DATA"].offline();
-        return Some(explain.comment("what is left if mqctl cannot repair the file"));
+        return Some(explain.comment("your options if mqctl cannot repair the file"));
     }
 
     let is_all_lost = evidence.nodes.iter().all(BrokerEvidence::is_blank);
@@ -98,5 +93,5 @@ pub fn last_resort(name: &str, evidence: &Evidence) -> Option<Text> {
 
 /// Returns the command for a cluster that no strategy can start, with its cost.
 pub(crate) fn rebuild_hint(name: &str) -> Text {
-    mqctl!["rebuild", name].comment("the last resort: loses all messages; imports the last backup")
+    mqctl!["rebuild", name].comment("last resort: loses all messages and imports the latest backup")
 }

@@ -1,5 +1,5 @@
-//! The last strategy that timed out. It is not recommended again as long as a broker fails to
-//! start.
+//! Keeps the last strategy that timed out from being recommended again while a broker is still
+//! failing to start.
 
 use super::StrategyOption;
 use crate::diagnosis::evidence::broker_reading::BrokerReading;
@@ -8,9 +8,9 @@ use crate::live::journal::TimedOutStrategy;
 use crate::rabbitmq::BootPhase;
 
 impl TimedOutStrategy {
-    /// Returns why the strategy does not help, if the brokers that it started fail instead of
-    /// waiting or booting. `restarting` contains pods with more than one restart, because their
-    /// containers run for a while between two crashes.
+    /// Returns why the strategy won't help, if the brokers it started are failing rather than
+    /// waiting or booting. `restarting` lists pods with more than one restart, because a
+    /// crash-looping container runs for a while between crashes.
     pub fn refusal(self, evidence: &Evidence, restarting: &[&str]) -> Option<String> {
         let failing: Vec<&BrokerEvidence> =
             evidence.nodes.iter().filter(|node| fails_to_start(node, restarting)).collect();
@@ -24,7 +24,7 @@ impl TimedOutStrategy {
 
         let pods: Vec<&str> = failing.iter().map(|node| node.pod.as_str()).collect();
         Some(format!(
-            "it was tried at {} and did not help: {} still fails to start",
+            "it was already tried at {}, and {} still cannot start",
             self.at,
             pods.join(", ")
         ))

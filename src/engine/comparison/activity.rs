@@ -1,7 +1,7 @@
-//! What clients and expiry have done while a plan ran.
+//! Tracks client activity and message expiry while a plan runs.
 //!
-//! A broker forgets its counters when it restarts. A consumer could connect, drain a queue and
-//! leave without a trace, so mqctl samples the counters throughout the plan. Only the last seconds
+//! A broker's counters reset when it restarts. A consumer could connect, drain a queue and leave
+//! without a trace, so mqctl samples the counters throughout the plan. Only the last few seconds
 //! before a broker stops go unseen.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,16 +13,16 @@ use crate::kube::target::Target;
 use crate::rabbitmq::contents::{self, BrokerActivity, Contents, QueueTraits};
 use crate::rabbitmq::queues::QueueName;
 
-/// The pause between samples while queues hold messages that nobody consumes.
+/// The pause between samples while queues hold messages that nobody is consuming.
 const SHORT_PAUSE: Duration = Duration::from_secs(2);
 /// Otherwise the samples only serve to explain queues that clients delete.
 const LONG_PAUSE: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(super) struct ClientActivity {
-    /// The counters before the plan, by boot. Those of a later boot begin at zero.
+    /// The counters before the plan, keyed by boot. Later boots start from zero.
     first: BTreeMap<u64, BrokerActivity>,
-    /// The latest counters, by boot.
+    /// The latest counters, keyed by boot.
     last: BTreeMap<u64, BrokerActivity>,
     /// The queues that have had a consumer or a delivery.
     consumed: BTreeSet<QueueName>,
@@ -51,7 +51,8 @@ impl ClientActivity {
 
         let mut pods = before.pods.clone();
         while ended.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
-            // Any broker answers for all. One that does not answer goes to the back of the line.
+            // Any broker can report for the whole cluster. One that doesn't respond goes to the
+            // back of the line.
             for _ in 0..pods.len() {
                 let call = contents::sample_activity();
                 let reply = context.tools.run(&call.on(target, &pods[0]));
@@ -75,7 +76,7 @@ impl ClientActivity {
             self.consumed.extend(sample.consumers.0.keys().cloned());
             self.has_seen_clients |= sample.open_connections > 0;
 
-            // RabbitMQ drops the counter of a deleted queue, but its deliveries stay in the total.
+            // RabbitMQ drops a deleted queue's counter, but its deliveries stay in the total.
             let mut sample = sample.clone();
             let previous = self.last.remove(&sample.boot).unwrap_or_default();
             for (queue, count) in previous.deliveries.0 {
@@ -97,18 +98,18 @@ impl ClientActivity {
         has_restarted && self.first.values().any(|first| deliveries_from(first, queue) > 0)
     }
 
-    /// The deliveries from all queues, including those that have been deleted since.
+    /// Deliveries from all queues, including ones that have since been deleted.
     pub(super) fn deliveries(&self) -> u64 {
         self.growth(|sample| sample.delivered)
     }
 
-    /// The deliveries for which RabbitMQ does not record the queue, such as those over AMQP 1.0.
+    /// Deliveries that RabbitMQ doesn't attribute to a queue, such as AMQP 1.0 deliveries.
     pub(super) fn anonymous_deliveries(&self) -> u64 {
         let attributed = self.growth(|sample| sum(sample.deliveries.0.values().copied()));
         self.deliveries().saturating_sub(attributed)
     }
 
-    /// The messages that have expired in all queues of this kind.
+    /// How many messages expired across all queues of this kind.
     pub(super) fn expired_in(&self, queue: &QueueTraits) -> u64 {
         self.growth(|sample| {
             let similar = sample.expired.iter().filter(|expired| {
@@ -119,14 +120,14 @@ impl ClientActivity {
         })
     }
 
-    /// The most queues that clients can have deleted. RabbitMQ does not say who deleted a queue.
+    /// An upper bound, because RabbitMQ doesn't say who deleted a queue.
     pub(super) fn deletions_by_clients(&self) -> u64 {
         let has_clients =
             self.has_seen_clients || self.growth(|sample| sample.opened_connections) > 0;
         if has_clients { self.growth(|sample| sample.deleted_queues) } else { 0 }
     }
 
-    /// How much a counter has grown on all brokers together.
+    /// How much a counter has grown across all brokers.
     fn growth(&self, counter: impl Fn(&BrokerActivity) -> u64) -> u64 {
         sum(self.last.iter().map(|(boot, last)| {
             counter(last).saturating_sub(self.first.get(boot).map_or(0, &counter))

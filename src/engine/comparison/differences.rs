@@ -1,11 +1,11 @@
-//! Compares two snapshots. Whatever has disappeared was announced, has an ordinary explanation, or
-//! is a loss.
+//! Compares two snapshots. Anything that disappeared is a loss, unless the plan announced it or
+//! there is an ordinary explanation.
 
 use std::cmp::Reverse;
 
 use super::activity::ClientActivity;
 use super::loss::{Announced, Loss};
-use super::outcome::{Comparison, Doubt, Missing, VolumeFate};
+use super::outcome::{Comparison, InconclusiveReason, Missing, VolumeStatus};
 use super::snapshot::{Brokers, DataSnapshot};
 use crate::live::state::VolumeClaim;
 use crate::rabbitmq::contents::{Contents, DurableQueue};
@@ -31,7 +31,9 @@ impl Differences<'_> {
             }
             (Brokers::Down, _) => comparison.brokers_down = Some("before"),
             (Brokers::Unreadable(reason), _) | (_, Brokers::Unreadable(reason)) => {
-                comparison.unread.push(format!("the queues were not compared: {reason}"));
+                comparison
+                    .unread
+                    .push(format!("could not check the queues for data loss: {reason}"));
             }
             (_, Brokers::Down) => comparison.brokers_down = Some("after"),
         }
@@ -42,7 +44,9 @@ impl Differences<'_> {
         let (before, after) = match (&self.before.claims, &self.after.claims) {
             (Ok(before), Ok(after)) => (before, after),
             (Err(reason), _) | (_, Err(reason)) => {
-                comparison.unread.push(format!("the volumes were not compared: {reason}"));
+                comparison
+                    .unread
+                    .push(format!("could not check the volumes for data loss: {reason}"));
                 return;
             }
         };
@@ -56,8 +60,8 @@ impl Differences<'_> {
 
             compared += 1;
             let new = after.iter().find(|claim| claim.metadata.name == name);
-            if let Some(fate) = fate_of(old, new) {
-                comparison.missing.push(Missing::Volume { name, fate });
+            if let Some(status) = volume_status(old, new) {
+                comparison.missing.push(Missing::Volume { name, status });
             }
         }
         comparison.volumes = Some(compared);
@@ -90,8 +94,8 @@ impl Differences<'_> {
         }
         comparison.queues = Some(compared);
 
-        // An application may delete a queue that it has finished with. It has not finished with
-        // one whose messages nobody has read.
+        // An application may delete a queue that it's done with, but that doesn't explain a queue
+        // whose messages were never read.
         let may_be_clients =
             is_storage_intact && self.activity.deletions_by_clients() >= gone.len() as u64;
         gone.sort_by_key(|(_, old)| Reverse(old.messages));
@@ -100,7 +104,7 @@ impl Differences<'_> {
             let is_drained =
                 self.is_consumed(name, old) && self.activity.deliveries() >= backlog.div_ceil(2);
             if may_be_clients && (old.messages == Some(0) || is_drained) {
-                comparison.doubt(Doubt::DeletedByClient, name);
+                comparison.mark_inconclusive(InconclusiveReason::DeletedByClient, name);
             } else {
                 let queue = name.clone();
                 comparison.missing.push(Missing::Queue { queue, messages: old.messages });
@@ -116,7 +120,7 @@ impl Differences<'_> {
         is_storage_intact: bool,
         comparison: &mut Comparison,
     ) {
-        // The count of a stream does not fall when it is read or trimmed.
+        // A stream's count doesn't drop when it's read or trimmed.
         let is_stream = old.traits.kind == QueueType::Stream;
         let may_shrink = old.traits.drops_messages
             || new.traits.drops_messages
@@ -129,8 +133,12 @@ impl Differences<'_> {
         let (before, after) = match (old.messages, new.messages) {
             (Some(0), _) => return,
             (Some(before), Some(after)) => (before, after),
-            (None, _) => return comparison.doubt(Doubt::SilentBefore, name),
-            (_, None) => return comparison.doubt(Doubt::SilentAfter, name),
+            (None, _) => {
+                return comparison.mark_inconclusive(InconclusiveReason::UnresponsiveBefore, name);
+            }
+            (_, None) => {
+                return comparison.mark_inconclusive(InconclusiveReason::UnresponsiveAfter, name);
+            }
         };
         if after >= before {
             comparison.messages = comparison.messages.saturating_add(before);
@@ -138,7 +146,7 @@ impl Differences<'_> {
         }
 
         match self.explain(name, old, before - after).filter(|_| is_storage_intact && !is_stream) {
-            Some(doubt) => comparison.doubt(doubt, name),
+            Some(reason) => comparison.mark_inconclusive(reason, name),
             None => {
                 comparison.missing.push(Missing::Messages { queue: name.clone(), before, after });
             }
@@ -151,39 +159,44 @@ impl Differences<'_> {
 
     /// Looks for activity that RabbitMQ does not attribute to a queue, and that may account for the
     /// shortfall.
-    fn explain(&self, name: &QueueName, queue: &DurableQueue, shortfall: u64) -> Option<Doubt> {
-        // The counters lack the last seconds before each stop, so half of the shortfall is enough.
+    fn explain(
+        &self,
+        name: &QueueName,
+        queue: &DurableQueue,
+        shortfall: u64,
+    ) -> Option<InconclusiveReason> {
+        // The counters miss the last few seconds before each stop, so half the shortfall is enough.
         let needed = shortfall.div_ceil(2);
 
         if self.activity.may_have_missed_reader(name)
             || self.activity.anonymous_deliveries() >= needed
         {
-            Some(Doubt::Consumed)
+            Some(InconclusiveReason::Consumed)
         } else if self.activity.expired_in(&queue.traits) >= needed {
-            Some(Doubt::Expired)
+            Some(InconclusiveReason::Expired)
         } else {
             None
         }
     }
 }
 
-/// A claim that was never bound has no data, and one that is being deleted is lost already.
+/// A claim that was never bound has no data, and one that is being deleted is already lost.
 fn holds_data(claim: &VolumeClaim) -> bool {
     claim.status.phase == "Bound" && claim.metadata.deletion_timestamp.is_none()
 }
 
 /// Returns `None` if the claim still has its data.
-fn fate_of(old: &VolumeClaim, new: Option<&VolumeClaim>) -> Option<VolumeFate> {
-    let Some(new) = new else { return Some(VolumeFate::Deleted) };
+fn volume_status(old: &VolumeClaim, new: Option<&VolumeClaim>) -> Option<VolumeStatus> {
+    let Some(new) = new else { return Some(VolumeStatus::Deleted) };
 
     // When mqctl moves data to another volume, it records the origin on the new claim.
     let is_copy = new.was_moved() && new.data_since() == old.data_since();
     if new.metadata.uid != old.metadata.uid && !is_copy {
-        Some(VolumeFate::Replaced)
+        Some(VolumeStatus::Replaced)
     } else if new.metadata.deletion_timestamp.is_some() {
-        Some(VolumeFate::Terminating)
+        Some(VolumeStatus::Terminating)
     } else if new.status.phase == "Lost" {
-        Some(VolumeFate::Deleted)
+        Some(VolumeStatus::Deleted)
     } else {
         None
     }

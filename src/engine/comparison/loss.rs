@@ -4,38 +4,38 @@ use crate::rabbitmq::contents::{Contents, DurableQueue};
 use crate::rabbitmq::queues::QueueName;
 
 /// Data that a step tells the user it may remove. The comparison reports anything else that goes
-/// missing, so a step announces no more than its text says.
+/// missing, so a step must not declare more than its text says.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Loss {
-    /// All volumes, virtual hosts, queues and messages of the release.
+    /// All of the release's volumes, virtual hosts, queues and messages.
     Everything,
     /// The volume claim with this name. The queues on it have to be announced separately.
     Claim(String),
-    /// Whatever only the broker in this pod has: its classic queues, or everything it has if it
-    /// forms a cluster of its own.
+    /// Whatever exists only on this pod's broker: its classic queues, or all of its data if it
+    /// forms its own cluster.
     Broker(String),
-    /// The classic queues of one virtual host on the broker in this pod.
+    /// One virtual host's classic queues on this pod's broker.
     VhostOnBroker { vhost: String, pod: String },
-    /// A virtual host with its queues.
+    /// A virtual host and its queues.
     Vhost(String),
-    /// Any queue with its messages.
+    /// Any queue and its messages.
     AnyQueue,
-    /// A queue with its messages.
+    /// A queue and its messages.
     Queue(QueueName),
-    /// The messages of a queue, but not the queue itself.
+    /// A queue's messages, but not the queue itself.
     MessagesOf(QueueName),
-    /// The messages of quorum queues and streams, but not the queues themselves.
+    /// The messages in quorum queues and streams, but not the queues themselves.
     ReplicatedMessages,
 }
 
 impl Loss {
-    /// Whether the broker goes on with the rest of the data on its volume.
+    /// Whether the broker keeps the rest of the data on its volume.
     pub(crate) fn keeps_volume(&self) -> bool {
         !matches!(self, Self::Everything | Self::Claim(_) | Self::Broker(_))
     }
 }
 
-/// The losses of all steps of a plan.
+/// The combined losses of a plan's steps.
 pub(super) struct Announced<'a>(pub(super) Vec<&'a Loss>);
 
 impl Announced<'_> {
@@ -43,7 +43,7 @@ impl Announced<'_> {
         self.0.contains(&loss)
     }
 
-    /// Whether the plan gives up every broker of the cluster that has these contents.
+    /// Whether the plan discards the data of every broker in this cluster.
     pub(super) fn covers_cluster(&self, contents: &Contents) -> bool {
         contents.pods.iter().all(|pod| self.has(&Loss::Broker(pod.clone())))
     }

@@ -1,8 +1,8 @@
-//! Notes the volumes, virtual hosts, durable queues and unconsumed messages of a release before a
-//! change, and checks them afterwards.
+//! Records a release's volumes, virtual hosts, durable queues and unconsumed messages before a
+//! change, and checks them afterward.
 //!
-//! This is the backstop for faults that no guard has foreseen. It is only useful if people trust
-//! it, so anything that ordinary traffic can explain is not a loss.
+//! This is the backstop for failures that no guard anticipated. It's only useful if people trust
+//! it, so anything that ordinary traffic can explain doesn't count as a loss.
 
 use std::ops::ControlFlow::{Break, Continue};
 use std::sync::mpsc;
@@ -27,22 +27,22 @@ mod loss;
 mod outcome;
 mod snapshot;
 
-/// How long brokers that have just booted get to elect leaders and to catch up.
+/// How long freshly booted brokers get to elect leaders and catch up.
 const SETTLING: Duration = Duration::from_secs(20);
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// The data of a release before a plan runs.
-pub(super) struct NotedData<'a> {
+/// A release's data before a plan runs.
+pub(super) struct DataBaseline<'a> {
     context: &'a Context,
     plan: &'a Plan,
     announced: Announced<'a>,
     before: DataSnapshot,
 }
 
-impl<'a> NotedData<'a> {
-    /// Returns `None` if the plan cannot lose anything without having said so.
+impl<'a> DataBaseline<'a> {
+    /// Returns `None` if the plan can't cause an unannounced loss.
     pub(super) fn read(context: &'a Context, plan: &'a Plan) -> Option<Self> {
-        // The harmless plans without a Lease work on local files or on mqctl's own objects.
+        // Non-destructive plans without a Lease only touch local files or mqctl's own objects.
         let changes_release = plan.ops().next().is_some()
             && (plan.lease_request().is_some() || plan.impact() == Impact::Destructive);
         let announced = Announced(plan.steps.iter().flat_map(|step| &step.losses).collect());
@@ -56,7 +56,7 @@ impl<'a> NotedData<'a> {
         (!is_new).then_some(Self { context, plan, announced, before })
     }
 
-    /// Runs the steps and adds the comparison to their report, even if one of them has failed.
+    /// Runs the steps and adds the comparison to their report, even if one of them fails.
     pub(super) fn compare_after(
         &self,
         progress: &Progress,
@@ -90,7 +90,7 @@ impl<'a> NotedData<'a> {
         let (context, target) = (self.context, &self.plan.target);
         let mut activity = ClientActivity::starting_at(&before.activity);
         let report = std::thread::scope(|scope| {
-            // Dropping the sender ends the thread, even if a step panics.
+            // Dropping the sender stops the thread, even if a step panics.
             let (_running, ended) = mpsc::channel::<()>();
             let activity = &mut activity;
             scope.spawn(move || activity.watch(context, target, before, &ended));
@@ -99,8 +99,8 @@ impl<'a> NotedData<'a> {
         (report, activity)
     }
 
-    /// Reads the release again until the result is final. Returns `None` if the user presses Ctrl-C
-    /// before there is one.
+    /// Rereads the release until the result is final. Returns `None` if the user presses Ctrl-C
+    /// first.
     fn compare(&self, mut activity: ClientActivity, has_succeeded: bool) -> Option<Comparison> {
         let Self { context, plan, announced, before } = self;
         let limit = SETTLING.min(context.timeout_or(plan.timeout));
@@ -114,9 +114,10 @@ impl<'a> NotedData<'a> {
             let comparison =
                 Differences { before, after: &after, announced, activity: &activity }.find();
 
-            // A queue whose broker is down will not answer, however long mqctl waits.
-            let may_answer_soon = has_succeeded && after.is_ready && comparison.has_silent_queues();
-            let is_final = !comparison.may_be_lagging() && !may_answer_soon;
+            // A queue whose broker is down won't respond, no matter how long mqctl waits.
+            let may_respond_soon =
+                has_succeeded && after.is_ready && comparison.has_unresponsive_queues();
+            let is_final = !comparison.may_be_lagging() && !may_respond_soon;
             Ok(if is_final { Break(comparison) } else { Continue(comparison) })
         };
         clock::poll(limit, |_| PAUSE, || context.stop_if_interrupted(), read_again).ok()

@@ -13,7 +13,7 @@ use crate::system::units::{count, format_number, named};
 use crate::text::mqctl;
 use crate::text::printable::one_line;
 
-/// The error lists this many losses. The JSON report has all of them.
+/// The error lists at most this many losses. The JSON report includes all of them.
 const LISTED: usize = 20;
 
 #[derive(Default)]
@@ -24,9 +24,9 @@ pub(crate) struct Comparison {
     /// The messages that nothing could have consumed, and that are still there.
     pub(super) messages: u64,
     pub(super) missing: Vec<Missing>,
-    /// The queues that are neither known to be intact nor known to have lost something.
-    doubts: BTreeMap<Doubt, Vec<QueueName>>,
-    /// One sentence for each read that has failed.
+    /// Queues that may or may not have lost something.
+    inconclusive: BTreeMap<InconclusiveReason, Vec<QueueName>>,
+    /// One sentence per failed read.
     pub(super) unread: Vec<String>,
     /// `before` or `after`, if no broker was running then.
     pub(super) brokers_down: Option<&'static str>,
@@ -47,7 +47,7 @@ pub(crate) struct DataCheck<'a> {
 struct InconclusiveQueue<'a> {
     #[serde(flatten)]
     queue: &'a QueueName,
-    reason: Doubt,
+    reason: InconclusiveReason,
 }
 
 /// A loss that the plan did not announce.
@@ -56,7 +56,7 @@ struct InconclusiveQueue<'a> {
 pub(super) enum Missing {
     Volume {
         name: String,
-        fate: VolumeFate,
+        status: VolumeStatus,
     },
     Vhost {
         name: String,
@@ -76,7 +76,7 @@ pub(super) enum Missing {
 
 #[derive(Clone, Copy, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(super) enum VolumeFate {
+pub(super) enum VolumeStatus {
     Deleted,
     Replaced,
     Terminating,
@@ -85,9 +85,9 @@ pub(super) enum VolumeFate {
 /// Why the comparison of a queue is inconclusive.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(super) enum Doubt {
-    SilentBefore,
-    SilentAfter,
+pub(super) enum InconclusiveReason {
+    UnresponsiveBefore,
+    UnresponsiveAfter,
     #[serde(rename = "probablyDeletedByClient")]
     DeletedByClient,
     #[serde(rename = "possiblyConsumed")]
@@ -97,27 +97,27 @@ pub(super) enum Doubt {
 }
 
 impl Comparison {
-    pub(super) fn doubt(&mut self, doubt: Doubt, queue: &QueueName) {
-        self.doubts.entry(doubt).or_default().push(queue.clone());
+    pub(super) fn mark_inconclusive(&mut self, reason: InconclusiveReason, queue: &QueueName) {
+        self.inconclusive.entry(reason).or_default().push(queue.clone());
     }
 
     pub(crate) fn has_losses(&self) -> bool {
         !self.missing.is_empty()
     }
 
-    /// Whether a broker that has just booted could be the cause of a loss. It takes a moment to
-    /// load its definitions and to apply the logs of its queues.
+    /// Whether an apparent loss could be due to a broker that has just booted. It needs a moment to
+    /// load its definitions and replay its queues' logs.
     pub(super) fn may_be_lagging(&self) -> bool {
         let has_lost_volume =
             self.missing.iter().any(|missing| matches!(missing, Missing::Volume { .. }));
         self.has_losses() && !has_lost_volume
     }
 
-    pub(super) fn has_silent_queues(&self) -> bool {
-        self.doubts.contains_key(&Doubt::SilentAfter)
+    pub(super) fn has_unresponsive_queues(&self) -> bool {
+        self.inconclusive.contains_key(&InconclusiveReason::UnresponsiveAfter)
     }
 
-    /// The line for a comparison that has found no loss. `None` if there was nothing to compare.
+    /// The result line when nothing was lost. `None` if there was nothing to compare.
     pub(super) fn summary(&self) -> Option<String> {
         let totals = [
             (self.volumes.unwrap_or(0), "volume"),
@@ -139,36 +139,38 @@ impl Comparison {
 
     /// Says what could not be compared.
     pub(crate) fn warnings(&self) -> Vec<String> {
-        let doubts = self.doubts.iter().map(|(doubt, queues)| {
+        let inconclusive = self.inconclusive.iter().map(|(reason, queues)| {
             let names: Vec<String> = queues.iter().map(ToString::to_string).collect();
             let queues = count(queues.len(), "queue");
-            let finding = match doubt {
-                Doubt::SilentBefore => {
-                    format!("could not count the messages of {queues} before the change")
+            let finding = match reason {
+                InconclusiveReason::UnresponsiveBefore => {
+                    format!("could not count the messages in {queues} before the change")
                 }
-                Doubt::SilentAfter => {
-                    format!("could not count the messages of {queues} after the change")
+                InconclusiveReason::UnresponsiveAfter => {
+                    format!("could not count the messages in {queues} after the change")
                 }
-                Doubt::DeletedByClient => {
+                InconclusiveReason::DeletedByClient => {
                     format!("{queues} disappeared, probably deleted by a client")
                 }
-                Doubt::Consumed => {
+                InconclusiveReason::Consumed => {
                     format!("{queues} shrank; a client may have consumed the messages")
                 }
-                Doubt::Expired => format!("{queues} shrank; the messages may have expired"),
+                InconclusiveReason::Expired => {
+                    format!("{queues} shrank; the messages may have expired")
+                }
             };
             format!("{finding}: {}", named(&names))
         });
-        self.unread.iter().map(|line| one_line(line)).chain(doubts).collect()
+        self.unread.iter().map(|line| one_line(line)).chain(inconclusive).collect()
     }
 
-    /// The error that names the losses, if there are any.
+    /// The error that lists the losses, if there are any.
     pub(crate) fn failure(&self, profile: &str) -> Option<Failure> {
         if !self.has_losses() {
             return None;
         }
 
-        let mut lines = vec!["data is missing that the plan did not announce".to_owned()];
+        let mut lines = vec!["unexpected data loss during the change".to_owned()];
         lines.extend(self.missing.iter().take(LISTED).map(ToString::to_string));
         if self.missing.len() > LISTED {
             lines.push(format!("and {} more", format_number(self.missing.len() - LISTED)));
@@ -181,7 +183,7 @@ impl Comparison {
     }
 
     pub(crate) fn data_check(&self) -> DataCheck<'_> {
-        let inconclusive = self.doubts.iter().flat_map(|(&reason, queues)| {
+        let inconclusive = self.inconclusive.iter().flat_map(|(&reason, queues)| {
             queues.iter().map(move |queue| InconclusiveQueue { queue, reason })
         });
         DataCheck {
@@ -198,22 +200,26 @@ impl Comparison {
 impl Display for Missing {
     fn fmt(&self, formatter: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Volume { name, fate } => {
-                let fate = match fate {
-                    VolumeFate::Deleted => "is gone",
-                    VolumeFate::Replaced => "was replaced by a new one",
-                    VolumeFate::Terminating => "is being deleted, and will go when its pod stops",
+            Self::Volume { name, status } => {
+                let status = match status {
+                    VolumeStatus::Deleted => "is gone",
+                    VolumeStatus::Replaced => "was replaced by a new one",
+                    VolumeStatus::Terminating => "will be deleted when its pod stops",
                 };
-                write!(formatter, "volume `{}` {fate}", one_line(name))
+                write!(formatter, "volume `{}` {status}", one_line(name))
             }
             Self::Vhost { name } => write!(formatter, "virtual host `{}` is gone", one_line(name)),
             Self::Queue { queue, messages: Some(messages @ 1..) } => {
-                write!(formatter, "queue {queue} is gone, with {}", count(*messages, "message"))
+                write!(
+                    formatter,
+                    "queue {queue} is gone, along with {}",
+                    count(*messages, "message")
+                )
             }
             Self::Queue { queue, .. } => write!(formatter, "queue {queue} is gone"),
             Self::Messages { queue, before, after } => {
                 let lost = format_number(before - after);
-                write!(formatter, "queue {queue} has lost {lost} of {}", count(*before, "message"))
+                write!(formatter, "queue {queue} lost {lost} of {}", count(*before, "message"))
             }
         }
     }

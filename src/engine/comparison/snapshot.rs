@@ -1,5 +1,5 @@
-//! Reads the volumes of a release and the contents of its brokers. A read that fails never stops a
-//! plan: it only leaves less to compare.
+//! Reads a release's volumes and the contents of its brokers. A failed read never stops a plan; it
+//! just leaves less to compare.
 
 use serde::de::DeserializeOwned;
 
@@ -12,14 +12,14 @@ use crate::live::state::VolumeClaim;
 use crate::rabbitmq::contents::{self, Contents};
 use crate::system::process::{CommandOutput, CommandSpec};
 
-/// The data of a release at one moment.
+/// A release's data at one point in time.
 pub(super) struct DataSnapshot {
-    /// The claims of the brokers, or why they could not be read.
+    /// The brokers' volume claims, or why they couldn't be read.
     pub(super) claims: Result<Vec<VolumeClaim>, String>,
     pub(super) brokers: Brokers,
     /// Whether there are broker pods, and all of them are ready.
     pub(super) is_ready: bool,
-    /// Whether the brokers have nowhere to keep their data but in their pods.
+    /// Whether the brokers have no storage that outlives their pods.
     is_ephemeral: bool,
 }
 
@@ -27,7 +27,7 @@ pub(super) enum Brokers {
     Answered(Contents),
     /// No broker is running.
     Down,
-    /// A broker appears to be running, but could not be asked for this reason.
+    /// A broker appears to be running, but couldn't be queried for this reason.
     Unreadable(String),
 }
 
@@ -36,7 +36,8 @@ impl DataSnapshot {
     pub(super) fn take(context: &Context, plan: &Plan, earlier: Option<&Self>) -> Self {
         let Plan { target, names, .. } = plan;
 
-        // The profile may name fewer brokers than the release has, so both kinds are listed.
+        // The profile may specify fewer brokers than the release has, so list the claims and pods
+        // instead of getting them by name.
         let lists = [
             kubectl::list_at_once(target, &["persistentvolumeclaims"]),
             kubectl::list_at_once(target, &["pods", "--selector", &target.broker_selector]),
@@ -68,7 +69,7 @@ impl DataSnapshot {
 
         let was_ephemeral = earlier.is_some_and(|earlier| earlier.is_ephemeral);
         let brokers = match &pods {
-            // No broker is needed to tell that the data has gone with the pods.
+            // The data went with the pods, and it doesn't take a broker to confirm that.
             Ok(pods) if pods.is_empty() && was_ephemeral => Brokers::Answered(Contents::default()),
             Ok(pods) => ask_brokers(context, plan, pods),
             Err(reason) => Brokers::Unreadable(reason.clone()),
@@ -96,7 +97,8 @@ impl DataSnapshot {
     }
 }
 
-/// Returns the objects of the list. A user who may not list them may still get them by name.
+/// Returns the listed objects. A user who isn't allowed to list them may still be able to get them
+/// by name.
 fn list_or_get<T: DeserializeOwned>(
     context: &Context,
     plan: &Plan,
@@ -104,7 +106,7 @@ fn list_or_get<T: DeserializeOwned>(
     kind: Kind,
     names: &[String],
 ) -> Result<Vec<T>, String> {
-    let reply = match list.filter(kubectl::is_whole_list) {
+    let reply = match list.filter(kubectl::is_complete_list) {
         Some(list) => list,
         None if names.is_empty() => return Ok(Vec::new()),
         None => {
@@ -116,14 +118,14 @@ fn list_or_get<T: DeserializeOwned>(
     if !reply.success() {
         return Err(kubectl::from_output("kubectl get", &reply).message);
     }
-    if !kubectl::is_whole(&reply) {
+    if !kubectl::is_complete(&reply) {
         return Err("the output of `kubectl get` is incomplete".to_owned());
     }
     objects::read_all(&reply).map_err(|failure| failure.message)
 }
 
-/// Asks one broker after another until one speaks for the majority. A broker that has started with
-/// a blank volume may form a cluster of its own, and knows nothing about the data of the others.
+/// Queries the brokers in turn until one speaks for the majority. A broker that started with a
+/// blank volume may form its own cluster, and knows nothing about the others' data.
 fn ask_brokers(context: &Context, plan: &Plan, pods: &[Pod]) -> Brokers {
     let mut running: Vec<&Pod> = pods.iter().filter(|pod| is_running(plan, pod)).collect();
     running.sort_by_key(|pod| !is_ready(plan, pod));
@@ -147,7 +149,7 @@ fn ask_brokers(context: &Context, plan: &Plan, pods: &[Pod]) -> Brokers {
                 largest = so_far.or(Some(contents));
             }
             Err(reason) if is_ready(plan, pod) => refusal = Some(format!("`{name}`: {reason}")),
-            // A broker that is still booting is expected not to answer.
+            // A broker that is still booting isn't expected to respond.
             Err(_) => {}
         }
     }

@@ -1,8 +1,9 @@
-//! Uses a Lease so that only one mqctl process changes a release at a time. mqctl acquires the
-//! Lease before the first change, renews it while the plan runs, and releases it at the end, also
-//! after a failure. To detect an expired Lease, mqctl uses only its own clock, because the clocks
-//! of other computers may differ. If a plan requires that another release does not change, mqctl
-//! acquires the Lease of that release first and holds it for the same time.
+//! Uses a Lease so that only one mqctl process changes a release at a time.
+//!
+//! mqctl acquires the Lease before the first change, renews it while the plan runs, and releases it
+//! at the end, even after a failure. Expiry is measured on the local clock alone, because other
+//! machines' clocks may be skewed. If a plan needs a second release to stay unchanged, mqctl
+//! acquires that release's Lease first and holds it just as long.
 
 use std::time::{Duration, Instant};
 
@@ -28,31 +29,31 @@ pub(crate) use release_lease::{ReleaseLease, WaitForHolderToStop};
 
 mod release_lease;
 
-/// The interval at which mqctl reads a Lease that another process holds.
+/// How often to poll a Lease that another process holds.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A request for the Lease that lets only one mqctl process at a time change a release.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LeaseRequest {
-    /// The profile's name, for a hint.
+    /// The profile name, for hints.
     pub profile: String,
     /// The existing Lease to take over, as it was last read. `None` if mqctl has to create it.
     pub from: Option<Lease>,
-    /// The state for which the plan was made. It must be the same after the Lease is acquired.
+    /// The state that the plan is based on. It must still be the same once the Lease is acquired.
     pub baseline: Baseline,
-    /// The operation that an earlier process has left half done.
+    /// The operation that an earlier process left unfinished.
     pub unfinished: Option<Unfinished>,
     /// The operation in the journal.
     pub record: Option<OperationKind>,
-    /// Whether the plan gives up that operation.
+    /// Whether the plan abandons that operation.
     pub abandons: bool,
     pub journal_name: String,
     pub journal: StoredJournal,
-    /// The Lease of a second release that must not change meanwhile.
+    /// The Lease of a second release that must not change while the plan runs.
     pub additional: Option<Box<AdditionalLease>>,
 }
 
-/// The Lease of a second release, besides the one that the plan is for.
+/// The Lease of a release other than the plan's target.
 #[derive(Clone, Debug, PartialEq)]
 pub struct AdditionalLease {
     pub target: Target,
@@ -78,21 +79,20 @@ impl LeaseRequest {
         }
     }
 
-    /// Whether the operation in the journal is over once a plan for `operation` has succeeded. A
-    /// recovery only starts brokers, and finishes no other operation.
+    /// Whether a successful plan for `operation` completes the operation in the journal. A recovery
+    /// only starts brokers, so it never does.
     pub(super) fn ends_operation(&self, operation: Option<&OperationKind>) -> bool {
         self.abandons || !matches!(operation, None | Some(OperationKind::Recover))
     }
 }
 
-/// Observes a release before it is changed. If another mqctl process holds the Lease, waits until
-/// that process ends or its Lease expires, and observes again. If the other process renews the
-/// Lease, it is alive, and this function fails instead of waiting for it. With `--dry-run`, it never
-/// waits.
+/// Observes a release before changing it. If another mqctl process holds the Lease, waits for that
+/// process to exit or for the Lease to expire, then observes again. A renewal proves that the
+/// holder is alive, so this fails instead of waiting any longer. Never waits with `--dry-run`.
 ///
 /// # Errors
-/// The other process is alive (exit 75), or has left an operation half done that rules this one out
-/// (exit 78). Nothing was changed. Errors of [`Live::observe`] are returned too.
+/// The other process is alive (exit 75), or left an unfinished operation that blocks this one (exit
+/// 78). Nothing was changed. Also propagates errors from [`Live::observe`].
 pub(crate) fn observe_when_free(context: &Context, query: &StateQuery<'_>) -> Result<Live> {
     let live = observe_after_holder(context, query)?;
     require_allowed(context, &live)?;
@@ -112,11 +112,11 @@ pub(crate) fn refresh(context: &Context, live: &mut Live) -> Result<()> {
     Ok(())
 }
 
-/// Refuses the operation of this command while another one is half done that does not allow it, or
-/// while the journal can't tell.
+/// Refuses this command's operation if an unfinished one blocks it, or if the journal is unusable.
 ///
 /// # Errors
-/// The operation that is half done, and how to finish or abandon it: exit 78, nothing changed.
+/// Describes the unfinished operation and how to finish or abandon it (exit 78). Nothing was
+/// changed.
 pub(crate) fn require_allowed(context: &Context, live: &Live) -> Result<(), Failure> {
     let Release { profile, target, names } = live.release();
     if let Some(problem) = live.stored_journal.problem() {
@@ -145,11 +145,11 @@ fn observe_after_holder(context: &Context, query: &StateQuery<'_>) -> Result<Liv
     }
 }
 
-/// Waits until the Lease is deleted, its holder is dead, or it was not renewed for its whole
-/// duration. In the last case, returns the resource version of the expired Lease.
+/// Waits until the Lease is deleted, its holder dies, or it goes a full duration without being
+/// renewed. In the last case, returns the expired Lease's resource version.
 #[expect(
     clippy::disallowed_methods,
-    reason = "door: our own clock says how long it was not renewed"
+    reason = "I/O boundary: expiry is measured on the local clock"
 )]
 fn wait_for_holder(context: &Context, release: &Release, seen: &Lease) -> Result<Option<String>> {
     let Release { profile, target, names } = release;
@@ -176,8 +176,7 @@ fn wait_for_holder(context: &Context, release: &Release, seen: &Lease) -> Result
     Ok(Some(seen.resource_version.clone()))
 }
 
-/// Removes the Leases of a dead process if the plan changes nothing. Otherwise the plan takes them
-/// over.
+/// Removes a dead process's Leases if the plan changes nothing. Any other plan takes them over.
 pub(crate) fn remove_abandoned(context: &Context, plan: &Plan) {
     let Some(own) = plan.lease.as_ref().filter(|_| !plan.changes()) else { return };
     let additional = own.additional.iter().map(|other| (&other.target, &other.lease, &other.claim));
@@ -190,12 +189,12 @@ pub(crate) fn remove_abandoned(context: &Context, plan: &Plan) {
 
         let call = lease::remove(target, name, previous);
         if context.tools.run(&call).is_ok_and(|reply| reply.success()) {
-            output::print_status(format!("removed the lock of {previous}: that process has ended"));
+            output::print_status(format!("Removed a stale lock held by {previous}"));
         }
     }
 }
 
-/// Warns of the operation that stays half done beside the plan of this command.
+/// Warns about an unfinished operation that this command's plan won't finish.
 pub(crate) fn warn_of_unfinished(context: &Context, plan: &Plan) {
     let operation = context.operation.as_ref();
     if let Some(request) = &plan.lease

@@ -25,11 +25,10 @@ use crate::system::secret::SecretStore;
 use crate::text::{mqctl, text};
 use crate::ui::output;
 
-/// The interval between renewals: a third of `LEASE_DURATION`, so that one failed renewal does not
-/// lose the Lease.
+/// A third of `LEASE_DURATION`, so that one failed renewal doesn't lose the Lease.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(15);
 
-/// How the API server says, in lower case, that the Lease is gone or is not the expected one.
+/// Lowercased API server messages that mean the Lease is gone or isn't the expected one.
 const CONFLICTS: [&str; 6] = [
     "not found",
     "notfound",
@@ -49,7 +48,7 @@ pub(crate) struct ReleaseLease<'a> {
     /// The Lease to acquire; `None` if the plan needs none.
     request: Option<&'a LeaseRequest>,
     state: Mutex<LeaseState>,
-    /// The Lease of a second release that must not change meanwhile.
+    /// The Lease of a second release that must not change while the plan runs.
     additional: Option<Box<Self>>,
 }
 
@@ -58,9 +57,8 @@ enum LeaseState {
     NotAcquired,
     Held {
         lease: Box<Lease>,
-        /// When this process last acquired or renewed the Lease. This is the time of day, because
-        /// the monotonic clock stands still while the computer sleeps, and the clocks of other
-        /// processes do not.
+        /// When this process last acquired or renewed the Lease. This is wall-clock time, because
+        /// the monotonic clock stops while the machine sleeps, and everyone else's keeps running.
         written: jiff::Timestamp,
     },
     Lost,
@@ -91,12 +89,12 @@ impl<'a> ReleaseLease<'a> {
         }
     }
 
-    /// Acquires the Lease. If the first step of the plan creates the Secret, that step also creates
-    /// the Lease, in the same call.
+    /// Acquires the Lease. If the plan's first step creates the Secret, that step creates the Lease
+    /// in the same call.
     ///
     /// # Errors
-    /// Another mqctl process holds a Lease that the plan needs (exit 75). This process then holds
-    /// none.
+    /// Another mqctl process holds a Lease that the plan needs (exit 75). This process is left
+    /// holding none.
     pub(crate) fn acquire(&self) -> Result<()> {
         let Some(additional) = &self.additional else {
             return self.acquire_own(self.plan.creates_secret_first());
@@ -114,12 +112,12 @@ impl<'a> ReleaseLease<'a> {
         }
     }
 
-    /// Creates the Secret in one call with the objects that must exist before it: the namespace, if
-    /// it is missing, and the Lease, if this process does not hold it yet. Returns `false` if no
-    /// Secret was created; an existing Secret stays unchanged.
+    /// Creates the Secret and its prerequisites in a single call: the namespace if it's missing,
+    /// and the Lease if this process doesn't hold it yet. Returns `false` if no Secret was created.
+    /// An existing Secret is left unchanged.
     ///
     /// # Errors
-    /// Another mqctl process holds the Lease (exit 75), or kubectl reports another error.
+    /// Another mqctl process holds the Lease (exit 75), or kubectl fails for some other reason.
     pub(crate) fn create(
         &self,
         with_namespace: bool,
@@ -143,14 +141,13 @@ impl<'a> ReleaseLease<'a> {
         Ok(created.iter().any(|object| objects::kind(object) == "Secret"))
     }
 
-    /// The error that names the process which acquired the Lease first. If that process has
-    /// released the Lease since, its name is not known.
+    /// Identifies the process that won the Lease, unless it has already released it.
     fn lost_race_error(&self) -> anyhow::Error {
         let release = &self.target.release;
         match fetch_lease(self.context, self.target, self.name) {
             Ok(Some(lease)) => lease.held_error(release, self.profile()).into(),
             Ok(None) => {
-                let text = format!("another mqctl process has just changed `{release}`");
+                let text = format!("another mqctl process just changed `{release}`");
                 Failure::new(ErrorKind::TimedOut, text)
                     .hint("run the same command again")
                     .code(ErrorCode::Locked)
@@ -160,8 +157,8 @@ impl<'a> ReleaseLease<'a> {
         }
     }
 
-    /// Takes over the Lease of a dead process or, for `mqctl abandon`, of a process that may still
-    /// run.
+    /// Takes over the Lease from a dead process or, for `mqctl abandon`, from one that may still be
+    /// running.
     fn take_over(&self, previous: &Lease) -> Result<()> {
         if previous.is_foreign() {
             let message = format!("Lease `{}` belongs to another program: {previous}", self.name);
@@ -180,7 +177,7 @@ impl<'a> ReleaseLease<'a> {
         if reply.success()
             && let Some(replaced) = kubectl::items(&reply).first()
         {
-            output::print_status(format!("took over the lock of {previous}"));
+            output::print_status(format!("Took over the lock held by {previous}"));
             self.hold(objects::read(replaced)?);
             return Ok(());
         }
@@ -188,7 +185,7 @@ impl<'a> ReleaseLease<'a> {
             return Err(kubectl::from_output("kubectl replace", &reply).into());
         }
 
-        let text = format!("another mqctl process has meanwhile locked `{}`", self.target.release);
+        let text = format!("another mqctl process just locked `{}`", self.target.release);
         Err(Failure::before_changes(ErrorKind::TimedOut, text)
             .hint("run the same command again")
             .hint(mqctl!["status", self.profile()])
@@ -196,9 +193,9 @@ impl<'a> ReleaseLease<'a> {
             .into())
     }
 
-    /// The resource version that the replacement must name. A live holder may have renewed the
-    /// Lease while the user confirmed `mqctl abandon`. The new version is used only if the holder is
-    /// still the same.
+    /// The resource version that the replacement must specify. A live holder may have renewed the
+    /// Lease while the user was confirming `mqctl abandon`. The newer version is only used if the
+    /// holder hasn't changed.
     fn version_of(&self, previous: &Lease) -> Result<String> {
         if !previous.is_expired
             && let Some(current) = fetch_lease(self.context, self.target, self.name)?
@@ -210,14 +207,14 @@ impl<'a> ReleaseLease<'a> {
         Ok(previous.resource_version.clone())
     }
 
-    /// Runs `work`, and renews the Lease in another thread meanwhile.
+    /// Runs `work` while a background thread renews the Lease.
     pub(crate) fn with_renewal<T>(&self, work: impl FnOnce() -> T) -> T {
         if self.request.is_none() {
             return work();
         }
 
         std::thread::scope(|scope| {
-            // Dropping the sender ends the renewal thread, also if `work` panics.
+            // Dropping the sender stops the renewal thread, even if `work` panics.
             let (_working, ended) = mpsc::channel::<()>();
             scope.spawn(move || {
                 while ended.recv_timeout(RENEWAL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
@@ -233,8 +230,8 @@ impl<'a> ReleaseLease<'a> {
         let call = lease::renew(self.target, self.name, &held, &self.now());
         let Ok(reply) = self.run(&call) else { return };
 
-        // Any other failure may be an API server that is unreachable for a moment. This process
-        // then still holds the Lease.
+        // Any other failure may be a brief API server outage, in which case this process still
+        // holds the Lease.
         if is_conflict(&reply) {
             self.set(LeaseState::Lost);
         } else if reply.success()
@@ -244,19 +241,19 @@ impl<'a> ReleaseLease<'a> {
         }
     }
 
-    /// Checks that this process still holds the Lease. Otherwise another mqctl process may already
-    /// change the release.
+    /// Checks that this process still holds the Lease. If it doesn't, another mqctl process may
+    /// already be changing the release.
     ///
     /// # Errors
-    /// The Lease was removed by `mqctl abandon` or taken over (exit 75), or the API server does not
-    /// answer within the time limit of the plan (exit 69).
+    /// The Lease was removed by `mqctl abandon` or taken over (exit 75), or the API server doesn't
+    /// respond within the plan's timeout (exit 69).
     pub(crate) fn require_held(&self, run: &Execution<'_>) -> Result<()> {
         self.both().try_for_each(|lease| lease.require_own_held(run))
     }
 
     fn require_own_held(&self, run: &Execution<'_>) -> Result<()> {
-        // After a sleep of the computer or an outage of the API server, only the API server knows
-        // whether another process has taken the Lease.
+        // After the machine sleeps or the API server goes down, only the API server knows whether
+        // another process has taken the Lease.
         if self.is_in_doubt() {
             wait::poll(run, self.plan.timeout, || {
                 self.renew();
@@ -266,10 +263,10 @@ impl<'a> ReleaseLease<'a> {
         self.require_not_lost()
     }
 
-    /// Asks the API server right now whether this process still holds the Lease.
+    /// Asks the API server whether this process still holds the Lease.
     ///
     /// # Errors
-    /// As [`Self::require_held`].
+    /// See [`Self::require_held`].
     pub(crate) fn confirm(&self) -> Result<()> {
         self.both().for_each(Self::renew);
         self.both().try_for_each(Self::require_not_lost)
@@ -314,8 +311,8 @@ impl<'a> ReleaseLease<'a> {
         self.both().for_each(Self::remove);
     }
 
-    /// Gives up the Lease before any step has run. A Lease that was taken over stays: it tells the
-    /// next plan that a pending Helm release belongs to a dead process.
+    /// Gives up the Lease before any step has run. A Lease that was taken over is kept, because it
+    /// tells the next plan that a pending Helm release belongs to a dead process.
     pub(crate) fn release_unused(&self) {
         for lease in self.both() {
             if lease.request.is_some_and(|request| request.from.is_none()) {
@@ -330,7 +327,7 @@ impl<'a> ReleaseLease<'a> {
 
         if !reply.is_ok_and(|reply| reply.success() || is_conflict(&reply)) {
             output::print_warning(text![
-                format!("cannot delete the Lease {}; run ", self.name),
+                format!("could not delete the Lease `{}`; run ", self.name),
                 mqctl!["abandon", self.profile()]
             ]);
         }
@@ -365,8 +362,8 @@ impl<'a> ReleaseLease<'a> {
         Lease::new(holder, process, self.now())
     }
 
-    /// The current time in the format of the API server, so that times of a Lease can be compared
-    /// as texts.
+    /// The current time in the API server's format, so that Lease timestamps can be compared as
+    /// strings.
     fn now(&self) -> String {
         self.context.now().strftime("%Y-%m-%dT%H:%M:%S%.6fZ").to_string()
     }
@@ -409,8 +406,7 @@ fn is_conflict(reply: &CommandOutput) -> bool {
     !reply.success() && CONFLICTS.iter().any(|words| error.contains(words))
 }
 
-/// Fails if kubectl could not create an object. Objects that exist already are no
-/// error.
+/// Fails if kubectl couldn't create an object, unless the object already exists.
 fn require_created(reply: &CommandOutput) -> Result<()> {
     let mut lines = reply.stderr.lines().skip_while(|line| {
         line.trim().is_empty() || line.contains("already exists") || line.starts_with("Warning:")
@@ -420,8 +416,8 @@ fn require_created(reply: &CommandOutput) -> Result<()> {
         return Ok(());
     }
 
-    // The first error is the cause of the others: without a namespace, no object can be created in
-    // it. It may have several lines.
+    // Keep only the first error, which may span several lines. It causes the rest: nothing can be
+    // created in a namespace that doesn't exist.
     let rest = lines.take_while(|line| !line.starts_with("Error from server"));
     let stderr = first.into_iter().chain(rest).collect::<Vec<_>>().join("\n");
     let output = CommandOutput {

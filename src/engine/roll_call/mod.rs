@@ -1,7 +1,8 @@
-//! Notes which applications use a release before brokers restart, and waits for them to come back.
+//! Records which applications are using a release before brokers restart, and waits for them to
+//! reconnect.
 //!
 //! Ready brokers are only half of a restart. A client that doesn't reconnect leaves its queues
-//! unattended, and nothing else will notice until they fill up.
+//! without a consumer, and nobody will notice until they fill up.
 
 use std::ops::ControlFlow::{Break, Continue};
 use std::sync::Once;
@@ -21,16 +22,16 @@ use crate::rabbitmq::traffic::{Part, QueueSelection, TrafficQuery};
 use crate::system::clock;
 use crate::ui::progress::Progress;
 use crate::ui::{output, prompt};
-use outcome::Absence;
+use outcome::MissingApplication;
 
-pub(crate) use outcome::Attendance;
+pub(crate) use outcome::Reconnections;
 
 mod outcome;
 mod roster;
 
 /// How long applications get to reconnect.
 const LIMIT: Duration = Duration::from_secs(60);
-/// The same for a client that may have no reason to reconnect yet.
+/// The limit for a client that may have no reason to reconnect yet.
 const LIMIT_FOR_IDLE: Duration = Duration::from_secs(10);
 const MIN_PAUSE: Duration = Duration::from_secs(1);
 
@@ -42,12 +43,13 @@ const QUERY: TrafficQuery<'_> = TrafficQuery {
 
 pub(crate) struct RollCall {
     before: Applications,
-    /// Why `before` lacks the clients of a broker, if it does.
+    /// Why `before` is missing a broker's clients, if it is.
     gap: Option<String>,
     /// Whether a broker has stopped since the last check.
     is_due: bool,
-    /// The result of the last check. Whoever was absent then has had their time already.
-    last: Attendance,
+    /// The result of the last check. Applications that were already missing then aren't waited for
+    /// again.
+    last: Reconnections,
 }
 
 impl RollCall {
@@ -57,7 +59,7 @@ impl RollCall {
             return None;
         }
 
-        // A broker that isn't ready is expected not to answer, and has no clients.
+        // A broker that isn't ready has no clients, and isn't expected to respond.
         let pods: Vec<String> = plan.running_pods.iter().map(|(pod, _)| pod.clone()).collect();
         let (mut before, gap) = with_gap(Applications::ask(context, &plan.target, &pods, &QUERY));
         let gap = gap.filter(|_| plan.has_only_ready_pods());
@@ -66,34 +68,32 @@ impl RollCall {
         }
 
         before.addresses = Addresses::fetch(context, &plan.target);
-        Some(Self { before, gap, is_due: false, last: Attendance::default() })
+        Some(Self { before, gap, is_due: false, last: Reconnections::default() })
     }
 
-    pub(super) fn note_step(&mut self, plan: &Plan, step: &Step) {
-        let ops = step.ops(&plan.target, &plan.names);
-        self.is_due |= ops.iter().any(|op| plan.running_pods.iter().any(|(pod, _)| op.stops(pod)));
+    pub(super) fn record_step(&mut self, plan: &Plan, step: &Step) {
+        self.is_due |= plan.stops_broker_in(step);
     }
 
-    /// The check at the end of a plan. Returns `None` if the plan has left no broker to come back
-    /// to.
+    /// The check at the end of a plan. Returns `None` if there is no broker left to reconnect to.
     pub(super) fn finish(
         self,
         context: &Context,
         plan: &Plan,
         progress: &Progress,
-    ) -> Option<Attendance> {
+    ) -> Option<Reconnections> {
         let began = context.now();
-        progress.start_step("Waiting for the applications to reconnect");
-        let mut attendance = match self.wait(context, plan, progress) {
-            Ok(attendance) => attendance?,
-            Err(error) => Attendance::unknown(format!("{error:#}")),
+        progress.start_step("Waiting for applications to reconnect");
+        let mut reconnections = match self.wait(context, plan, progress) {
+            Ok(reconnections) => reconnections?,
+            Err(error) => Reconnections::unknown(format!("{error:#}")),
         };
-        attendance.unknown = attendance.unknown.or(self.gap);
+        reconnections.unknown = reconnections.unknown.or(self.gap);
 
-        if let Some(summary) = attendance.summary() {
+        if let Some(summary) = reconnections.summary() {
             progress.finish_step(&summary, context.now().duration_since(began).as_secs_f64());
         }
-        Some(attendance)
+        Some(reconnections)
     }
 
     /// # Errors
@@ -103,17 +103,17 @@ impl RollCall {
         context: &Context,
         plan: &Plan,
         progress: &Progress,
-    ) -> Result<Option<Attendance>> {
+    ) -> Result<Option<Reconnections>> {
         let began = context.now();
         let limit = LIMIT.min(context.timeout_or(LIMIT));
         let announcement = Once::new();
 
         let check = || {
-            let attendance = self.check(context, plan);
+            let reconnections = self.check(context, plan);
             context.stop_if_interrupted()?;
 
             let awaits_idle = context.now().duration_since(began).unsigned_abs() < LIMIT_FOR_IDLE;
-            let is_awaited = attendance.as_ref().is_some_and(|now| {
+            let is_awaited = reconnections.as_ref().is_some_and(|now| {
                 has_new(&now.missing, &self.last.missing)
                     || (awaits_idle && has_new(&now.unconfirmed, &self.last.unconfirmed))
                     || (now.unknown.is_some() && !self.before.traffic.clients.is_empty())
@@ -121,44 +121,45 @@ impl RollCall {
 
             // Most applications are back within seconds, which isn't worth a line.
             if is_awaited && !awaits_idle {
-                let message = format!("waiting up to {} s for the applications", limit.as_secs());
+                let message =
+                    format!("Waiting up to {} s for applications to reconnect", limit.as_secs());
                 announcement.call_once(|| progress.message(&message));
             }
-            Ok(if is_awaited { Continue(attendance) } else { Break(attendance) })
+            Ok(if is_awaited { Continue(reconnections) } else { Break(reconnections) })
         };
 
-        // In a large cluster it takes a while to list all pods, so the pause grows with that.
+        // Listing all pods takes a while in a large cluster, so the pause scales with it.
         clock::poll(limit, |took| MIN_PAUSE.max(took), || context.stop_if_interrupted(), check)
     }
 
-    fn check(&self, context: &Context, plan: &Plan) -> Option<Attendance> {
+    fn check(&self, context: &Context, plan: &Plan) -> Option<Reconnections> {
         let (Plan { target, names, .. }, before) = (plan, &self.before);
         let (mut now, gap) =
             with_gap(Applications::ask_members(context, target, &names.pods, &QUERY));
 
         // As long as everyone is there, it doesn't matter which pods have come or gone.
         now.addresses = before.addresses.clone();
-        let attendance = roster::compare(before, &now, target);
-        let is_complete = attendance.missing.is_empty() && attendance.unconfirmed.is_empty();
+        let reconnections = roster::compare(before, &now, target);
+        let is_complete = reconnections.missing.is_empty() && reconnections.unconfirmed.is_empty();
         if is_complete && !now.brokers.is_empty() {
-            return Some(attendance);
+            return Some(reconnections);
         }
 
         now.addresses = Addresses::fetch(context, target);
         if now.addresses.sees_less_than(&before.addresses) && !now.brokers.is_empty() {
-            return Some(Attendance::unknown("their pods could not be listed".to_owned()));
+            return Some(Reconnections::unknown("their pods could not be listed".to_owned()));
         }
         let exists = |pod| now.addresses.expects(&format!("{}/{pod}", target.namespace));
         if now.brokers.is_empty() && !names.pods.iter().any(exists) {
             return None;
         }
 
-        // The absent applications may be connected to a broker that hasn't answered.
-        Some(gap.map_or_else(|| roster::compare(before, &now, target), Attendance::unknown))
+        // The missing applications may be connected to a broker that didn't respond.
+        Some(gap.map_or_else(|| roster::compare(before, &now, target), Reconnections::unknown))
     }
 }
 
-/// Returns what the brokers have answered, and why that is incomplete if it is.
+/// Returns the brokers' responses and, if they're incomplete, the reason.
 fn with_gap(answers: Result<Applications>) -> (Applications, Option<String>) {
     match answers {
         Ok(applications) => {
@@ -170,12 +171,12 @@ fn with_gap(answers: Result<Applications>) -> (Applications, Option<String>) {
     }
 }
 
-fn has_new(absent: &[Absence], known: &[Absence]) -> bool {
+fn has_new(absent: &[MissingApplication], known: &[MissingApplication]) -> bool {
     absent.iter().any(|absence| known.iter().all(|other| other.name != absence.name))
 }
 
-/// Checks the applications between two restarts, and asks a person at a terminal before it lets
-/// the next broker stop. It does nothing before the first restart.
+/// Checks the applications between restarts. If any went missing, asks an interactive user before
+/// stopping the next broker. Does nothing before the first restart.
 #[derive(Debug)]
 pub(crate) struct CheckApplications;
 
@@ -189,22 +190,23 @@ impl Task for CheckApplications {
             return Ok(());
         };
         roll_call.is_due = false;
-        let Some(attendance) = roll_call.wait(run.context, run.plan, run.progress)? else {
+        let Some(reconnections) = roll_call.wait(run.context, run.plan, run.progress)? else {
             return Ok(());
         };
 
-        let has_news = has_new(&attendance.missing, &roll_call.last.missing);
-        let page = attendance.page();
-        roll_call.last = attendance;
-        if !has_news {
+        let has_newly_missing = has_new(&reconnections.missing, &roll_call.last.missing);
+        let page = reconnections.page();
+        roll_call.last = reconnections;
+        if !has_newly_missing {
             return Ok(());
         }
 
         run.progress.suspend(|| {
             output::print_status(page);
-            if run.context.may_ask() && !prompt::agrees_midway("Go on with the next broker? [y/N]")
+            if run.context.can_prompt()
+                && !prompt::confirm_midway("Continue with the next broker? [y/N]")
             {
-                let message = "stopped, because not all applications have come back";
+                let message = "stopped because not all applications reconnected";
                 return Err(Failure::new(ErrorKind::Declined, message).hint(CONTINUE).into());
             }
             Ok(())

@@ -9,45 +9,45 @@ use crate::text::printable::one_line;
 use crate::text::{Command, Style};
 use crate::ui::page::Page;
 
-/// Which applications have come back after brokers restarted.
+/// Which applications reconnected after brokers restarted.
 #[derive(Default, Serialize, JsonSchema)]
-pub(crate) struct Attendance {
-    /// The number of applications that were connected before, and haven't ended since.
+pub(crate) struct Reconnections {
+    /// The number of applications that were connected before and haven't exited since.
     pub(super) expected: usize,
-    /// The applications that haven't come back. They make the exit code 5.
-    pub(super) missing: Vec<Absence>,
-    /// The applications that may only be idle, or may have finished their work.
-    pub(super) unconfirmed: Vec<Absence>,
+    /// The applications that didn't come back. If there are any, the exit code is 5.
+    pub(super) missing: Vec<MissingApplication>,
+    /// The applications that may just be idle, or may have finished their work.
+    pub(super) unconfirmed: Vec<MissingApplication>,
     /// Why some or all applications could not be checked.
     pub(super) unknown: Option<String>,
 }
 
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Absence {
-    /// Such as `Deployment shop/mailer`.
+pub(super) struct MissingApplication {
+    /// For example, `Deployment shop/mailer`.
     pub(super) name: String,
     /// How many connections it has now.
     pub(super) connections: usize,
-    /// The queues from which fewer of its pods consume than before.
+    /// The queues that fewer of its pods are consuming from than before.
     pub(super) stopped_consuming: Vec<QueueName>,
-    /// The same for temporary queues, whose names may change.
+    /// Whether fewer of its pods are consuming from temporary queues, whose names may change.
     pub(super) stopped_subscribing: bool,
     pub(super) stopped_publishing: bool,
-    /// Those of its queues that have no consumer at all now.
-    pub(super) unattended_queues: Vec<UnattendedQueue>,
-    /// Restarts the application. `None` if no controller would replace its pods.
+    /// Its queues that now have no consumer at all.
+    pub(super) queues_without_consumers: Vec<QueueWithoutConsumers>,
+    /// A command that restarts the application. `None` if no controller would replace its pods.
     pub(super) fix: Option<Command>,
 }
 
 #[derive(Serialize, JsonSchema)]
-pub(super) struct UnattendedQueue {
+pub(super) struct QueueWithoutConsumers {
     #[serde(flatten)]
     pub(super) queue: QueueName,
     pub(super) messages: u64,
 }
 
-impl Attendance {
+impl Reconnections {
     pub(super) fn unknown(reason: String) -> Self {
         Self { unknown: Some(reason), ..Self::default() }
     }
@@ -56,13 +56,13 @@ impl Attendance {
         !self.missing.is_empty()
     }
 
-    /// The line for a roll call in which nobody is missing.
+    /// The result line when nobody is missing.
     pub(super) fn summary(&self) -> Option<String> {
         match (self.back(), self.expected) {
             _ if self.has_missing() || self.unknown.is_some() => None,
             (0, _) => None,
-            (1, 1) => Some("The application is back".to_owned()),
-            (back, all) if back == all => Some(format!("All {all} applications are back")),
+            (1, 1) => Some("The application reconnected".to_owned()),
+            (back, all) if back == all => Some(format!("All {all} applications reconnected")),
             (back, all) => Some(format!("{back} of {all} applications reconnected")),
         }
     }
@@ -76,12 +76,12 @@ impl Attendance {
         let mut page = Page::new();
         if let Some(reason) = &self.unknown {
             let reason = one_line(reason);
-            page.warning(format!("could not check whether all applications are back: {reason}"));
+            page.warning(format!("could not check whether all applications reconnected: {reason}"));
         }
 
         for absence in &self.unconfirmed {
             page.warning(format!(
-                "{} {}; it may be idle, or have finished its work",
+                "{} {}; it may be idle or finished",
                 absence.name,
                 absence.symptom()
             ));
@@ -101,15 +101,15 @@ impl Attendance {
     }
 }
 
-impl Absence {
+impl MissingApplication {
     fn symptom(&self) -> String {
         let queues: Vec<String> = self.stopped_consuming.iter().map(ToString::to_string).collect();
         if self.connections == 0 {
             "hasn't reconnected".to_owned()
         } else if !queues.is_empty() {
-            format!("has lost consumers of {}", named(&queues))
+            format!("has fewer consumers on {}", named(&queues))
         } else if self.stopped_subscribing {
-            "has lost consumers of temporary queues".to_owned()
+            "has fewer consumers on temporary queues".to_owned()
         } else if self.stopped_publishing {
             "has publishers that haven't resumed".to_owned()
         } else {
@@ -119,13 +119,12 @@ impl Absence {
 
     fn page(&self) -> Page {
         let mut page = Page::from(format!("{} {}", self.name, self.symptom()));
-        for UnattendedQueue { queue, messages } in &self.unattended_queues {
+        for QueueWithoutConsumers { queue, messages } in &self.queues_without_consumers {
             page.line(match messages {
                 0 => format!("  {queue} has no consumer"),
-                _ => format!(
-                    "  {queue} has {} waiting, and no consumer",
-                    count(*messages, "message")
-                ),
+                _ => {
+                    format!("  {queue} has {} waiting and no consumer", count(*messages, "message"))
+                }
             });
         }
 

@@ -6,14 +6,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::outcome::{Absence, Attendance, UnattendedQueue};
+use super::outcome::{MissingApplication, QueueWithoutConsumers, Reconnections};
 use crate::kube::target::Target;
 use crate::live::applications::{Applications, Source, Workload};
 use crate::rabbitmq::queues::QueueName;
 use crate::rabbitmq::traffic::QueueTraffic;
 use crate::text::printable::one_line;
 
-/// Seconds. A younger connection may belong to a single request.
+/// In seconds. A newer connection may have been opened for a single request.
 const SETTLED_AFTER: u64 = 3;
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,18 +40,18 @@ struct Member<'a> {
     expected: BTreeSet<Role<'a>>,
 }
 
-/// The members by the name of their pod, which is empty without a known pod.
+/// Keyed by pod name, which is empty if the pod is unknown.
 type Members<'a> = BTreeMap<&'a str, Member<'a>>;
 
-pub(super) fn compare(before: &Applications, now: &Applications, target: &Target) -> Attendance {
+pub(super) fn compare(before: &Applications, now: &Applications, target: &Target) -> Reconnections {
     let present = roster(now);
     let nobody = Members::new();
-    let mut attendance = Attendance::default();
+    let mut reconnections = Reconnections::default();
 
     for (application, members) in roster(before) {
         let present = present.get(&application).unwrap_or(&nobody);
 
-        // A pod that has finished or was deleted isn't missed, but one that replaces it is.
+        // A pod that finished or was deleted isn't expected back, but its replacement is.
         let (remaining, successors): (Vec<&Member<'_>>, usize) = match application {
             Application::Workload(workload) => {
                 let remaining = members.iter().filter(|(pod, _)| now.addresses.expects(pod));
@@ -72,7 +72,7 @@ pub(super) fn compare(before: &Applications, now: &Applications, target: &Target
             filled < earlier.min(stayed + successors)
         };
         let vacant: Vec<Role<'_>> = roles.into_iter().filter(is_vacant).copied().collect();
-        attendance.expected += 1;
+        reconnections.expected += 1;
         if vacant.is_empty() {
             continue;
         }
@@ -81,19 +81,20 @@ pub(super) fn compare(before: &Applications, now: &Applications, target: &Target
         let has: usize = present.values().map(|member| member.connections).sum();
         let absence = describe(&application, &vacant, has, now, target);
         let is_missing = match application {
-            // A client that has all its connections again may just have nothing to send.
+            // A client that has restored all its connections may just have nothing to send.
             Application::Workload(_) => vacant.iter().any(|role| match role {
                 Role::Consumer(_) => true,
                 Role::Subscriber | Role::Publisher => has < had.max(1),
                 Role::Connected => false,
             }),
-            // It may have finished its work, so only the harm counts.
-            Application::User(_) => !absence.unattended_queues.is_empty(),
+            // It may have finished its work, so it only counts if it left a queue without
+            // consumers.
+            Application::User(_) => !absence.queues_without_consumers.is_empty(),
         };
-        if is_missing { &mut attendance.missing } else { &mut attendance.unconfirmed }
+        if is_missing { &mut reconnections.missing } else { &mut reconnections.unconfirmed }
             .push(absence);
     }
-    attendance
+    reconnections
 }
 
 fn roster(applications: &Applications) -> BTreeMap<Application<'_>, Members<'_>> {
@@ -137,7 +138,7 @@ fn describe(
     connections: usize,
     now: &Applications,
     target: &Target,
-) -> Absence {
+) -> MissingApplication {
     let queues: Vec<QueueName> = vacant
         .iter()
         .filter_map(|role| if let Role::Consumer(queue) = role { Some(*queue) } else { None })
@@ -146,20 +147,20 @@ fn describe(
 
     let is_unattended =
         |queue: &&QueueName| !now.traffic.clients.values().any(|it| it.consumes.contains(queue));
-    let unattended = queues.iter().filter(is_unattended).map(|queue| UnattendedQueue {
+    let unattended = queues.iter().filter(is_unattended).map(|queue| QueueWithoutConsumers {
         queue: queue.clone(),
-        // The brokers leave out the queues that are empty and have no consumer.
+        // The brokers omit empty queues that have no consumer.
         messages: now.traffic.queues.get(queue).map_or(0, QueueTraffic::messages),
     });
 
     let (name, fix) = match application {
         Application::Workload(workload) => (workload.to_string(), workload.restart(target)),
-        Application::User(user) => (format!("a client of user `{user}` without a known pod"), None),
+        Application::User(user) => (format!("an unidentified client with user `{user}`"), None),
     };
-    Absence {
+    MissingApplication {
         name: one_line(&name),
         connections,
-        unattended_queues: unattended.collect(),
+        queues_without_consumers: unattended.collect(),
         stopped_consuming: queues,
         stopped_subscribing: vacant.contains(&Role::Subscriber),
         stopped_publishing: vacant.contains(&Role::Publisher),

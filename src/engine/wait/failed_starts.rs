@@ -1,4 +1,5 @@
-//! Notices that a broker has failed twice in the same way, so that waiting longer does not help.
+//! Detects a broker that has failed twice in the same way, at which point waiting longer won't
+//! help.
 
 use std::collections::BTreeMap;
 
@@ -7,15 +8,15 @@ use crate::diagnosis::catalog::{self, Origin};
 use crate::live::state::BrokerPod;
 use crate::rabbitmq::log::{events, trusted};
 
-/// The failed starts that one wait has seen.
+/// The failed starts seen during one wait.
 #[derive(Default)]
 pub(super) struct FailedStarts {
-    /// The time of the first start, by the id of the pod and the reason of the failure.
+    /// The first start time, keyed by pod UID and failure reason.
     first: BTreeMap<(String, String), String>,
 }
 
 impl FailedStarts {
-    /// Records the last start of this pod. Returns whether an earlier one failed in the same way.
+    /// Records this pod's latest start. Returns whether an earlier one failed in the same way.
     pub(super) fn repeats(&mut self, rollout: &Rollout, pod: &BrokerPod) -> bool {
         // Kubernetes may still replace a pod that was created from an earlier template.
         let newest = rollout.stateful_set.as_ref().and_then(|set| set.revision.as_ref());
@@ -23,15 +24,15 @@ impl FailedStarts {
             return false;
         }
 
-        let reason = rollout.logs.get(&pod.name).and_then(|log| lasting_reason(log));
+        let reason = rollout.logs.get(&pod.name).and_then(|log| permanent_reason(log));
         let Some((reason, started)) = reason.zip(pod.started.as_ref()) else { return false };
         self.first.entry((pod.uid.clone(), reason)).or_insert_with(|| started.clone()) != started
     }
 }
 
-/// Returns why the start failed, unless the next one may succeed by itself. Numbers are left out,
-/// because those of Erlang processes differ from start to start.
-fn lasting_reason(log: &str) -> Option<String> {
+/// Returns why the start failed, unless the failure is transient. Digits are stripped, because
+/// Erlang process IDs differ on every start.
+fn permanent_reason(log: &str) -> Option<String> {
     let log = trusted::trusted(log);
     let reason = events::reasons(&log).into_iter().next()?;
 

@@ -1,4 +1,4 @@
-//! Waits until the cluster reaches a condition, and shows the state of each pod meanwhile.
+//! Waits for the cluster to reach a condition, showing each pod's state in the meantime.
 
 use std::ops::ControlFlow::{Break, Continue};
 use std::time::Duration;
@@ -26,22 +26,21 @@ mod not_ready;
 mod rollout;
 mod stuck_pods;
 
-/// The shortest pause between two checks. A check starts one or two kubectl processes, and each
-/// takes 0.1 s of CPU time.
+/// Each check spawns one or two kubectl processes, at 0.1 s of CPU time apiece.
 const MIN_PAUSE: Duration = Duration::from_secs(1);
-/// The pause is at least this many times as long as the last check took. A slow check shows that
-/// this computer is busy. If the cluster runs on it, the brokers need the CPU time to boot.
+/// The pause is this multiple of the last check's duration. A slow check means that this machine is
+/// busy, and if it also hosts the cluster, the brokers need the CPU to boot.
 const PAUSE_FACTOR: u32 = 3;
 const MAX_PAUSE: Duration = Duration::from_secs(5);
-/// The least time limit for pods to stop. A broker that has much data to write may take its whole
+/// The minimum timeout for pods to stop. A broker with a lot of data to write may use its whole
 /// grace period.
 const MIN_STOP_LIMIT: Duration = Duration::from_secs(600);
 
 /// Waits until the condition is true.
 ///
 /// # Errors
-/// The time limit expires or a start fails twice in the same way (both exit 75), the user presses
-/// Ctrl-C, or the API server is still unreachable at the time limit (exit 69).
+/// The wait times out or a start fails twice in the same way (both exit 75), the user presses
+/// Ctrl-C, or the API server is still unreachable when time runs out (exit 69).
 pub(crate) fn wait_for(run: &Execution<'_>, condition: &Condition) -> Result<()> {
     match condition {
         Condition::AllReady => until(
@@ -59,8 +58,7 @@ pub(crate) fn wait_for(run: &Execution<'_>, condition: &Condition) -> Result<()>
     }
 }
 
-/// Waits until `is_done` accepts the state of the release. Meanwhile shows the state of each pod
-/// that `is_shown` accepts.
+/// Waits until `is_done` returns true, showing the state of each pod that matches `is_shown`.
 fn until(
     run: &Execution<'_>,
     is_shown: impl Fn(&BrokerPod) -> bool,
@@ -86,7 +84,7 @@ fn until(
     if reached { Ok(()) } else { Err(not_ready(run, last.as_ref())) }
 }
 
-/// Waits until `accepts` accepts the state of each of these pods.
+/// Waits until `accepts` returns true for each of these pods.
 fn until_each(
     run: &Execution<'_>,
     pods: &[String],
@@ -98,8 +96,7 @@ fn until_each(
     })
 }
 
-/// Whether the broker waits for its peers, or has passed that phase because it did not need to
-/// wait.
+/// Whether the broker is waiting for its peers, or is already past that phase.
 fn waits_or_serves(state: &PodState) -> bool {
     matches!(
         state,
@@ -144,7 +141,8 @@ fn until_gone(run: &Execution<'_>, pods: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// Waits until a helper pod is in this phase. Only that shows whether its script succeeded.
+/// Waits for a helper pod to reach this phase, which is the only way to tell whether its script
+/// succeeded.
 fn until_phase(run: &Execution<'_>, name: &str, phase: &str, limit: Duration) -> Result<()> {
     let target = &run.plan.target;
     let get = kubectl::get(target, &[format!("pod/{name}")]);
@@ -161,7 +159,7 @@ fn until_phase(run: &Execution<'_>, name: &str, phase: &str, limit: Duration) ->
             return Ok(Some(status.phase == phase));
         }
 
-        // A pod that the node rejected for lack of resources has no log, but a message.
+        // A pod that the node rejected for lack of resources has a status message but no log.
         let text = match status.message {
             Some(message) => format!("the helper pod `{name}` failed: {message}"),
             None => format!("the helper pod `{name}` failed"),
@@ -180,7 +178,7 @@ fn until_phase(run: &Execution<'_>, name: &str, phase: &str, limit: Duration) ->
     Ok(())
 }
 
-/// Repeats the call until it succeeds. Reports the number of tries if there was more than one.
+/// Repeats the call until it succeeds. Reports the number of attempts if there was more than one.
 pub(super) fn until_succeeds(run: &Execution<'_>, call: &CommandSpec) -> Result<()> {
     let mut tries = 0;
     let mut problem = String::new();
@@ -197,12 +195,12 @@ pub(super) fn until_succeeds(run: &Execution<'_>, call: &CommandSpec) -> Result<
         return Err(timed_out(format!("failed {tries} times: {problem}")).into());
     }
     if tries > 1 {
-        run.progress.message(&format!("succeeded after {tries} tries"));
+        run.progress.message(&format!("Succeeded after {tries} attempts"));
     }
     Ok(())
 }
 
-/// Repeats the call until a booting broker accepts it, and shows the state of each pod meanwhile.
+/// Repeats the call until a booting broker accepts it, showing each pod's state in the meantime.
 pub(super) fn until_accepted(run: &Execution<'_>, call: &CommandSpec) -> Result<()> {
     let mut last = None;
     let mut problem = String::new();
@@ -225,10 +223,10 @@ pub(super) fn until_accepted(run: &Execution<'_>, call: &CommandSpec) -> Result<
     if reached { Ok(()) } else { Err(not_ready(run, last.as_ref()).context(problem)) }
 }
 
-/// Why a call has failed that may succeed later.
+/// Returns the failure message of a call that is worth retrying.
 ///
 /// # Errors
-/// The user lacks the permission for the call.
+/// The user doesn't have permission to make the call.
 fn reason_to_repeat(reply: &CommandOutput) -> Result<String> {
     let failure = kubectl::from_output("kubectl exec", reply);
     if failure.kind == ErrorKind::PermissionDenied {
@@ -241,9 +239,9 @@ fn show(run: &Execution<'_>, pod: &str, state: &PodState) {
     run.progress.pod(pod, &state.to_string(), state.tenths());
 }
 
-/// Calls `check` until it returns `Some(true)`, or the limit expires. `None` means that the API
-/// server did not answer. It may be restarting, so the wait continues. The user is told when the
-/// API server stops answering and when it answers again.
+/// Calls `check` until it returns `Some(true)` or time runs out. `None` means that the API server
+/// didn't respond. It may be restarting, so the wait continues. The user is told when it goes down
+/// and when it comes back.
 pub(crate) fn poll(
     run: &Execution<'_>,
     limit: Duration,
@@ -266,6 +264,10 @@ pub(crate) fn poll(
             Err(error) => return Err(error),
         };
 
+        // Ctrl-C also kills kubectl, which says nothing about the API server.
+        if answer.is_none() {
+            run.context.stop_if_interrupted()?;
+        }
         run.progress.set_server_reachable(answer.is_some());
         Ok(if answer == Some(true) { Break(answer) } else { Continue(answer) })
     })?;
@@ -274,18 +276,16 @@ pub(crate) fn poll(
 }
 
 fn unreachable(limit: Duration) -> anyhow::Error {
-    let text = format!(
-        "the API server did not answer at the end of the wait ({})",
-        format_duration(limit)
-    );
+    let text =
+        format!("timed out after {}, and the API server is not responding", format_duration(limit));
     Failure::new(ErrorKind::Unreachable, text).hint(CONTINUE).code(ErrorCode::Unreachable).into()
 }
 
-/// Runs `kubectl get` within a wait. `None` means that there is no usable answer, as for `poll`: an
-/// answer that was cut off must not look as if the objects were gone.
+/// Runs `kubectl get` during a wait. As in `poll`, `None` means that there was no usable response.
+/// A truncated response must not look as if the objects were gone.
 ///
 /// # Errors
-/// The user may not read the objects. Waiting would not change that.
+/// The user isn't allowed to read the objects, which waiting won't change.
 pub(crate) fn fetch_objects(run: &Execution<'_>, get: &CommandSpec) -> Result<Option<Vec<Value>>> {
     let reply = run.run(get)?;
     if !reply.success() {
@@ -295,7 +295,7 @@ pub(crate) fn fetch_objects(run: &Execution<'_>, get: &CommandSpec) -> Result<Op
         }
         return Ok(None);
     }
-    if !kubectl::is_whole(&reply) {
+    if !kubectl::is_complete(&reply) {
         return Ok(None);
     }
 

@@ -1,4 +1,4 @@
-//! The error for pods that are not ready in time, with the state and the last log lines of each.
+//! The error for pods that don't become ready in time, with each pod's state and last log lines.
 
 use anyhow::anyhow;
 
@@ -14,18 +14,18 @@ use crate::rabbitmq::log::{events, trusted};
 use crate::system::units::format_duration;
 use crate::text::{Text, mqctl};
 
-/// The number of log lines that the error shows for a pod that is not ready.
+/// How many log lines to show per pod.
 const LAST_LINES: usize = 5;
 
 pub(super) fn not_ready(run: &Execution<'_>, last: Option<&Rollout>) -> anyhow::Error {
     let Some(Rollout { pods, logs, .. }) = last else {
-        return anyhow!("mqctl could not read the pods");
+        return anyhow!("could not read the pods");
     };
     let plan = run.plan;
 
     let ready = pods.iter().filter(|pod| pod.state == PodState::Ready).count();
     let mut message = format!(
-        "not finished after {}: {ready} of {} brokers are ready",
+        "timed out after {} with {ready} of {} brokers ready",
         format_duration(plan.timeout),
         pods.len()
     );
@@ -40,12 +40,12 @@ pub(super) fn not_ready(run: &Execution<'_>, last: Option<&Rollout>) -> anyhow::
     let events = plan.target.kubectl(&["get", "events", "--sort-by", ".lastTimestamp"]);
     Failure::new(ErrorKind::TimedOut, message)
         .hint(next_command(plan, pods))
-        .hint(events.comment(format!("events of {}", plan.names.stateful_set)))
+        .hint(events.comment(format!("shows the events for {}", plan.names.stateful_set)))
         .code(cause(pods))
         .into()
 }
 
-/// The error for a broker whose last two starts have failed in the same way.
+/// The error for a broker whose last two starts failed in the same way.
 pub(super) fn fails_again(
     run: &Execution<'_>,
     rollout: &Rollout,
@@ -54,7 +54,7 @@ pub(super) fn fails_again(
     let log = rollout.logs.get(&pod.name).map_or("", String::as_str);
     let known = catalog::explain_start(&[Origin::Start, Origin::Rule], &trusted::trusted(log));
 
-    let mut message = format!("`{}` has failed to start twice in the same way", pod.name);
+    let mut message = format!("`{}` failed to start twice with the same error", pod.name);
     if let Some(known) = &known {
         message += &format!(": {}", known.cause());
     }
@@ -65,7 +65,7 @@ pub(super) fn fails_again(
         .into()
 }
 
-/// Quotes why the start has failed, or else the last lines of the log.
+/// Quotes the reason the start failed, falling back to the last lines of the log.
 fn excerpt(log: &str) -> String {
     let reasons = events::reasons(&trusted::trusted(log));
     let mut lines: Vec<&str> = reasons.iter().take(LAST_LINES).map(String::as_str).collect();
@@ -79,14 +79,14 @@ fn excerpt(log: &str) -> String {
 fn next_command(plan: &Plan, pods: &[BrokerPod]) -> Text {
     let profile = plan.profile_name();
 
-    // If a broker fails at every start, waiting does not help, and the user needs a diagnosis.
+    // If a broker fails on every start, waiting won't help, and the user needs a diagnosis.
     let always_fails = pods.iter().any(|pod| match pod.state {
         PodState::Crashed(_) => pod.restarts > 1,
         PodState::ImagePullFailed(_) => true,
         _ => false,
     });
     if always_fails {
-        return mqctl!["doctor", profile].comment("explains why the brokers do not start");
+        return mqctl!["doctor", profile].comment("explains why the brokers won't start");
     }
 
     let waits_for_peers = pods
@@ -95,7 +95,7 @@ fn next_command(plan: &Plan, pods: &[BrokerPod]) -> Text {
     let is_deadlock = waits_for_peers && pods.iter().all(|pod| pod.state != PodState::Ready);
     let is_recovering = matches!(plan.command, "recover" | "force-boot");
     if plan.command == "start" || (is_deadlock && !is_recovering) {
-        return mqctl!["recover", profile].comment("if the brokers wait for each other");
+        return mqctl!["recover", profile].comment("if the brokers are waiting for each other");
     }
 
     CONTINUE.into()

@@ -1,4 +1,4 @@
-//! Reads how far the pods of a release have come, for one check of a wait.
+//! Reads the progress of a release's pods, once per poll.
 
 use std::collections::BTreeMap;
 
@@ -14,18 +14,18 @@ use crate::rabbitmq;
 use crate::rabbitmq::log::trusted;
 use crate::system::character_codes;
 
-/// The StatefulSet and its pods at one moment.
+/// The StatefulSet and its pods at one point in time.
 pub(super) struct Rollout {
     pub(super) stateful_set: Option<BrokerSet>,
-    /// Sorted by name, with those that should exist and are missing.
+    /// Sorted by name. Includes pods that should exist but don't.
     pub(super) pods: Vec<BrokerPod>,
-    /// The redacted logs of the brokers that boot or have crashed, by the name of the pod.
+    /// The redacted logs of booting or crashed brokers, keyed by pod name.
     pub(super) logs: BTreeMap<String, String>,
 }
 
 impl Rollout {
-    /// Returns `None` if the API server gave no usable answer. `last` is the result of the check
-    /// before.
+    /// Returns `None` if the API server gave no usable response. `last` is the previous poll's
+    /// result.
     pub(super) fn fetch(run: &Execution<'_>, last: Option<&Self>) -> Result<Option<Self>> {
         let Plan { target, names, .. } = run.plan;
         let Some(listed) = fetch_objects(run, &kubectl::list(target, "statefulsets,pods"))? else {
@@ -56,8 +56,7 @@ impl Rollout {
 
         let logs = fetch_logs(run, &mut pods)?;
 
-        // Most pods get their container between two checks, so the events are read only if one has
-        // not.
+        // Most pods get their container between two polls, so only read the events if one didn't.
         let lacked_container = last.is_some_and(|last| last.pods.iter().any(lacks_container));
         if lacked_container && pods.iter().any(lacks_container) {
             explain_by_events(run, &mut pods)?;
@@ -66,7 +65,7 @@ impl Rollout {
     }
 }
 
-/// Reads the logs of the pods that boot or have crashed, and sets the boot phase of the former.
+/// Reads the logs of booting and crashed pods, and updates each booting pod's phase.
 fn fetch_logs(run: &Execution<'_>, pods: &mut [BrokerPod]) -> Result<BTreeMap<String, String>> {
     let starting: Vec<&mut BrokerPod> = pods
         .iter_mut()
@@ -94,9 +93,9 @@ fn lacks_container(pod: &BrokerPod) -> bool {
     matches!(pod.state, PodState::Creating(_) | PodState::Rejected(_) | PodState::Missing)
 }
 
-/// Explains with events why pods do not start. For a pod whose container is not created yet, this
-/// is its newest event, such as an image pull or a missing volume. For a pod that the API server
-/// rejects, it is the reason, such as a quota or a policy.
+/// Uses events to explain why pods aren't starting. A pod with no container yet gets its latest
+/// event, such as an image pull or a missing volume. A pod that the API server rejected gets the
+/// reason, such as a quota or a policy.
 fn explain_by_events(run: &Execution<'_>, pods: &mut [BrokerPod]) -> Result<()> {
     let reply = run.run(&kubectl::list_all(&run.plan.target, "events"))?;
     let events = objects::read_all(&reply)?;

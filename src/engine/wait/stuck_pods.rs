@@ -12,19 +12,19 @@ use crate::kube::objects::{self, Event};
 use crate::live::state::{BrokerPod, PodState};
 use crate::text::printable::one_line;
 
-/// Seconds. That's enough for the kubelet to retry a pull, and for an autoscaler to see the pod.
-const PATIENCE: i64 = 15;
+/// Long enough for the kubelet to retry a pull, and for an autoscaler to notice the pod.
+const GRACE_SECONDS: i64 = 15;
 
-/// The events with which the Cluster Autoscaler and Karpenter announce a new node for a pod.
+/// The events that Cluster Autoscaler and Karpenter emit when they provision a node for a pod.
 const NODE_IS_COMING: [&str; 2] = ["TriggeredScaleUp", "Nominated"];
 
-/// The pods that are stuck, with the time at which the wait first saw that.
+/// The stuck pods, and when each was first seen to be stuck.
 #[derive(Default)]
 pub(super) struct StuckPods(BTreeMap<String, i64>);
 
 impl StuckPods {
     /// # Errors
-    /// The pod has been stuck for a while, and the plan doesn't wait for such pods: exit 75.
+    /// The pod has been stuck for a while, and the plan doesn't wait for stuck pods (exit 75).
     pub(super) fn check(&mut self, run: &Execution<'_>, pod: &BrokerPod) -> Result<()> {
         let Some(obstacle) = pod.obstacle().filter(|_| run.plan.fails_on_stuck_pods) else {
             self.0.remove(&pod.name);
@@ -33,7 +33,7 @@ impl StuckPods {
 
         let now = run.context.now().as_second();
         let since = *self.0.entry(pod.name.clone()).or_insert(now);
-        if now - since < PATIENCE {
+        if now - since < GRACE_SECONDS {
             return Ok(());
         }
 
@@ -47,17 +47,17 @@ impl StuckPods {
 fn failure(pod: &str, obstacle: &PodState) -> Failure {
     let (code, reason, field) = match obstacle {
         PodState::Unschedulable(message) => {
-            let reason = format!("fits on no node: {message}");
-            (ErrorCode::Unschedulable, reason, "the placement and the resources")
+            let reason = format!("cannot be scheduled: {message}");
+            (ErrorCode::Unschedulable, reason, "the placement and resources")
         }
         PodState::ImagePullFailed(message) => {
-            (ErrorCode::Img, format!("can't pull an image: {message}"), "`image`")
+            (ErrorCode::Img, format!("cannot pull an image: {message}"), "`image`")
         }
-        other => (ErrorCode::NotReady, format!("was not started: {other}"), "`values`"),
+        other => (ErrorCode::NotReady, format!("did not start: {other}"), "`values`"),
     };
 
     Failure::new(ErrorKind::TimedOut, format!("pod `{pod}` {}", one_line(&reason)))
-        .hint(format!("check {field} in the profile, and then run the same command again"))
+        .hint(format!("check {field} in the profile, then run the same command again"))
         .code(code)
 }
 

@@ -1,5 +1,5 @@
-//! Finds the changes that remove something behind a mask. A plan shows `(masked) -> (masked)` both
-//! for a new password and for a file of definitions that has lost its users.
+//! Finds removals that masking would hide. A plan shows `(masked) -> (masked)` both for a new
+//! password and for a definitions file that lost its users.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -16,8 +16,7 @@ use crate::system::pattern::pattern;
 use crate::system::secret::KEYS;
 use crate::system::secret::in_values::{MASK, masked};
 
-/// Returns the masked fields of an object that lose something, such as `Secret/q
-/// data.definitions.json`.
+/// Returns the object's masked fields that lose content, such as `Secret/q data.definitions.json`.
 pub(super) fn in_changed_object(before: &Value, after: &Value) -> Vec<String> {
     let mut paths = Vec::new();
     if kind(before) == "Secret" {
@@ -39,7 +38,8 @@ pub(super) fn in_changed_object(before: &Value, after: &Value) -> Vec<String> {
     paths.iter().map(|path| format!("{} {path}", object_name(before))).collect()
 }
 
-/// An annotation such as `checksum/secret` is masked for its name, but only repeats another object.
+/// An annotation such as `checksum/secret` is masked because of its name, but it only reflects
+/// another object.
 fn without_checksums(object: &Value) -> Value {
     let mut object = object.clone();
     if let Some(Value::Object(annotations)) =
@@ -50,8 +50,8 @@ fn without_checksums(object: &Value) -> Value {
     object
 }
 
-/// Returns the keys of a removed Secret. Cookie and password do not count, because mqctl's Secret
-/// has them.
+/// Returns the keys of a removed Secret. The Erlang cookie and password don't count, because
+/// mqctl's Secret also holds them.
 pub(super) fn in_removed_object(object: &Value) -> Vec<String> {
     if kind(object) != "Secret" {
         return Vec::new();
@@ -63,7 +63,7 @@ pub(super) fn in_removed_object(object: &Value) -> Vec<String> {
     lost.map(|(key, _)| format!("{} data.{key}", object_name(object))).collect()
 }
 
-/// Returns the keys of a Secret with their decoded texts. Binary data stay encoded.
+/// Returns a Secret's keys and decoded values. Binary data stays encoded.
 fn files(secret: &Value) -> Vec<(String, String)> {
     let mut files = Vec::new();
     for (key, data) in secret["data"].as_object().into_iter().flatten() {
@@ -79,7 +79,7 @@ fn files(secret: &Value) -> Vec<(String, String)> {
     files
 }
 
-/// Adds the paths at and below `path` whose masked values lose something.
+/// Collects the paths at or under `path` whose masked values lose content.
 fn search(paths: &mut Vec<String>, path: &str, before: Side<'_>, after: Side<'_>) {
     let is_masked = before.value != before.shown || after.value != after.shown;
     if before.value == after.value || !is_masked {
@@ -118,15 +118,15 @@ fn as_text(value: &Value) -> String {
     }
 }
 
-/// Checks only the masked lines of a text of settings, because the plan shows the others.
+/// Checks only the masked lines of a config file, because the plan shows the rest.
 fn loses_masked_setting(old: &str, shown: &str, new: &str) -> bool {
     let masked_lines = old.lines().zip(shown.lines()).filter(|(line, shown)| line != shown);
     let remaining = labels(new);
     masked_lines.map(|(line, _)| line).any(|line| !labels(&significant(line)).is_subset(&remaining))
 }
 
-/// Returns whether a text in any format loses a setting, a named entry, or words that no others
-/// replace.
+/// Returns whether text in any format loses a setting or a named entry, or loses words without
+/// replacing them.
 fn text_loses_something(old: &str, new: &str) -> bool {
     let old = significant(old);
     let new = significant(new);
@@ -138,27 +138,27 @@ fn text_loses_something(old: &str, new: &str) -> bool {
     let new = words(&new);
     let count = |all: &[&str], word: &str| all.iter().filter(|other| **other == word).count();
     capture_diff_slices(Algorithm::Myers, &old, &new).iter().any(|change| {
-        // Words that have only moved are not lost.
+        // Words that merely moved aren't lost.
         change.old_range().len() > change.new_range().len()
             && old[change.old_range()].iter().any(|word| count(&new, word) < count(&old, word))
     })
 }
 
-/// Leaves out what may shrink without a loss: comments, the list of brokers, the password that
-/// mqctl's Secret has, and the lines of a certificate or key.
+/// Strips whatever can safely shrink: comments, the broker list, the password (which mqctl's Secret
+/// holds), and PEM bodies.
 fn significant(text: &str) -> String {
-    const DISPENSABLE: [&str; 3] =
+    const IGNORED_PREFIXES: [&str; 3] =
         ["#", "cluster_formation.classic_config.nodes.", "default_pass "];
     static PEM: LazyLock<Regex> =
         LazyLock::new(|| pattern(r"-----BEGIN [^-]*-----[^-]*-----END [^-]*-----"));
 
     let text = PEM.replace_all(text, "PEM");
     let mut lines: Vec<&str> = text.lines().map(str::trim).collect();
-    lines.retain(|line| !DISPENSABLE.iter().any(|start| line.starts_with(start)));
+    lines.retain(|line| !IGNORED_PREFIXES.iter().any(|start| line.starts_with(start)));
     lines.join("\n")
 }
 
-/// Returns the keys of settings that have a value, and the names of entries in JSON.
+/// Returns the keys of non-empty settings and the names of JSON entries.
 fn labels(text: &str) -> BTreeSet<&str> {
     static LABEL: LazyLock<Regex> = LazyLock::new(|| {
         pattern(r#"(?m)^[ \t]*([\w.-]+)[ \t]*=[ \t]*[^=\s]|"name"\s*:\s*"([^"]*)""#)

@@ -16,8 +16,7 @@ mod masked_removal;
 #[cfg(test)]
 mod tests;
 
-/// The mutable fields of a StatefulSet's `spec`. The API server rejects a change of any other
-/// field.
+/// The mutable fields of a StatefulSet's `spec`. The API server rejects changes to any other field.
 const MUTABLE: [&str; 7] = [
     "replicas",
     "ordinals",
@@ -31,18 +30,17 @@ const MUTABLE: [&str; 7] = [
 const IMMUTABLE: [&str; 4] =
     ["spec.selector", "spec.serviceName", "spec.volumeClaimTemplates", POLICY];
 
-/// The field that says in which order pods are created. It is immutable.
+/// The immutable field that controls the order in which pods are created.
 const POLICY: &str = "spec.podManagementPolicy";
 
-/// The annotation that prevents helm from deleting an object if its value is `keep`, in the
-/// manifest or in the cluster.
+/// Setting this annotation to `keep`, in the manifest or on the live object, stops Helm from
+/// deleting the object.
 pub const RESOURCE_POLICY: &str = "helm.sh/resource-policy";
 
 /// Fields that are not compared, because they only change together with other fields.
 const DERIVED: [&str; 2] = ["mqctl/values", "helm.sh/chart"];
 
-/// The path of annotations with checksums, which are not compared either. Charts choose the rest of
-/// the name.
+/// The path prefix of checksum annotations, which aren't compared either.
 const CHECKSUM: &str = ".annotations.checksum/";
 
 /// An object that differs between two manifests.
@@ -56,6 +54,7 @@ pub struct ObjectChange {
     pub kind: String,
     #[serde(skip)]
     pub name: String,
+    #[serde(rename = "change")]
     pub what: ChangeKind,
     /// The changed fields; empty if the object is created or removed.
     pub fields: Vec<FieldChange>,
@@ -82,22 +81,22 @@ pub struct FieldChange {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ManifestDiff {
     pub objects: Vec<ObjectChange>,
-    /// The pod template differs, so that every pod is recreated.
+    /// Whether the pod template changed, which recreates every pod.
     pub restarts_pods: bool,
     /// Changed fields that are immutable in a StatefulSet, such as `spec.volumeClaimTemplates`.
     pub immutable: Vec<String>,
-    /// The fields that lose something which their masks hide, each with its object.
+    /// The object and path of each field where masking hides a removal.
     pub masked_removals: Vec<String>,
 }
 
 impl ManifestDiff {
-    /// Compares two manifests, which are YAML documents as helm stores them.
+    /// Compares two YAML manifests as Helm stores them.
     pub fn between(old: &str, new: &str) -> Self {
         Self::between_objects(yaml::parse_documents(old), yaml::parse_documents(new))
     }
 
-    /// Compares two manifests, but ignores what also differs between two renderings of the new one.
-    /// These are certificates, passwords and times that the chart generates, and their checksums.
+    /// Compares two manifests, ignoring anything that also differs between two renders of the new
+    /// one: generated certificates, passwords and timestamps, and their checksums.
     pub(crate) fn without_generated(old: &str, new: &str, again: &str) -> Self {
         let old = yaml::parse_documents(old);
         let mut new = yaml::parse_documents(new);
@@ -135,7 +134,7 @@ impl ManifestDiff {
         diff
     }
 
-    /// Finds out whether the operator would restart the pods, and which immutable fields of its
+    /// Determines whether the operator would restart the pods, and which immutable fields of its
     /// StatefulSet would change.
     fn compare_operator_stateful_sets(&mut self, old: &[Value], new: &[Value]) {
         let sets = |objects: &[Value]| with_stateful_sets(objects).split_off(objects.len());
@@ -143,7 +142,7 @@ impl ManifestDiff {
             let mut set = Self::default();
             set.compare(before, after);
 
-            // The `RabbitmqCluster` shows the other fields already.
+            // The `RabbitmqCluster` diff already shows the other fields.
             for change in &mut set.objects {
                 change
                     .fields
@@ -156,9 +155,9 @@ impl ManifestDiff {
         }
     }
 
-    /// Compares the pod management policy with that of the live StatefulSet instead of the deployed
-    /// manifest. A recovery recreates the StatefulSet as `Parallel`, and then the API server
-    /// rejects a chart with another policy.
+    /// Compares the pod management policy against the live StatefulSet rather than the deployed
+    /// manifest. A recovery recreates the StatefulSet as `Parallel`, after which the API server
+    /// rejects a chart with any other policy.
     pub(crate) fn compare_pod_management_policy(&mut self, live: &Value, rendered: &Value) {
         let policy = |set: &Value| {
             set["spec"]["podManagementPolicy"].as_str().unwrap_or("OrderedReady").to_owned()
@@ -202,7 +201,7 @@ impl ManifestDiff {
     }
 
     /// Masks every name and value that the chart may have derived from a secret. `public` is the
-    /// difference to a rendering that has seen none.
+    /// same diff, rendered without secrets.
     pub(crate) fn mask_unless_in(&mut self, public: &Self) {
         for change in &mut self.objects {
             let shown = public.objects.iter().find(|shown| shown.object == change.object);
@@ -260,7 +259,7 @@ impl ManifestDiff {
     }
 }
 
-/// The object of the same kind and name in another manifest.
+/// Finds the object with the same kind and name in another manifest.
 fn counterpart<'a>(manifest: &'a [Value], object: &Value) -> Option<&'a Value> {
     let name = object_name(object);
     manifest.iter().find(|candidate| object_name(candidate) == name)
@@ -283,19 +282,19 @@ fn keep_generated(deployed: &Value, new: &mut Value, again: &Value) {
                 keep_generated(&deployed[index], item, &other[index]);
             }
         }
-        // A value that is not deployed yet remains a change.
+        // A value that hasn't been deployed yet still counts as a change.
         _ if deployed.is_null() => {}
         _ => *new = deployed.clone(),
     }
 }
 
-/// Returns whether helm keeps the object although it no longer belongs to the release.
+/// Returns whether Helm keeps the object after it's removed from the release.
 pub(crate) fn is_kept(object: &Value) -> bool {
     objects::annotation(object, RESOURCE_POLICY) == Some("keep")
 }
 
-/// Removes the fields that the API server adds to volume claim templates itself, because they are
-/// no real difference.
+/// Removes the fields that the API server fills in on volume claim templates, since they aren't
+/// real differences.
 fn normalize(mut objects: Vec<Value>) -> Vec<Value> {
     for object in objects.iter_mut().filter(|object| kind(object) == "StatefulSet") {
         let templates =
@@ -326,7 +325,7 @@ fn child_path(path: &str, key: &str) -> String {
     if path.is_empty() { key.to_owned() } else { format!("{path}.{key}") }
 }
 
-/// Returns kind and name, such as `Service/prodmq`.
+/// Returns the kind and name, such as `Service/prodmq`.
 pub(crate) fn object_name(object: &Value) -> String {
     format!("{}/{}", kind(object), objects::name(object))
 }
@@ -387,8 +386,8 @@ impl Side<'_> {
         self.shown.as_str()?.lines().nth(index?).map(str::to_owned)
     }
 
-    /// Returns the value as text. The text is masked if the other side contains a secret, because
-    /// the value that replaces a secret, or was replaced by it, may be a secret, too.
+    /// Formats the value. It's masked if the other side contains a secret, because whatever
+    /// replaces a secret, or is replaced by one, may be secret too.
     fn text(self, other: Self) -> Option<String> {
         match self.shown {
             Value::Null => None,
@@ -422,7 +421,7 @@ fn diff_values(fields: &mut Vec<FieldChange>, path: &str, before: Side<'_>, afte
     }
 }
 
-/// Returns the name of a list item. Volume claim templates have their name in the metadata.
+/// Returns a list item's name. Volume claim templates keep theirs under `metadata`.
 pub(crate) fn item_name(item: &Value) -> Option<&str> {
     item["name"].as_str().or_else(|| item["metadata"]["name"].as_str())
 }
@@ -447,16 +446,15 @@ fn diff_by_name(fields: &mut Vec<FieldChange>, path: &str, before: Side<'_>, aft
     }
 }
 
-/// Compares texts of several lines, such as a file in a ConfigMap, and reports each removed and
-/// each added line. If the secrets in a text cannot be separated from the rest, the whole text is
-/// masked.
+/// Diffs multi-line strings, such as a file in a ConfigMap, line by line. If the secrets can't be
+/// isolated, the whole string is masked.
 fn diff_by_line(fields: &mut Vec<FieldChange>, path: &str, before: Side<'_>, after: Side<'_>) {
     if before.shown == MASK || after.shown == MASK {
         fields.push(FieldChange::new(path, Some(MASK.to_owned()), Some(MASK.to_owned())));
         return;
     }
 
-    // The real lines are compared, and the masked ones are reported.
+    // Compare the real lines, but report the masked ones.
     let old = before.value.as_str().unwrap_or_default();
     let new = after.value.as_str().unwrap_or_default();
     for change in TextDiff::from_lines(old, new).iter_all_changes() {

@@ -18,8 +18,8 @@ pub struct ConfigMap {
     pub data: BTreeMap<String, String>,
 }
 
-/// A Kubernetes Secret. It is not `Debug`: its data are secret, and `kubectl apply` copies them
-/// into an annotation.
+/// A Kubernetes Secret. It doesn't implement `Debug`, because its data is secret and `kubectl
+/// apply` also copies it into an annotation.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub struct SecretObject {
@@ -33,7 +33,7 @@ impl SecretObject {
         Secret::from_base64(self.data.get(key)?)
     }
 
-    /// Decodes all keys that contain text. Unlike `decode`, it keeps line breaks at the end.
+    /// Decodes every UTF-8 value. Unlike `decode`, this keeps trailing newlines.
     pub(crate) fn texts(&self) -> SecretValues {
         let mut texts = SecretValues::default();
         for (key, data) in &self.data {

@@ -1,4 +1,4 @@
-//! A container in the `spec` of a pod.
+//! A container in a pod spec.
 
 use std::collections::BTreeMap;
 
@@ -26,17 +26,17 @@ pub struct Container {
 }
 
 impl Container {
-    /// Returns the command and its arguments, one on each line.
+    /// Returns the command and its arguments, one per line.
     pub fn command(&self) -> String {
         one_per_line(&self.command) + &one_per_line(&self.args)
     }
 
-    /// Returns the value of an environment variable, if the manifest itself contains it.
+    /// Returns an environment variable's value, if it's a literal in the manifest.
     pub fn variable(&self, name: &str) -> Option<&str> {
         self.env.iter().filter(|variable| variable.name == name).find_map(EnvVar::value)
     }
 
-    /// Returns whether Kubernetes writes the address of the pod into this variable.
+    /// Returns whether Kubernetes expands the pod IP into this variable.
     pub(crate) fn has_pod_address_in(&self, name: &str) -> bool {
         let value = self.variable(name).unwrap_or_default();
         self.env.iter().any(|other| {
@@ -45,9 +45,9 @@ impl Container {
         })
     }
 
-    /// Counts what points to a RabbitMQ server. An exporter, the operator, a client or another
-    /// AMQP server has at most one of these signs.
-    pub(super) fn signs_of_broker(&self) -> usize {
+    /// Counts the signs that this is a RabbitMQ server. An exporter, the operator, a client or
+    /// another AMQP server shows at most one.
+    pub(super) fn broker_score(&self) -> usize {
         let image = self.image.as_deref().unwrap_or_default();
         let file = image.rsplit('/').next().unwrap_or(image);
         let has_variable = |name| self.env.iter().any(|variable| variable.name == name);
@@ -69,7 +69,7 @@ impl Container {
         self.ports.iter().any(|port| port.container_port.0 == number)
     }
 
-    /// Returns the number of a named port. A number or an unknown name is returned as it is.
+    /// Resolves a port name to its number. Numbers and unknown names are returned unchanged.
     pub fn resolve_port<'a>(&'a self, port: &'a str) -> &'a str {
         self.ports
             .iter()
@@ -78,7 +78,7 @@ impl Container {
     }
 }
 
-/// A text that a chart may render without quotes, such as a port or a quantity.
+/// A string that a chart may render unquoted, such as a port or a quantity.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(from = "Value")]
 struct Scalar(String);
@@ -129,8 +129,8 @@ pub struct EnvFrom {
     pub config_map_ref: Option<SecretSource>,
 }
 
-/// A Secret as the source of one variable (`key`), of some files (`items`), or as a whole. A
-/// reference to a ConfigMap has the same fields.
+/// A reference to one key of a Secret (`key`), several files (`items`), or the whole Secret. A
+/// ConfigMap reference has the same fields.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(default, rename_all = "camelCase")]
 pub struct SecretSource {
@@ -163,12 +163,12 @@ pub struct VolumeMount {
 }
 
 impl VolumeMount {
-    /// Returns the mount path without a slash at its end.
+    /// Returns the mount path without a trailing slash.
     pub fn path(&self) -> &str {
         self.mount_path.trim_end_matches('/')
     }
 
-    /// Returns whether this path is the mount path or below it.
+    /// Returns whether `path` is at or under the mount path.
     pub fn contains(&self, path: &str) -> bool {
         path.strip_prefix(self.path()).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     }
@@ -202,7 +202,7 @@ impl Resources {
     }
 }
 
-/// The hooks of a container. They have the same actions as a probe.
+/// A container's lifecycle hooks, which support the same actions as a probe.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Lifecycle {
@@ -230,17 +230,17 @@ struct Action {
 }
 
 impl Probe {
-    /// Returns the command and its arguments, one on each line.
+    /// Returns the command and its arguments, one per line.
     pub fn command(&self) -> String {
         one_per_line(&self.exec.command)
     }
 
-    /// Returns whether the probe passes as long as the process of the Erlang VM exists.
+    /// Returns whether the probe only checks that the Erlang VM process exists.
     pub(crate) fn only_looks_for_vm(&self) -> bool {
         self.command().contains("beam.smp")
     }
 
-    /// Returns the name or the number of the port that the kubelet connects to.
+    /// Returns the port name or number that the kubelet connects to.
     pub fn port(&self) -> Option<&str> {
         Some(&self.tcp_socket.port.as_ref().or(self.http_get.port.as_ref())?.0)
     }
@@ -249,8 +249,7 @@ impl Probe {
         self.period_seconds.unwrap_or(10).max(1).into()
     }
 
-    /// Returns the seconds from a container's start to the failed check that reaches the failure
-    /// threshold.
+    /// Returns how long after container start a failing probe reaches its failure threshold.
     pub fn seconds_until_failure(&self) -> u64 {
         let retries = self.failure_threshold.unwrap_or(3).saturating_sub(1);
         u64::from(self.initial_delay_seconds) + u64::from(retries) * self.period_seconds()

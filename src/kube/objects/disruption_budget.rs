@@ -26,7 +26,7 @@ struct Name {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 struct BudgetSpec {
-    /// An empty selector selects every pod of the namespace, and a missing one none.
+    /// An empty selector matches every pod in the namespace, while a missing one matches none.
     selector: Option<Selector>,
 }
 
@@ -37,7 +37,7 @@ struct Selector {
     match_expressions: Vec<Requirement>,
 }
 
-/// Numbers of pods.
+/// Pod counts.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct BudgetStatus {

@@ -13,7 +13,7 @@ pub struct Event {
     pub reason: String,
     pub message: String,
     last_timestamp: Option<String>,
-    /// Newer components, such as the scheduler, set only this time.
+    /// Newer components, such as the scheduler, set only this timestamp.
     #[serde(rename = "eventTime")]
     first_time: String,
 }
@@ -42,8 +42,8 @@ impl Event {
         self.last_timestamp.as_ref().unwrap_or(&self.first_time)
     }
 
-    /// Returns the whole message in one line. The webhook of a policy may explain the required
-    /// change at its end.
+    /// Returns the message on one line. It isn't truncated, because a policy webhook may explain
+    /// the fix at the very end.
     pub fn one_line_message(&self) -> String {
         self.message.split_whitespace().collect::<Vec<_>>().join(" ")
     }

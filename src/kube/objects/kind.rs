@@ -8,7 +8,7 @@ use strum::EnumString;
 use crate::kube::operator;
 use crate::kube::permissions::Permission;
 
-/// A namespaced kind. It parses from the `kind` of a manifest.
+/// A namespaced kind, parsed from a manifest's `kind`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString)]
 pub enum Kind {
     ConfigMap,
@@ -25,7 +25,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// `None` for the other kinds that a chart may have.
+    /// Returns `None` for any other kind that a chart might contain.
     pub(crate) fn of(object: &Value) -> Option<Self> {
         super::kind(object).parse().ok()
     }
@@ -51,8 +51,7 @@ impl Kind {
     }
 }
 
-/// An object in the namespace of the release. `Display` prints it as kubectl takes it:
-/// `pod/prodmq-0`.
+/// An object in the release's namespace. It displays as a kubectl argument, such as `pod/prodmq-0`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObjectName {
     pub kind: Kind,

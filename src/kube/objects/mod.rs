@@ -1,4 +1,4 @@
-//! Kubernetes objects as types, with only the fields that mqctl reads.
+//! Typed Kubernetes objects, with only the fields that mqctl reads.
 
 use std::collections::BTreeMap;
 
@@ -75,7 +75,7 @@ pub struct Condition {
     pub last_transition_time: Option<String>,
 }
 
-/// An object whose deletion makes Kubernetes delete the object that refers to it.
+/// An owner reference. Deleting the owner makes Kubernetes delete the objects that refer to it.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(default)]
 pub struct Owner {
@@ -87,11 +87,11 @@ pub fn labels_with_value<'a>(labels: &'a BTreeMap<String, String>, value: &str) 
     labels.iter().filter(|(_, actual)| *actual == value).map(|(key, _)| key.as_str()).collect()
 }
 
-/// Parses an object or a part of it. Charts render empty fields as `null`, which counts as absent,
-/// as it does for the API server.
+/// Parses all or part of an object. Charts render empty fields as `null`; like the API server, this
+/// treats them as absent.
 ///
 /// # Errors
-/// A field has another type than Kubernetes defines.
+/// A field has the wrong type.
 pub fn parse<T: DeserializeOwned>(object: &Value) -> serde_json::Result<T> {
     let mut object = object.clone();
     normalize(&mut object);
@@ -101,8 +101,7 @@ pub fn parse<T: DeserializeOwned>(object: &Value) -> serde_json::Result<T> {
 /// Parses a whole object.
 ///
 /// # Errors
-/// A field has another type than Kubernetes defines. The error leaves out serde's message, which
-/// may quote a secret.
+/// A field has the wrong type. The error omits serde's message, which could quote a secret.
 pub fn read<T: DeserializeOwned>(object: &Value) -> Result<T, Failure> {
     parse(object).map_err(|_| {
         let text = format!(
@@ -114,10 +113,10 @@ pub fn read<T: DeserializeOwned>(object: &Value) -> Result<T, Failure> {
     })
 }
 
-/// Parses all objects in the output of kubectl.
+/// Parses all objects in kubectl's output.
 ///
 /// # Errors
-/// As `read`.
+/// Same as `read`.
 pub fn read_all<T: DeserializeOwned>(reply: &CommandOutput) -> Result<Vec<T>, Failure> {
     kubectl::items(reply).iter().map(read).collect()
 }
@@ -137,7 +136,7 @@ pub fn annotation<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
     object["metadata"]["annotations"][key].as_str()
 }
 
-/// Removes nulls, and rewrites the values that the types or the pages cannot take as they are.
+/// Removes nulls and rewrites values that can't be deserialized or safely printed as is.
 fn normalize(value: &mut Value) {
     match value {
         Value::Object(fields) => {
@@ -151,8 +150,8 @@ fn normalize(value: &mut Value) {
             items.retain(|item| !item.is_null());
             items.iter_mut().for_each(normalize);
         }
-        // Helm renders a large number, such as a user ID of OpenShift, as `1.00068e+09`, and sends
-        // it as an integer.
+        // Helm renders a large number, such as an OpenShift user ID, as `1.00068e+09`, but sends it
+        // as an integer.
         Value::Number(number) => {
             if let Some(digits) = number.to_string().strip_suffix(".0")
                 && let Ok(integer) = digits.parse::<i64>()
@@ -164,9 +163,8 @@ fn normalize(value: &mut Value) {
     }
 }
 
-/// Removes the line breaks from the fields that Kubernetes does not validate and that mqctl prints.
-/// Any user who may create an event or set an annotation could otherwise add lines to an error or a
-/// page.
+/// Strips line breaks from fields that mqctl prints and Kubernetes doesn't validate. Otherwise
+/// anyone who can create an event or set an annotation could inject lines into mqctl's output.
 fn keep_on_one_line(key: &str, field: &mut Value) {
     match (key, field) {
         ("message" | "reason" | "holderIdentity" | "image", Value::String(text))
@@ -185,8 +183,8 @@ fn keep_on_one_line(key: &str, field: &mut Value) {
     }
 }
 
-/// Returns the storage class of a `PersistentVolume` that a new claim can get.
-pub(crate) fn class_of_available_volume(object: &Value) -> Option<&str> {
+/// Returns a `PersistentVolume`'s storage class if the volume is available to a new claim.
+pub(crate) fn available_volume_class(object: &Value) -> Option<&str> {
     let is_available =
         kind(object) == "PersistentVolume" && object["status"]["phase"] == "Available";
     object["spec"]["storageClassName"].as_str().filter(|_| is_available)

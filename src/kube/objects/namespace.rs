@@ -24,7 +24,7 @@ struct Condition {
 }
 
 impl Namespace {
-    /// Returns what the deletion of the namespace waits for; `None` if it is not being deleted.
+    /// Returns what is holding up the namespace's deletion, or `None` if it isn't being deleted.
     pub fn deletion_blockers(&self) -> Option<String> {
         self.metadata.deletion_timestamp.as_ref()?;
 

@@ -88,9 +88,9 @@ impl Requirement {
 }
 
 impl NodeSelector {
-    /// Returns the label or field that names a single node, and its value. Returns `None` if
-    /// several nodes qualify, such as those of a zone. Drivers for local disks each have a label of
-    /// their own, such as `topology.topolvm.io/node`.
+    /// Returns the label or field that pins the volume to a single node, and its value. Returns
+    /// `None` if several nodes qualify, such as a whole zone. Each local disk driver uses its own
+    /// label, such as `topology.topolvm.io/node`.
     pub(crate) fn single_node(&self) -> Option<(&str, &str)> {
         let [term] = &self.node_selector_terms[..] else { return None };
 

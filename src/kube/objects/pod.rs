@@ -48,8 +48,8 @@ impl PodSpec {
         self.volumes.iter().find(|volume| volume.name == mount.name)
     }
 
-    /// Whether a directory of the container is on one of `volumes` that outlives the pod.
-    pub(crate) fn has_lasting_volume(&self, container: &str, directory: &str) -> bool {
+    /// Whether a directory in the container is on one of the `volumes` that outlive the pod.
+    pub(crate) fn has_persistent_volume(&self, container: &str, directory: &str) -> bool {
         let mut mounts = self.container(container).into_iter().flat_map(|it| &it.volume_mounts);
         mounts.any(|mount| {
             mount.contains(directory) && self.volume(mount).is_some_and(|it| !it.is_temporary())
@@ -72,7 +72,7 @@ pub struct Volume {
     pub secret: Option<SecretSource>,
     pub config_map: Option<SecretSource>,
     projected: Option<Projected>,
-    /// A source of another kind.
+    /// Any other kind of source.
     #[serde(flatten)]
     pub(super) other: BTreeMap<String, Value>,
 }
@@ -89,7 +89,7 @@ impl Volume {
         std::iter::once(self).chain(self.projected.iter().flat_map(|projected| &projected.sources))
     }
 
-    /// The name of the volume claim, if the volume is one.
+    /// The PVC name, if the volume is backed by one.
     pub fn claim(&self) -> Option<&str> {
         self.other.get("persistentVolumeClaim")?["claimName"].as_str()
     }
@@ -146,13 +146,13 @@ pub struct ContainerStatus {
 }
 
 impl ContainerStatus {
-    /// Returns how the previous container ended, or else how the current one did.
+    /// Returns how the previous container terminated, falling back to the current one.
     pub fn last_termination(&self) -> Option<&StateDetails> {
         self.last_state.terminated.as_ref().or(self.state.terminated.as_ref())
     }
 }
 
-/// Kubernetes sets one of these fields, or none.
+/// Kubernetes sets at most one of these fields.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ContainerState {

@@ -1,5 +1,5 @@
-//! A RabbitmqCluster of the RabbitMQ Cluster Operator. Source: rabbitmq/cluster-operator 2.20.0,
-//! `api/v1beta1` and `internal/controller`.
+//! The RabbitMQ Cluster Operator's RabbitmqCluster resource. Source: rabbitmq/cluster-operator
+//! 2.20.0, `api/v1beta1` and `internal/controller`.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -9,7 +9,7 @@ use super::{Metadata, kind, name};
 
 pub const KIND: &str = "RabbitmqCluster";
 
-/// While this label is `true`, the operator changes none of the objects that it has created.
+/// While this label is `true`, the operator leaves the objects it created alone.
 pub const PAUSE_LABEL: &str = "rabbitmq.com/pauseReconciliation";
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -35,7 +35,7 @@ impl RabbitmqCluster {
         self.spec["replicas"].as_u64().unwrap_or(1)
     }
 
-    /// Returns an annotation that the operator is to give the StatefulSet.
+    /// Returns an annotation that the operator will put on the StatefulSet.
     pub fn stateful_set_annotation(&self, key: &str) -> Option<&str> {
         super::annotation(&self.spec["override"]["statefulSet"], key)
     }
@@ -50,15 +50,16 @@ impl RabbitmqCluster {
     }
 }
 
-/// Adds the StatefulSet that the operator creates for each RabbitmqCluster among rendered objects,
-/// so that checks of StatefulSets apply to it too. It has only the fields that the RabbitmqCluster
-/// decides. Never apply it.
+/// Adds the StatefulSet that the operator would create for each rendered RabbitmqCluster, so that
+/// StatefulSet checks cover it too. It contains only the fields that the RabbitmqCluster
+/// determines, so never apply it.
 pub fn with_stateful_sets(objects: &[Value]) -> Vec<Value> {
     let sets = objects.iter().filter(|object| kind(object) == KIND).map(stateful_set);
     objects.iter().cloned().chain(sets).collect()
 }
 
-/// The StatefulSet with this name among rendered objects, or the one that the operator will create.
+/// Finds the named StatefulSet among the rendered objects, including one that the operator will
+/// create.
 pub(crate) fn rendered_stateful_set(objects: &[Value], set: &str) -> Option<Value> {
     let is_wanted = |object: &Value| kind(object) == "StatefulSet" && name(object) == set;
     with_stateful_sets(objects).into_iter().find(is_wanted)

@@ -1,4 +1,4 @@
-//! The objects without which Kubernetes does not start a pod.
+//! The objects that must exist before Kubernetes will start a pod.
 
 use std::fmt;
 
@@ -11,7 +11,7 @@ use super::secret_use::SecretUse;
 use super::stateful_set::StatefulSetSpec;
 use crate::text::printable::one_line;
 
-/// `Display` prints the `kind` of a manifest.
+/// Displays as the manifest's `kind`.
 #[derive(Clone, Copy, Debug, Display, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum ReferencedKind {
     Secret,
@@ -22,7 +22,7 @@ pub enum ReferencedKind {
     RuntimeClass,
 }
 
-/// A place in a pod that requires an object, or one key of it.
+/// A pod's dependency on an object, or on one of its keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reference {
     pub kind: ReferencedKind,
@@ -43,9 +43,9 @@ impl fmt::Display for Place {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let description = match self {
             Self::Variable { container, variable } => {
-                format!("variable `{variable}` of container `{container}`")
+                format!("variable `{variable}` in container `{container}`")
             }
-            Self::EnvFrom { container } => format!("`envFrom` of container `{container}`"),
+            Self::EnvFrom { container } => format!("`envFrom` in container `{container}`"),
             Self::Volume(volume) => format!("volume `{volume}`"),
             Self::Field(field) => format!("the pod's `{field}`"),
         };
@@ -58,29 +58,29 @@ impl Reference {
         Self { kind, name: name.to_owned(), key: None, place }
     }
 
-    /// `None` for an optional use.
+    /// Returns `None` if the reference is optional.
     fn required(kind: ReferencedKind, used: SecretUse<'_>, place: Place) -> Option<Self> {
         let key = used.key.map(str::to_owned);
         (!used.is_optional).then(|| Self { key, ..Self::whole(kind, used.secret, place) })
     }
 
-    /// Such as `Secret/ldap`, which kubectl also accepts as an argument.
+    /// Returns a string such as `Secret/ldap`, which also works as a kubectl argument.
     pub fn object(&self) -> String {
         format!("{}/{}", self.kind, self.name)
     }
 }
 
 impl StatefulSetSpec {
-    /// Returns what the pods require. `imagePullSecrets` are not included, because the kubelet
-    /// tries to pull without a missing one.
+    /// Returns the objects that the pods require. `imagePullSecrets` don't count, because the
+    /// kubelet still tries to pull if one is missing.
     pub fn references(&self) -> Vec<Reference> {
         let pod = &self.template.spec;
-        let mut references: Vec<_> = pod.all_containers().flat_map(of_variables).collect();
+        let mut references: Vec<_> = pod.all_containers().flat_map(env_references).collect();
 
-        // The controller replaces a volume that has the name of a claim template.
+        // The controller overrides any volume with the same name as a claim template.
         let templates = self.claim_names();
         for volume in pod.volumes.iter().filter(|it| !templates.contains(&it.name.as_str())) {
-            references.extend(of_volume(pod, volume));
+            references.extend(volume_references(pod, volume));
         }
 
         let account = pod.service_account_name.as_ref().or(pod.service_account.as_ref());
@@ -100,15 +100,15 @@ impl StatefulSetSpec {
 }
 
 impl PodSpec {
-    /// Whether the pod has a volume of the Secrets Store CSI driver, which creates Secrets only
-    /// once a pod mounts it.
+    /// Whether the pod has a Secrets Store CSI volume. That driver doesn't create its Secrets until
+    /// a pod mounts the volume.
     pub fn creates_secrets(&self) -> bool {
         let mut drivers = self.volumes.iter().filter_map(|volume| volume.other.get("csi"));
         drivers.any(|csi| csi["driver"] == "secrets-store.csi.k8s.io")
     }
 }
 
-fn of_variables(container: &Container) -> Vec<Reference> {
+fn env_references(container: &Container) -> Vec<Reference> {
     let sources = [
         (ReferencedKind::Secret, container.secret_variables()),
         (ReferencedKind::ConfigMap, container.config_map_variables()),
@@ -128,7 +128,7 @@ fn of_variables(container: &Container) -> Vec<Reference> {
     references
 }
 
-fn of_volume(pod: &PodSpec, volume: &Volume) -> Vec<Reference> {
+fn volume_references(pod: &PodSpec, volume: &Volume) -> Vec<Reference> {
     let place = || Place::Volume(volume.name.clone());
 
     // The scheduler needs every claim, but the kubelet skips a volume that no container mounts.

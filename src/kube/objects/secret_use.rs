@@ -1,4 +1,4 @@
-//! The places at which a pod uses Secrets: `env`, `envFrom` and volumes.
+//! Where a pod uses Secrets: `env`, `envFrom` and volumes.
 
 use std::collections::BTreeSet;
 
@@ -9,9 +9,9 @@ use super::pod::{PodSpec, Volume};
 #[derive(Clone, Copy, Debug)]
 pub struct SecretUse<'a> {
     pub secret: &'a str,
-    /// `None` stands for all keys.
+    /// `None` means all keys.
     pub key: Option<&'a str>,
-    /// The name of the variable or the file. For a whole Secret, it is the prefix of the names.
+    /// The variable or file name. For a whole Secret, this is the name prefix.
     pub name: &'a str,
     pub is_optional: bool,
 }
@@ -47,7 +47,7 @@ impl Container {
         uses
     }
 
-    /// Returns the variables from ConfigMaps. `secret` is then the name of the ConfigMap.
+    /// Returns the variables that come from ConfigMaps. Here `secret` holds the ConfigMap name.
     pub(super) fn config_map_variables(&self) -> Vec<SecretUse<'_>> {
         let mut uses = Vec::new();
         for variable in &self.env {
@@ -77,7 +77,7 @@ impl Volume {
         uses
     }
 
-    /// Returns the Secret with which the storage driver logs in, such as `rbd.secretRef`.
+    /// Returns the Secret that the storage driver authenticates with, such as `rbd.secretRef`.
     pub(super) fn driver_secret(&self) -> Option<SecretUse<'_>> {
         let secret = self.other.values().find_map(|driver| {
             let reference = driver.get("secretRef").or(driver.get("nodePublishSecretRef"))?;
@@ -92,7 +92,7 @@ impl PodSpec {
         self.volume(mount).map(Volume::secret_files).unwrap_or_default()
     }
 
-    /// Returns the uses by all containers and volumes, including optional ones.
+    /// Returns every Secret reference in the containers and volumes, including optional ones.
     pub fn secret_uses(&self) -> Vec<SecretUse<'_>> {
         let mut uses: Vec<_> =
             self.all_containers().flat_map(Container::secret_variables).collect();
@@ -103,7 +103,7 @@ impl PodSpec {
         uses
     }
 
-    /// Returns the uses of ConfigMaps. `secret` is then the name of the ConfigMap.
+    /// Returns every ConfigMap reference. Here `secret` holds the ConfigMap name.
     pub fn config_map_uses(&self) -> Vec<SecretUse<'_>> {
         let variables = self.all_containers().flat_map(Container::config_map_variables);
         variables.chain(self.volumes.iter().flat_map(Volume::config_map_files)).collect()
@@ -117,8 +117,8 @@ impl PodSpec {
         self.secret_names().contains(secret)
     }
 
-    /// Returns the keys of this Secret that the pod needs; `None` if it starts without the Secret.
-    /// A use of the whole Secret adds no keys.
+    /// Returns the keys that the pod requires from this Secret, or `None` if it can start without
+    /// it. A reference to the whole Secret doesn't add any keys.
     pub fn required_keys(&self, secret: &str) -> Option<Vec<&str>> {
         let mut uses = self.secret_uses();
         uses.retain(|used| used.secret == secret && !used.is_optional);

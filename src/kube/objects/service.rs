@@ -35,7 +35,7 @@ pub struct ServiceSpec {
 pub struct ServicePort {
     pub name: String,
     pub port: u16,
-    /// A number, or the name of a container's port.
+    /// A container port's number or name.
     pub target_port: Value,
     pub node_port: Option<u16>,
 }
@@ -59,7 +59,7 @@ struct Ingress {
 }
 
 impl ServicePort {
-    /// The number or the name of the port in the pod.
+    /// The port number or name on the pod.
     pub fn target(&self) -> String {
         match &self.target_port {
             Value::String(name) => name.clone(),
@@ -82,26 +82,26 @@ impl Service {
         self.spec.cluster_ip == "None"
     }
 
-    /// Returns whether the Service is headless and gives DNS names only to pods that are ready.
+    /// Returns whether the Service is headless and publishes DNS records only for ready pods.
     pub fn hides_not_ready_pods(&self) -> bool {
         self.is_headless() && !self.spec.publish_not_ready_addresses
     }
 
-    /// Returns the address that the Service requests, unless the load balancer has assigned it.
+    /// Returns the requested address if the load balancer hasn't assigned it.
     pub fn unassigned_ip(&self) -> Option<&str> {
         if self.service_type() != "LoadBalancer" {
             return None;
         }
         let requested = self.spec.load_balancer_ip.as_deref()?;
 
-        // An IPv6 address has several spellings.
+        // Compare parsed addresses, because an IPv6 address can be written in several ways.
         let address: IpAddr = requested.parse().ok()?;
         let is_assigned =
             self.load_balancer_addresses().iter().any(|assigned| assigned.parse() == Ok(address));
         (!is_assigned).then_some(requested)
     }
 
-    /// Returns the addresses of the load balancer. On some clouds these are host names.
+    /// Returns the load balancer's addresses. On some clouds, these are hostnames.
     pub fn load_balancer_addresses(&self) -> Vec<String> {
         let ingress = self.status.load_balancer.ingress.iter().cloned();
         ingress.filter_map(|ingress| ingress.ip.or(ingress.hostname)).collect()

@@ -1,4 +1,4 @@
-//! A StatefulSet, from the cluster or as a chart renders it.
+//! A StatefulSet, either live or rendered from a chart.
 
 use std::collections::BTreeMap;
 
@@ -19,11 +19,11 @@ pub struct StatefulSet {
 }
 
 impl StatefulSet {
-    /// Returns the container that runs RabbitMQ. A sidecar may have the same image, so the one with
-    /// the most signs of a broker counts, and of equal ones the first.
+    /// Returns the container that runs RabbitMQ. A sidecar may use the same image, so this picks
+    /// the highest `broker_score`, and the first container on a tie.
     pub fn broker_container(&self) -> Option<&Container> {
         let containers = self.spec.template.spec.containers.iter().rev();
-        containers.filter(|it| it.signs_of_broker() >= 2).max_by_key(|it| it.signs_of_broker())
+        containers.filter(|it| it.broker_score() >= 2).max_by_key(|it| it.broker_score())
     }
 
     /// Parses the StatefulSet with this name, if it is among the objects.
@@ -55,7 +55,7 @@ impl StatefulSetSpec {
         self.pod_management_policy.as_deref() == Some("Parallel")
     }
 
-    /// Returns whether Kubernetes deletes the volume claims at this event: `whenDeleted` or
+    /// Returns whether Kubernetes deletes the PVCs on this event, either `whenDeleted` or
     /// `whenScaled`.
     pub fn deletes_claims(&self, event: &str) -> bool {
         self.persistent_volume_claim_retention_policy

@@ -47,13 +47,13 @@ impl VolumeClaim {
         readable_size(self.spec.resources.request("storage").unwrap_or_default())
     }
 
-    /// Sets both the requested and the present size.
+    /// Sets both the requested and the actual size.
     pub fn set_size(&mut self, size: &str) {
         self.spec.resources.set_request("storage", size);
         self.status.capacity.insert("storage".to_owned(), size.to_owned());
     }
 
-    /// When the broker has last begun with an empty volume.
+    /// When the broker last started out with an empty volume.
     pub fn data_since(&self) -> &str {
         self.metadata.annotation(DATA_SINCE).unwrap_or(&self.metadata.creation_timestamp)
     }
@@ -66,14 +66,14 @@ impl VolumeClaim {
         parse_bytes(self.spec.resources.request("storage")?)
     }
 
-    /// Returns the present size of the volume, if it has not grown to the requested one yet.
+    /// Returns the volume's actual size if it's still smaller than requested.
     pub fn smaller_capacity(&self) -> Option<String> {
         let capacity = self.status.capacity.get("storage")?;
         (parse_bytes(capacity)? < self.requested_bytes()?).then(|| readable_size(capacity))
     }
 
-    /// Returns whether the disk has grown and its file system has not. Some drivers do that only
-    /// when a pod starts.
+    /// Returns whether the disk was expanded but its file system wasn't. Some drivers only resize
+    /// it when a pod starts.
     pub fn awaits_file_system_resize(&self) -> bool {
         self.status.conditions.iter().any(|condition| condition.r#type == "FileSystemResizePending")
     }

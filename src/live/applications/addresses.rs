@@ -1,4 +1,4 @@
-//! Finds the pod and the workload behind the address of a client.
+//! Maps a client's address to its pod and workload.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -13,7 +13,7 @@ use crate::kube::objects::Metadata;
 use crate::kube::objects::pod::{ContainerStatus, PodAddress};
 use crate::kube::target::Target;
 
-/// What has an address.
+/// What an address belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Source {
@@ -26,38 +26,39 @@ pub enum Source {
     Loopback,
     /// A plugin in a broker, such as a shovel.
     Plugin,
-    /// No pod of the cluster.
+    /// Not a pod in this cluster.
     Outside,
     /// mqctl could not read all pods.
     Unknown,
 }
 
 impl Source {
-    /// What is known of an address that may hide several applications.
+    /// Explains an address that several applications may share.
     pub fn remark(&self) -> Option<&'static str> {
         match self {
             Self::Pod { .. } | Self::Plugin => None,
             Self::Node(_) => Some("a NodePort, a load balancer, or a pod on the host network"),
-            Self::Loopback => Some("the sidecar of a mesh, or a port-forward"),
-            Self::Outside => Some("no running pod; it may be a NAT or a load balancer"),
-            Self::Unknown => Some("mqctl cannot list the pods of all namespaces"),
+            Self::Loopback => Some("a service mesh sidecar or a port-forward"),
+            Self::Outside => Some("not a running pod; possibly a NAT or a load balancer"),
+            Self::Unknown => Some("mqctl cannot list pods in all namespaces"),
         }
     }
 }
 
-/// The addresses of pods and their nodes. The default knows none.
+/// Pod and node addresses.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Addresses {
     sources: BTreeMap<IpAddr, Source>,
-    /// The pods of all namespaces were read.
+    /// Whether pods were listed in all namespaces.
     pub is_complete: bool,
-    /// The pods that are meant to be working, even if they have failed, by `NAMESPACE/POD`.
+    /// The pods that should be running, including failed ones, keyed by `NAMESPACE/POD`.
     #[serde(skip)]
     unfinished: BTreeMap<String, Workload>,
 }
 
-/// A cluster may have thousands of pods, so these types skip all that `kube::objects::pod` has more.
+/// A cluster may have thousands of pods, so these types parse only a subset of
+/// `kube::objects::pod`.
 #[derive(Deserialize)]
 struct PodList {
     items: Vec<ListedPod>,
@@ -98,9 +99,9 @@ impl ListedPod {
 
     /// A sidecar can keep a pod running after its job has succeeded.
     fn is_finished(&self) -> bool {
-        let mut ends = self.status.containers.iter().filter_map(|it| it.state.terminated.as_ref());
+        let mut exits = self.status.containers.iter().filter_map(|it| it.state.terminated.as_ref());
         let has_succeeded =
-            self.spec.restart_policy != "Always" && ends.any(|it| it.exit_code == 0);
+            self.spec.restart_policy != "Always" && exits.any(|it| it.exit_code == 0);
         has_succeeded
             || self.status.phase == "Succeeded"
             || self.metadata.deletion_timestamp.is_some()
@@ -108,7 +109,7 @@ impl ListedPod {
 }
 
 impl Addresses {
-    /// Reads the pods of all namespaces, or else those of the release's namespace.
+    /// Lists pods in all namespaces, falling back to the release's namespace.
     pub(crate) fn fetch(context: &Context, target: &Target) -> Self {
         let is_raw = context.kubeconfig().allows_raw_paths(target.context_name());
 
@@ -128,7 +129,7 @@ impl Addresses {
         Self::default()
     }
 
-    /// Forgets all other addresses.
+    /// Drops all other addresses.
     #[must_use]
     pub(crate) fn only(mut self, addresses: &[String]) -> Self {
         let kept: BTreeSet<IpAddr> = addresses.iter().filter_map(|text| parse(text)).collect();
@@ -150,7 +151,7 @@ impl Addresses {
         }
     }
 
-    /// The workload, or what is known instead. Clients with the same text belong together.
+    /// The workload, or the best available description. Clients are grouped by this string.
     pub fn application(&self, address: &str) -> String {
         match self.source(address) {
             Source::Pod { workload, .. } => workload.to_string(),
@@ -174,21 +175,21 @@ impl Addresses {
         self.unfinished.contains_key(pod)
     }
 
-    /// How many pods a workload has got since an earlier reading. The next run of a job has work of
-    /// its own, and doesn't count.
+    /// How many pods a workload has gained since an earlier snapshot. Jobs don't count, because a
+    /// new run doesn't replace the previous one.
     pub(crate) fn new_pods(&self, workload: &Workload, earlier: &Self) -> usize {
         let pods = self.unfinished.iter().filter(|(_, of)| *of == workload && !of.is_job());
         pods.filter(|(pod, _)| !earlier.expects(pod)).count()
     }
 
-    /// Whether a read has failed that worked for the earlier reading.
+    /// Whether a read that worked for the earlier snapshot failed this time.
     pub(crate) fn sees_less_than(&self, earlier: &Self) -> bool {
         (earlier.is_complete && !self.is_complete)
             || (self.sources.is_empty() && !earlier.sources.is_empty())
     }
 }
 
-/// A listener for IPv6 reports an IPv4 client as `::ffff:10.0.0.1`.
+/// An IPv6 listener reports an IPv4 client as `::ffff:10.0.0.1`.
 fn parse(address: &str) -> Option<IpAddr> {
     address.parse::<IpAddr>().ok().map(|address| address.to_canonical())
 }
@@ -200,7 +201,7 @@ fn sources(pods: &[ListedPod]) -> BTreeMap<IpAddr, Source> {
             sources.insert(address, Source::Node(spec.node_name.clone()));
         }
 
-        // A pod that has ended still shows its address, which another pod may have by now.
+        // A terminated pod still reports its address, which may have been reassigned.
         if spec.host_network || matches!(status.phase.as_str(), "Succeeded" | "Failed") {
             continue;
         }
@@ -221,10 +222,10 @@ fn unfinished(pods: &[ListedPod]) -> BTreeMap<String, Workload> {
     // A job keeps the pod of a failed attempt after another attempt has succeeded.
     let (finished, others): (Vec<_>, Vec<_>) = pods.iter().partition(|pod| pod.is_finished());
     let finished_jobs: BTreeSet<_> = finished.into_iter().filter_map(job_of).collect();
-    let is_made_up_for = |pod: &ListedPod| {
+    let was_retried = |pod: &ListedPod| {
         pod.status.phase == "Failed" && job_of(pod).is_some_and(|job| finished_jobs.contains(&job))
     };
 
-    let others = others.into_iter().filter(|pod| !is_made_up_for(pod));
+    let others = others.into_iter().filter(|pod| !was_retried(pod));
     others.map(|pod| (pod.full_name(), Workload::of_pod(&pod.metadata))).collect()
 }

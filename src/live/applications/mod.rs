@@ -1,4 +1,4 @@
-//! The traffic of a release, and the pods that cause it.
+//! A release's traffic and the pods that generate it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -27,24 +27,24 @@ pub use workload::Workload;
 mod addresses;
 mod workload;
 
-pub const NO_STATISTICS: &str = "RabbitMQ does not count the messages of each client, so publishers \
-    and loops are unknown; enable the plugin rabbitmq_prometheus, or set `collect_statistics = fine`";
+pub const NO_STATISTICS: &str = "per-client statistics are off, so publishers and loops can't be detected; enable the \
+     rabbitmq_prometheus plugin or set `collect_statistics = fine`";
 
 #[derive(Debug, Default)]
 pub struct Applications {
     pub traffic: Traffic,
     pub addresses: Addresses,
-    /// The pods of the brokers that have answered.
+    /// The pods whose brokers responded.
     pub brokers: Vec<String>,
     /// The other brokers, whose queues and clients are missing.
     pub failed: Vec<FailedRead>,
 }
 
 impl Applications {
-    /// Asks all brokers in parallel, and meanwhile reads the pods if the query has connections.
+    /// Queries all brokers in parallel. If the query includes connections, also lists the pods.
     ///
     /// # Errors
-    /// No broker answers.
+    /// No broker responds.
     pub(crate) fn fetch(
         context: &Context,
         release: &Release,
@@ -66,10 +66,10 @@ impl Applications {
         Ok(Self { addresses, ..applications })
     }
 
-    /// Asks the brokers in these pods. The result knows no address yet.
+    /// Queries the brokers in these pods, without resolving addresses.
     ///
     /// # Errors
-    /// The user may not run commands in the pods, or presses Ctrl-C.
+    /// The user isn't allowed to exec into the pods, or presses Ctrl-C.
     pub(crate) fn ask(
         context: &Context,
         target: &Target,
@@ -79,8 +79,8 @@ impl Applications {
         Ok(Self::new(query.window, &ask_pods(context, target, query, pods)?))
     }
 
-    /// Like [`Self::ask`], for a cluster that may have more or fewer brokers than these pods. The
-    /// first answers show that.
+    /// Like [`Self::ask`], but treats `pods` as a first guess and corrects it using the cluster
+    /// members that those brokers report.
     pub(crate) fn ask_members(
         context: &Context,
         target: &Target,
@@ -103,7 +103,7 @@ impl Applications {
         Ok(Self::new(query.window, &answers))
     }
 
-    /// Joins the answers of the brokers. It knows no address yet.
+    /// Merges the brokers' responses, without resolving addresses.
     pub(crate) fn new(window: Duration, answers: &Answers) -> Self {
         let mut samples = Vec::new();
         let mut failed = Vec::new();
@@ -129,7 +129,7 @@ impl Applications {
         self.group(clients).values().map(|group| self.describe_group(group)).collect()
     }
 
-    /// Groups clients by their application and their user.
+    /// Groups clients by application and user.
     pub fn group<'a>(
         &self,
         clients: impl IntoIterator<Item = &'a ClientId>,
@@ -142,7 +142,7 @@ impl Applications {
         groups
     }
 
-    /// `NAMESPACE/POD`, each once.
+    /// The distinct pods, as `NAMESPACE/POD`.
     pub fn pods(&self, clients: &[&ClientId]) -> Vec<&str> {
         let pods: BTreeSet<&str> =
             clients.iter().filter_map(|client| self.addresses.pod(&client.address)).collect();
@@ -173,7 +173,7 @@ impl Applications {
         one_line(&line)
     }
 
-    /// The end of a page, which says what is missing on it.
+    /// A page footer that says what data is missing.
     pub(crate) fn gaps(&self) -> Page {
         let mut page = failed_read::page(&self.failed);
         if self.traffic.lacks_statistics {
@@ -187,7 +187,7 @@ impl Applications {
     }
 }
 
-/// For each pod its sample, or why it has none.
+/// Each pod's sample, or the reason it has none.
 type Answers = BTreeMap<String, Result<Sample, String>>;
 
 fn ask_pods(
@@ -213,12 +213,12 @@ fn ask_pods(
 }
 
 fn no_answer(context: &Context, release: &Release, failed: &[FailedRead]) -> anyhow::Error {
-    // This read has the better error if the whole cluster is out of reach.
+    // This read gives a better error if the whole cluster is unreachable.
     if let Err(error) = Live::observe(&context.tools, &StateQuery::new(release, &[])) {
         return error;
     }
 
-    let mut message = format!("no broker of `{}` answers", release.target.release);
+    let mut message = format!("no broker in `{}` is responding", release.target.release);
     if let Some(FailedRead { reason, .. }) = failed.first() {
         message += &format!(": {reason}");
     }

@@ -17,8 +17,9 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// Needs no further read: a Deployment adds the hash of its template to the name of its
-    /// `ReplicaSet`, and a `CronJob` adds the minutes since 1970 to the name of its Job.
+    /// Infers the workload from names, without another API call: a Deployment appends its template
+    /// hash to the `ReplicaSet` name, and a `CronJob` appends the minutes since 1970 to the Job
+    /// name.
     pub(crate) fn of_pod(pod: &Metadata) -> Self {
         let Some(owner) = pod.owner_references.first() else {
             return Self::new("Pod", &pod.namespace, &pod.name);
@@ -40,13 +41,13 @@ impl Workload {
         Self { kind: kind.to_owned(), namespace: namespace.to_owned(), name: name.to_owned() }
     }
 
-    /// Whether its pods are meant to end by themselves.
+    /// Whether its pods run to completion.
     pub(crate) fn is_job(&self) -> bool {
         matches!(self.kind.as_str(), "Job" | "CronJob")
     }
 
-    /// The command that replaces its pods one by one. `None` for the kinds that kubectl can't
-    /// restart: deleting such a pod could end the application for good.
+    /// The command for a rolling restart. `None` for kinds that kubectl can't restart, since
+    /// deleting such a pod could stop the application for good.
     pub(crate) fn restart(&self, cluster: &Target) -> Option<Command> {
         if !matches!(self.kind.as_str(), "Deployment" | "StatefulSet" | "DaemonSet") {
             return None;
@@ -64,7 +65,7 @@ impl fmt::Display for Workload {
     }
 }
 
-/// From 2023 to 2065. A date such as 20261229 is lower.
+/// Covers 2023 to 2065, and excludes date suffixes such as 20261229.
 fn is_recent_minute(minutes: u32) -> bool {
     (28_000_000..50_000_000).contains(&minutes)
 }

@@ -1,5 +1,5 @@
-//! Chooses the commands that help if the secrets of the profile and of the brokers differ. Each
-//! hint fits the present state: `adopt` alone cannot help if the brokers accept no stored password.
+//! Hints for when the profile's secrets don't match the brokers'. They depend on the current state:
+//! for example, `adopt` alone won't help if the brokers reject every stored password.
 
 use super::{CredentialOrigin, ResolvedCredentials, adopt_command, rotate_command};
 use crate::error::Failure;
@@ -9,7 +9,7 @@ use crate::rabbitmq::BrokerStatus;
 use crate::system::secret::{Fingerprint, Secret, SecretKind};
 use crate::text::text;
 
-/// The secrets of the profile, and what the brokers answered about them.
+/// The profile's secrets and what the brokers reported about them.
 pub(super) struct AdviceInput<'a> {
     pub(super) credentials: &'a ResolvedCredentials,
     pub(super) profile: &'a Profile,
@@ -18,8 +18,8 @@ pub(super) struct AdviceInput<'a> {
 }
 
 impl AdviceInput<'_> {
-    /// Adds the commands after which the profile and the brokers have the same secrets. `wrong`
-    /// lists those that differ.
+    /// Adds the commands that bring the profile and the brokers back in sync. `wrong` lists the
+    /// secrets that differ.
     pub(super) fn advise(&self, failure: Failure, wrong: &[SecretKind]) -> Failure {
         match wrong {
             [SecretKind::Password] => self.password_hints(failure),
@@ -59,18 +59,19 @@ impl AdviceInput<'_> {
             }
         }
 
-        // If no broker differs, only the cookie file of a pod does, which `adopt` does not read.
+        // If every broker matches, the mismatch is in a pod's cookie file, which `adopt` doesn't
+        // read.
         if let Some(pod) = differing_pod {
             failure = failure.hint(if has_agreeing_broker {
                 let restart = self.target.kubectl(&["delete", "pod", pod]);
-                text!["restart the broker that differs: ", restart]
+                text!["restart the mismatched broker: ", restart]
             } else {
-                text!["use the cookie of the brokers: ", adopt_command(self.profile)]
+                text!["use the brokers' cookie: ", adopt_command(self.profile)]
             });
         }
 
         let rotate = rotate_command(self.profile, &[SecretKind::ErlangCookie]);
-        failure.hint(text!["change the cookie of all brokers: ", rotate])
+        failure.hint(text!["change the cookie on all brokers: ", rotate])
     }
 
     fn hints_for_both(&self, failure: Failure) -> Failure {

@@ -1,4 +1,4 @@
-//! The Secret of one binding as the cluster has it, and whether mqctl may change it.
+//! A binding's live Secret, and whether mqctl is allowed to change it.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -17,17 +17,16 @@ use crate::system::process::CommandRunner;
 use crate::system::secret::Secret;
 use crate::text::printable::one_line;
 
-/// The values of a Secret as base64. A key with `None` must not exist.
+/// A Secret's base64-encoded values. `None` means the key must not exist.
 pub(crate) type Data = BTreeMap<&'static str, Option<String>>;
 
 pub(crate) struct BindingSecret {
     pub(crate) binding: Binding,
-    /// The target of the release.
     release: Target,
     object: Option<SecretObject>,
 }
 
-/// The target for calls in the namespace of the application.
+/// The target for calls in the application's namespace.
 pub(crate) fn target_of(release: &Target, binding: &Binding) -> Target {
     Target { namespace: binding.namespace.clone(), ..release.clone() }
 }
@@ -69,17 +68,19 @@ impl BindingSecret {
             return Ok(());
         }
 
-        // No hint offers to take it over, because that would redirect the other release's clients.
+        // Don't suggest taking it over, because that would redirect the other release's clients.
         if let Some(other) = self.object.as_ref().and_then(|it| it.metadata.annotation(BINDING_OF))
         {
             let (binding, other) = (&self.binding, one_line(other));
-            let message = format!("`users`: Secret `{binding}` is a binding of release `{other}`");
+            let message = format!("`users`: Secret `{binding}` belongs to release `{other}`");
             return Err(Failure::before_changes(ErrorKind::Mismatch, message)
                 .hint("choose another `binding.name`, or remove the binding from that release"));
         }
 
-        let message =
-            format!("`users`: Secret `{}` exists, and is no binding of this release", self.binding);
+        let message = format!(
+            "`users`: Secret `{}` already exists and does not belong to this release",
+            self.binding
+        );
         let mark = format!("{BINDING_OF}={}", owner(&self.release));
         let hand_over = self.target().kubectl(&[
             "annotate",
@@ -93,8 +94,8 @@ impl BindingSecret {
             .hint(hand_over.comment("or let mqctl overwrite and delete it")))
     }
 
-    /// mqctl creates only the namespace of the release. A namespace that the user may not read
-    /// counts as present.
+    /// mqctl only creates the release's own namespace. A namespace that the user can't read is
+    /// assumed to exist.
     pub(crate) fn require_namespace(&self, tools: &CommandRunner) -> Result<()> {
         let namespace = &self.binding.namespace;
         if *namespace == self.release.namespace {
@@ -108,7 +109,7 @@ impl BindingSecret {
         }
 
         let message =
-            format!("`users`: the namespace of binding `{}` does not exist", self.binding);
+            format!("`users`: the namespace for binding `{}` does not exist", self.binding);
         Err(Failure::before_changes(ErrorKind::Mismatch, message)
             .hint(self.target().kubectl(&["create", "namespace", namespace]))
             .into())
@@ -125,7 +126,7 @@ impl BindingSecret {
         }
 
         let namespace = &self.binding.namespace;
-        let message = format!("not permitted in namespace `{namespace}`: {verb} secrets");
+        let message = format!("missing permissions in namespace `{namespace}`: {verb} secrets");
         Err(Failure::before_changes(ErrorKind::PermissionDenied, message)
             .hint(self.target().kubectl(&["auth", "can-i", "--list"]))
             .code(ErrorCode::Rights)

@@ -1,4 +1,4 @@
-//! Asks the brokers which of the stored secrets are right.
+//! Checks the stored secrets against the brokers.
 
 use anyhow::Result;
 
@@ -22,30 +22,30 @@ pub enum Holder {
     Chart(String),
     /// The values that Helm stores for the release.
     Values,
-    /// A pod whose broker container runs.
+    /// A pod whose broker container is running.
     Broker(String),
 }
 
-/// The secrets from one place, which may be right or wrong.
+/// Unverified secrets from one location.
 pub(crate) struct Candidate {
     pub(crate) holder: Holder,
     pub(crate) secrets: SecretStore,
 }
 
-/// The candidates, and which of them have the right secrets. `cookie` and `password` are indexes of
+/// Which candidates hold the correct secrets. `cookie` and `password` are indexes into
 /// `candidates`.
 pub(crate) struct CheckResult {
     pub(crate) candidates: Vec<Candidate>,
     pub(crate) cookie: Option<usize>,
     pub(crate) password: Option<usize>,
-    /// Whether at least one broker answered, so that the cookies were checked.
+    /// Whether any broker responded, meaning the cookies were checked.
     pub(crate) answered: bool,
-    /// Whether at least one broker has booted, so that the passwords were checked. Brokers that
-    /// look up users elsewhere cannot check them.
+    /// Whether any broker has booted, meaning the passwords were checked. Brokers that use an
+    /// external authentication backend can't check them.
     pub(crate) booted: bool,
 }
 
-/// The name of a pod, and what its broker answered, or why it did not answer.
+/// A pod name and its broker's response, or the reason it didn't respond.
 pub(crate) type BrokerAnswer = (String, Result<BrokerStatus, String>);
 
 /// Asks the brokers in these pods for their status, and whether they accept the password in
@@ -60,11 +60,11 @@ pub(crate) fn ask<'a>(
     StatusQuery::default().call(user, secrets).ask_each(&context.tools, target, pods, secrets)
 }
 
-/// Asks all running brokers which candidates have the right secrets. The secrets that the pods
-/// themselves contain are read only if no other candidate has the right ones.
+/// Checks the candidates against all running brokers. The secrets inside the pods are read only as
+/// a last resort.
 ///
 /// # Errors
-/// Running brokers that do not answer, brokers with different cookies; kubectl cannot be started.
+/// None of the running brokers responds, their cookies differ, or kubectl cannot be started.
 pub(crate) fn check_candidates(
     context: &Context,
     target: &Target,
@@ -94,7 +94,7 @@ pub(crate) fn check_candidates(
     Ok(result)
 }
 
-/// The brokers that answered, and what is needed to ask them again.
+/// The brokers that responded, and what's needed to query them again.
 struct Brokers<'a> {
     context: &'a Context,
     target: &'a Target,
@@ -103,8 +103,7 @@ struct Brokers<'a> {
 }
 
 impl<'a> Brokers<'a> {
-    /// Asks the running brokers. A broker that does not answer is an error only if no other broker
-    /// answers.
+    /// Queries the running brokers. Unresponsive ones are ignored as long as one responds.
     fn ask(
         context: &'a Context,
         target: &'a Target,
@@ -120,11 +119,12 @@ impl<'a> Brokers<'a> {
             }
         }
 
-        // A running broker has a cookie. Without its answer mqctl could choose a wrong one.
+        // A running broker already has a cookie, and without a response mqctl could pick the wrong
+        // one.
         if answers.is_empty()
             && let Some((pod, reason)) = silent.first()
         {
-            let message = format!("`{pod}` runs but did not answer: {reason}");
+            let message = format!("`{pod}` is running but did not respond: {reason}");
             let logs =
                 target.kubectl(&["logs", pod, "--container", &target.container, "--tail", "20"]);
             return Err(Failure::before_changes(ErrorKind::Unreachable, message).hint(logs).into());
@@ -132,11 +132,10 @@ impl<'a> Brokers<'a> {
         Ok(Self { context, target, user, answers })
     }
 
-    /// The fingerprint of the cookie that all brokers have, or nothing if no broker reported one.
+    /// The fingerprint of the cookie that all brokers share, or `None` if none reported one.
     ///
-    /// Beside brokers that serve clients, one that cannot boot does not count: it may have started
-    /// with a wrong cookie from the Secret, and then a restart helps only after the Secret is
-    /// corrected.
+    /// A broker that can't boot is ignored if others are serving clients. It may have picked up the
+    /// wrong cookie from the Secret, in which case a restart won't help until the Secret is fixed.
     fn common_cookie(&self) -> Result<Option<Fingerprint>> {
         let has_booted_broker = self.booted().is_some();
         let mut cookies = self
@@ -159,7 +158,7 @@ impl<'a> Brokers<'a> {
         );
         let restart = self.target.kubectl(&["delete", "pod", pod]);
         Err(Failure::before_changes(ErrorKind::Mismatch, message)
-            .hint(text!["restart the broker with the wrong one: ", restart])
+            .hint(text!["restart the broker that has the wrong cookie: ", restart])
             .code(ErrorCode::CredMismatch)
             .into())
     }
@@ -172,8 +171,7 @@ impl<'a> Brokers<'a> {
             .map(|(pod, _)| pod.as_str())
     }
 
-    /// Records which candidates have the right secrets. Candidates before the index `from` are
-    /// skipped.
+    /// Records which candidates hold the correct secrets, starting at index `from`.
     fn check(
         &self,
         result: &mut CheckResult,
@@ -193,8 +191,8 @@ impl<'a> Brokers<'a> {
         Ok(())
     }
 
-    /// Whether a broker accepts this password. One broker is enough, because all brokers of a
-    /// cluster have the same users.
+    /// Whether the brokers accept this password. Asking one is enough, because users are
+    /// cluster-wide.
     fn accept_password(&self, secrets: &SecretStore) -> Result<bool> {
         let (Some(pod), Some(_)) = (self.booted(), secrets.get(SecretKind::Password)) else {
             return Ok(false);
@@ -206,8 +204,7 @@ impl<'a> Brokers<'a> {
             .any(|(_, answer)| answer.is_ok_and(|answer| answer.login == Some(true))))
     }
 
-    /// Reads the secrets that the pods themselves contain. Each pod may have been started with
-    /// another password.
+    /// Reads the secrets inside every pod, since each may have started with a different password.
     fn secrets_in_pods(&self) -> Result<Vec<Candidate>> {
         let pods = self.answers.iter().map(|(pod, _)| pod);
         let answers = login::disclose_secrets().ask_each(

@@ -1,7 +1,7 @@
-//! Decides whether the `command:` sources of a profile may run.
+//! Decides whether a profile's `command:` sources may run.
 //!
-//! A profile may come with a checkout or a pull request. Its commands run only after the user has
-//! seen and approved them on this computer.
+//! A profile can arrive in a checkout or a pull request, so its commands run only after the user
+//! has reviewed and approved them on this machine.
 
 use std::path::{Path, PathBuf};
 
@@ -15,22 +15,22 @@ use crate::system::git;
 use crate::system::secret::SecretKind;
 use crate::text::{mqctl, printable};
 
-/// The commands of one profile that print a secret.
+/// A profile's `command:` sources.
 struct Commands<'a> {
     profile: &'a Profile,
     list: Vec<(SecretKind, &'a [String])>,
 }
 
-/// Whether every command of the profile may run without a prompt.
+/// Whether all of the profile's commands may run without a prompt.
 pub(crate) fn are_approved(context: &Context, profile: &Profile) -> bool {
     let commands = Commands::new(profile);
     commands.list.is_empty() || commands.approval().is_given(context)
 }
 
-/// Asks the user to approve the commands of the profile, unless they are approved already.
+/// Asks the user to approve the profile's commands, unless they're already approved.
 ///
 /// # Errors
-/// The user declines, or mqctl runs non-interactively: no command has run.
+/// The user declines, or mqctl is running non-interactively. No command has run at that point.
 pub(crate) fn require_approval(context: &Context, profile: &Profile) -> Result<()> {
     if are_approved(context, profile) {
         return Ok(());
@@ -39,28 +39,25 @@ pub(crate) fn require_approval(context: &Context, profile: &Profile) -> Result<(
     let commands = Commands::new(profile);
     let show = mqctl!["credentials", "show", profile.name];
     let request = Request {
-        heading: "the profile runs a command to get a secret",
+        heading: "The profile runs a command to get a secret",
         listing: commands.listing(),
-        question: "Run it now, and later without asking until it changes? [y/N]",
-        refusal: "the profile runs a command that was not approved on this computer",
-        hint: show.comment("at a terminal, asks for your approval"),
+        question: "Run it, and don't ask again unless it changes? [y/N]",
+        refusal: "the profile runs a command that has not been approved on this machine",
+        hint: show.comment("run in a terminal to approve it"),
     };
     commands.approval().require(context, request)
 }
 
-/// The folder in which the commands of a profile run. In the current folder, a cloned `json.py` or
-/// `Makefile` would decide what an approved command does.
+/// The directory that a profile's commands run in. If it were the current directory, a cloned
+/// `json.py` or `Makefile` could change what an approved command does.
 ///
-/// The folder doesn't exist yet while a restore is planned with the profile of a backup.
-pub(super) fn working_folder(profile: &Profile) -> PathBuf {
-    real_path(profile)
-        .parent()
-        .filter(|folder| folder.is_dir())
-        .unwrap_or(Path::new("/"))
-        .to_owned()
+/// The directory doesn't exist yet when planning a restore with the profile from a backup.
+pub(super) fn working_dir(profile: &Profile) -> PathBuf {
+    real_path(profile).parent().filter(|dir| dir.is_dir()).unwrap_or(Path::new("/")).to_owned()
 }
 
-/// Follows links, so that a link to an approved profile cannot move its commands to another folder.
+/// Resolves symlinks, so that a link to an approved profile can't run its commands in another
+/// directory.
 fn real_path(profile: &Profile) -> PathBuf {
     std::fs::canonicalize(&profile.path)
         .or_else(|_| std::path::absolute(&profile.path))
@@ -78,10 +75,10 @@ impl<'a> Commands<'a> {
         Self { profile, list }
     }
 
-    /// Covers the profile's path, each word, and the content of each file of the checkout that
-    /// a word names. Without the content, a pull request could change `./password.sh` and leave the
-    /// profile as it is.
-    #[expect(clippy::disallowed_methods, reason = "door: reads the scripts that a command names")]
+    /// Covers the profile's path, each argument, and the contents of any file in the checkout that
+    /// an argument refers to. Otherwise a pull request could change `./password.sh` without
+    /// touching the profile.
+    #[expect(clippy::disallowed_methods, reason = "I/O boundary: reads a command's scripts")]
     fn approval(&self) -> Approval {
         let path = real_path(self.profile);
         let mut pieces = vec![path.as_os_str().as_encoded_bytes().to_vec()];
@@ -98,8 +95,7 @@ impl<'a> Commands<'a> {
         Approval::of(pieces)
     }
 
-    /// One line for each command: its place in the profile, its field, and the command as a shell
-    /// would take it.
+    /// One line per command: its location in the profile, its field, and the shell-quoted command.
     fn listing(&self) -> String {
         let file = self.profile.path.display();
         let document = profile::read_document(&self.profile.path).ok();
@@ -119,14 +115,15 @@ impl<'a> Commands<'a> {
     }
 }
 
-/// The files of the profile's checkout that a word may name, also inside a script such as `sh -c
-/// './password.sh | head -1'`. Programs of the system are left out, because their updates do not
-/// change the profile.
+/// The files in the profile's checkout that an argument might refer to, including from an inline
+/// script such as `sh -c './password.sh | head -1'`. System programs are excluded, so updating them
+/// doesn't revoke the approval.
 fn named_files(word: &str, profile: &Profile) -> Vec<PathBuf> {
-    let folder = working_folder(profile);
-    let checkout = git::folders_above(&real_path(profile)).pop().unwrap_or_else(|| folder.clone());
+    let dir = working_dir(profile);
+    let checkout = git::ancestor_dirs(&real_path(profile)).pop().unwrap_or_else(|| dir.clone());
 
-    let ends_name = |c: char| c.is_whitespace() || "\"'`;|&()<>$=,".contains(c);
-    let parts = std::iter::once(word).chain(word.split(ends_name)).filter(|part| !part.is_empty());
-    parts.map(|part| folder.join(part)).filter(|file| file.starts_with(&checkout)).collect()
+    let is_delimiter = |c: char| c.is_whitespace() || "\"'`;|&()<>$=,".contains(c);
+    let parts =
+        std::iter::once(word).chain(word.split(is_delimiter)).filter(|part| !part.is_empty());
+    parts.map(|part| dir.join(part)).filter(|file| file.starts_with(&checkout)).collect()
 }

@@ -1,4 +1,4 @@
-//! Compares the secrets of the profile, mqctl's Secret and the brokers by their fingerprints.
+//! Compares secret fingerprints across the profile, mqctl's Secret and the brokers.
 
 use std::fmt;
 
@@ -7,17 +7,17 @@ use crate::profile::Profile;
 use crate::rabbitmq::BrokerStatus;
 use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
 
-/// What one place reports about the secrets: the profile, mqctl's Secret or a broker.
+/// The secrets as seen in one location: the profile, mqctl's Secret or a broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CredentialView {
-    /// The place, such as `broker prodmq-0`.
+    /// The location, such as `broker prodmq-0`.
     pub who: String,
     pub cookie: Option<Fingerprint>,
     pub password: PasswordView,
 }
 
-/// What is known about the password. A broker stores only a hash, so that it can only accept or
-/// refuse a password.
+/// What is known about the password. A broker stores just a hash, so all it can do is accept or
+/// reject a password.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PasswordView {
     Unknown,
@@ -47,7 +47,7 @@ impl CredentialView {
         Self { who, cookie, password }
     }
 
-    /// A secret that either side does not report is no difference.
+    /// A secret that is unknown on either side doesn't count as a mismatch.
     fn differs(&self, other: &Self, kind: SecretKind) -> bool {
         if kind == SecretKind::ErlangCookie {
             return self.cookie.is_some() && other.cookie.is_some() && self.cookie != other.cookie;
@@ -67,7 +67,7 @@ pub fn local(credentials: &ResolvedCredentials, profile: &Profile) -> Credential
     let who = if from_file { credentials.file_name() } else { format!("{}.yaml", profile.name) };
     let mut view = CredentialView::new(who, &credentials.secrets);
 
-    // Brokers that mqctl hasn't installed may keep their cookie on the volume.
+    // Brokers that mqctl didn't install may keep their cookie on the volume.
     if profile.unmanaged().is_some() {
         view.cookie = None;
     }
@@ -79,13 +79,13 @@ pub fn cluster(secret: &SecretStore) -> CredentialView {
     CredentialView::new("Secret in the cluster".to_owned(), secret)
 }
 
-/// The entry for another Secret that has kept an old password. `copy` is `SECRET/KEY`.
+/// The entry for another Secret that still holds an old password. `copy` is `SECRET/KEY`.
 pub fn outdated_copy(copy: &str) -> CredentialView {
     CredentialView { who: format!("Secret {copy}"), cookie: None, password: PasswordView::Refused }
 }
 
-/// What one pod reports: its running broker, and its cookie file if that contains another cookie.
-/// The broker reads this file at its next start.
+/// The entries for one pod: its running broker, plus its cookie file if that differs. The broker
+/// reads that file the next time it starts.
 pub fn pod(pod: &str, answer: &BrokerStatus) -> Vec<CredentialView> {
     let Some(cookie) = answer.cookie.as_deref().and_then(Fingerprint::from_hex) else {
         return Vec::new();
@@ -95,7 +95,7 @@ pub fn pod(pod: &str, answer: &BrokerStatus) -> Vec<CredentialView> {
 
     let password = match answer.login {
         Some(true) => PasswordView::Accepted,
-        // A broker that still boots cannot check the password.
+        // A broker that is still booting can't check the password.
         Some(false) if answer.running == Some(true) => PasswordView::Refused,
         _ => PasswordView::Unknown,
     };
@@ -103,18 +103,18 @@ pub fn pod(pod: &str, answer: &BrokerStatus) -> Vec<CredentialView> {
     let mut views =
         vec![CredentialView { who: format!("broker {pod}"), cookie: Some(cookie), password }];
     if other_in_file.is_some() {
-        let who = format!("cookie file of {pod}");
+        let who = format!("cookie file on {pod}");
         views.push(CredentialView { who, cookie: other_in_file, password: PasswordView::Unknown });
     }
     views
 }
 
-/// An entry without secrets for a pod that did not answer, so that the table shows the pod.
+/// An empty entry, so that an unresponsive pod still appears in the table.
 pub fn unreachable(pod: &str) -> CredentialView {
     CredentialView { who: format!("broker {pod}"), cookie: None, password: PasswordView::Unknown }
 }
 
-/// The secrets that differ. All entries are compared with the first one.
+/// The secrets for which any entry differs from the first.
 pub fn mismatches(views: &[CredentialView]) -> Vec<SecretKind> {
     SecretKind::BOTH
         .into_iter()
@@ -122,8 +122,8 @@ pub fn mismatches(views: &[CredentialView]) -> Vec<SecretKind> {
         .collect()
 }
 
-/// A table with one row for each entry. Rows that differ from the first one are marked. It is a
-/// string with fixed columns, because error messages contain it.
+/// Formats one row per entry and marks those that differ from the first. It's a fixed-width string
+/// so that it can be embedded in error messages.
 pub fn table(views: &[CredentialView]) -> String {
     let mut lines = vec![format!("  {:<28}  {:<10}  password", "", "cookie")];
     for view in views {

@@ -1,7 +1,7 @@
-//! The passwords of `users` with `generate: true`.
+//! Passwords for `users` with `generate: true`.
 //!
-//! A Secret outside the Helm release contains them, and the secrets file has a copy. The Secret
-//! takes precedence, because another checkout may have rotated a password.
+//! They're stored in a Secret outside the Helm release, with a copy in the secrets file. The Secret
+//! takes precedence, because a password may have been rotated from another checkout.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -14,20 +14,20 @@ use crate::system::secret::references::SecretValues;
 use crate::system::secret::{Secret, SecretKind};
 use crate::system::secrets_file;
 
-/// From where a password comes that the Secret does not contain yet.
+/// The origin of a password that isn't in the Secret yet.
 #[derive(Clone, Copy, Debug, strum::Display)]
 pub(crate) enum PasswordOrigin {
     #[strum(to_string = "generated, 32 characters")]
     Generated,
     #[strum(to_string = "from the secrets file")]
     File,
-    #[strum(to_string = "generated, because a rotation has retired the one in the secrets file")]
+    #[strum(to_string = "generated, because the one in the secrets file was retired")]
     InsteadOfRetired,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct GeneratedPasswords {
-    /// The passwords by user name, also of users that the profile no longer lists.
+    /// Passwords by user name, including users that the profile no longer lists.
     pub(crate) all: SecretValues,
     pub(crate) unstored: BTreeMap<String, PasswordOrigin>,
     /// `None` if the profile keeps its secrets out of files.
@@ -36,7 +36,7 @@ pub(crate) struct GeneratedPasswords {
 }
 
 impl GeneratedPasswords {
-    /// Finds or generates a password for each user that asks for one. It stores nothing.
+    /// Finds or generates a password for each user that needs one, without storing it.
     pub(crate) fn resolve(profile: &Profile, state: &ClusterState) -> Result<Self> {
         let mut passwords = Self::default();
         if !profile.generates_passwords() {
@@ -48,7 +48,7 @@ impl GeneratedPasswords {
             let file = secrets_file::secrets_file_path(&profile.path, &profile.name);
             let stored = secrets_file::read_file(&file)?;
 
-            // A fresh checkout of a pipeline gets no secret.
+            // Don't write secrets into a pipeline's fresh checkout.
             let is_in_use = SecretKind::BOTH.iter().any(|kind| stored.get(*kind).is_some());
             if is_in_use || state.stateful_set.is_none() {
                 passwords.file = Some(secrets_file::real_path(&file)?);

@@ -1,5 +1,5 @@
-//! The Erlang cookie and the password of a release. mqctl takes them from the profile's sources,
-//! the secrets file or the cluster, in this order, and generates them if none has them.
+//! A release's Erlang cookie and password. mqctl tries the profile's sources, the secrets file and
+//! the cluster, in that order, and generates whatever is still missing.
 
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
@@ -47,7 +47,7 @@ pub mod users;
 pub enum CredentialOrigin {
     /// A source in the profile.
     Profile(String),
-    /// The secrets file beside the profile.
+    /// The secrets file next to the profile.
     File,
     /// mqctl's own Secret in the cluster.
     Cluster,
@@ -63,9 +63,9 @@ pub struct ResolvedCredentials {
     pub secrets: SecretStore,
     pub origins: Vec<(SecretKind, CredentialOrigin)>,
     pub file: PathBuf,
-    /// How plans and messages call the file.
+    /// The file's display name in plans and messages.
     pub file_title: String,
-    /// Whether mqctl's Secret contains both secrets already, with the same values.
+    /// Whether mqctl's Secret already holds these values for both secrets.
     pub in_cluster: bool,
 }
 
@@ -96,7 +96,7 @@ impl ResolvedCredentials {
         }
     }
 
-    /// The secrets that are so short that they can be guessed.
+    /// The secrets that are short enough to guess.
     pub fn short(&self) -> Vec<SecretKind> {
         SecretKind::BOTH
             .into_iter()
@@ -104,12 +104,12 @@ impl ResolvedCredentials {
             .collect()
     }
 
-    /// The secrets that were not found, so that mqctl has to generate them.
+    /// The secrets that weren't found anywhere.
     pub fn to_generate(&self) -> Vec<SecretKind> {
         self.with_origin(&CredentialOrigin::Generated)
     }
 
-    /// The secrets that only the cluster or a backup has, because the secrets file was lost.
+    /// The secrets that exist only in the cluster or a backup, because the secrets file was lost.
     pub fn missing_in_file(&self) -> Vec<SecretKind> {
         [CredentialOrigin::Cluster, CredentialOrigin::Backup]
             .iter()
@@ -121,7 +121,7 @@ impl ResolvedCredentials {
         self.file_title.clone()
     }
 
-    /// Where these secrets come from, as text for the plan.
+    /// Describes where these secrets come from, for the plan.
     pub fn describe_sources(&self, kinds: &[SecretKind]) -> String {
         if let [cookie, password] = kinds
             && self.source_title(*cookie) == self.source_title(*password)
@@ -141,7 +141,7 @@ impl ResolvedCredentials {
         match self.origin(kind) {
             CredentialOrigin::Profile(source) => source,
             CredentialOrigin::Backup => "the backup",
-            // An earlier step of the plan writes the secrets from other places to this file.
+            // An earlier step in the plan saves these to the file.
             CredentialOrigin::File | CredentialOrigin::Cluster | CredentialOrigin::Generated => {
                 &self.file_title
             }
@@ -149,36 +149,36 @@ impl ResolvedCredentials {
     }
 }
 
-/// The secrets from the profile's sources and the secrets file. mqctl's Secret in the cluster is
-/// not read.
+/// Resolves the secrets from the profile's sources and the secrets file, without reading mqctl's
+/// Secret in the cluster.
 ///
 /// # Errors
-/// A source that fails, a secrets file with mistakes, a command that the user did not approve.
+/// A source fails, the secrets file is invalid, or the user doesn't approve a command.
 pub(crate) fn local(context: &Context, profile: &Profile) -> Result<ResolvedCredentials> {
     if profile.discovered.is_some() {
-        return of_pods(context, profile);
+        return from_pods(context, profile);
     }
 
-    let beside_profile = secrets_file::secrets_file_path(&profile.path, &profile.name);
-    let file = secrets_file::real_path(&beside_profile)?;
-    let from_file = secrets_file::read_file(&beside_profile)?;
+    let default_path = secrets_file::secrets_file_path(&profile.path, &profile.name);
+    let file = secrets_file::real_path(&default_path)?;
+    let from_file = secrets_file::read_file(&default_path)?;
 
     commands::require_approval(context, profile)?;
     resolve_all(context, profile, file, from_file, &SecretKind::BOTH)
 }
 
-/// The secrets to compare with those of the brokers. If neither the profile nor the secrets file
-/// has the password, as in a pipeline, the missing secrets come from mqctl's Secret in the cluster.
+/// The secrets to check against the brokers. If neither the profile nor the secrets file has the
+/// password, as in a pipeline, falls back to mqctl's Secret in the cluster.
 ///
 /// # Errors
-/// As `local`.
+/// See `local`.
 pub(crate) fn to_compare(context: &Context, release: &Release) -> Result<ResolvedCredentials> {
     let Release { profile, target, names } = release;
     let mut credentials = local_to_compare(context, profile)?;
 
     let has_password = credentials.secrets.get(SecretKind::Password).is_some()
         || profile.credentials.password.is_some();
-    // An unreadable cluster is no error here, because the page reports it.
+    // Ignore read errors here, because the page reports them.
     if !has_password
         && let Ok(Some(secret)) = secret_in_cluster(&context.tools, target, &names.secret)
     {
@@ -187,17 +187,17 @@ pub(crate) fn to_compare(context: &Context, release: &Release) -> Result<Resolve
     Ok(credentials)
 }
 
-/// The secrets for a command that also works without them. It runs no source command without
-/// approval.
+/// Resolves the secrets for a command that can do without them, skipping unapproved source
+/// commands.
 ///
 /// # Errors
-/// As `local`.
+/// See `local`.
 pub(crate) fn local_to_compare(
     context: &Context,
     profile: &Profile,
 ) -> Result<ResolvedCredentials> {
     if profile.discovered.is_some() {
-        return of_pods(context, profile);
+        return from_pods(context, profile);
     }
 
     let file = secrets_file::secrets_file_path(&profile.path, &profile.name);
@@ -210,8 +210,8 @@ pub(crate) fn local_to_compare(
             Some(source @ SecretSource::Command(_)) if !is_approved => {
                 from_file.remove(kind);
                 output::print_warning(format!(
-                    "the {kind} is not compared: its {source} is not approved on this computer \
-                     (--allow-commands runs it)"
+                    "skipping the {kind} check: its {source} is not approved on this machine \
+                     (use --allow-commands to run it)"
                 ));
             }
             _ => wanted.push(kind),
@@ -220,8 +220,8 @@ pub(crate) fn local_to_compare(
     resolve_all(context, profile, file, from_file, &wanted)
 }
 
-/// Without a profile, the pod template leads to the secrets.
-fn of_pods(context: &Context, profile: &Profile) -> Result<ResolvedCredentials> {
+/// Without a profile, the secrets are found through the pod template.
+fn from_pods(context: &Context, profile: &Profile) -> Result<ResolvedCredentials> {
     let mut credentials =
         resolve_all(context, profile, PathBuf::new(), SecretStore::default(), &[])?;
     credentials.add_missing(login::fetch_secrets(context, profile)?, &CredentialOrigin::Cluster);
@@ -255,12 +255,12 @@ fn resolve_all(
     Ok(credentials)
 }
 
-/// Adds the missing secrets from mqctl's Secret in the cluster, after checking that the two sides
-/// do not differ.
+/// Checks that the local secrets match mqctl's Secret in the cluster, then fills in any missing
+/// ones from it.
 ///
 /// # Errors
-/// Secrets that differ or are retired, an interrupted rotation, or volumes whose credentials were
-/// not found: exit 78, nothing changed.
+/// A secret differs or was retired, a rotation was interrupted, or the credentials for existing
+/// volumes can't be found (exit code 78).
 pub(crate) fn check_against_cluster(
     mut credentials: ResolvedCredentials,
     profile: &Profile,
@@ -272,7 +272,7 @@ pub(crate) fn check_against_cluster(
         require_no_rotation(state, profile)?;
         require_same_secrets(&credentials, &secret, profile)?;
 
-        // The brokers do not have this password yet. They get it after they have booted.
+        // The brokers won't get this password until they have booted.
         if let Some(next) = secret.remove(SecretKind::NextPassword) {
             credentials.secrets.insert(SecretKind::NextPassword, next);
         }
@@ -308,8 +308,8 @@ fn require_same_secrets(
         compare::table(&views)
     );
     Err(Failure::before_changes(ErrorKind::Mismatch, message)
-        .hint(text!["use the credentials of the cluster: ", adopt_command(profile)])
-        .hint(text!["change the cluster instead: ", rotate_command(profile, &wrong)])
+        .hint(text!["use the cluster's credentials: ", adopt_command(profile)])
+        .hint(text!["or change the cluster to match: ", rotate_command(profile, &wrong)])
         .code(ErrorCode::CredMismatch)
         .into())
 }
@@ -321,9 +321,8 @@ fn not_found_error(
 ) -> anyhow::Error {
     let volumes: Vec<&str> =
         state.claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
-    let were = if missing.len() == 1 { "was" } else { "were" };
     let message = format!(
-        "the {} for the existing volumes of `{}` ({}) {were} not found",
+        "could not find the {} for the existing volumes of `{}` ({})",
         join(missing),
         profile.release,
         volumes.join(", ")
@@ -337,8 +336,8 @@ fn not_found_error(
         .into()
 }
 
-/// Running brokers have both secrets. Without a running broker, mqctl can generate a new cookie,
-/// and also a new password if the user asks for it.
+/// Both secrets can be read from a running broker. Otherwise mqctl can generate a new cookie and,
+/// on request, a new password.
 fn hint_for_missing(missing: &[SecretKind], profile: &Profile, state: &ClusterState) -> Text {
     let mut adopt = adopt_command(profile);
     if state.running().next().is_some() {
@@ -350,18 +349,18 @@ fn hint_for_missing(missing: &[SecretKind], profile: &Profile, state: &ClusterSt
     }
     let nouns: Vec<String> = missing.iter().map(ToString::to_string).collect();
     text![
-        format!("set a new {}, and keep the data: ", nouns.join(" and ")),
+        format!("keep the data and set a new {}: ", nouns.join(" and ")),
         adopt,
         ", then ",
         mqctl!["install", profile.name],
     ]
 }
 
-/// Checks that no broker runs with another cookie or refuses the password. Only the secrets in
-/// `kinds` count.
+/// Checks that no broker uses a different cookie or rejects the password. Only the secrets in
+/// `kinds` are checked.
 ///
 /// # Errors
-/// Exit 78, with a table of fingerprints; nothing changed.
+/// A secret differs (exit code 78). The message includes a table of fingerprints.
 pub(crate) fn check_against_brokers(
     credentials: &ResolvedCredentials,
     release: &Release,
@@ -384,7 +383,7 @@ pub(crate) fn check_against_brokers(
 
     let differ = if wrong.len() == 1 { "differs" } else { "differ" };
     let message = format!(
-        "the {} of `{}` {differ} from the brokers'\n{}",
+        "the {} for `{}` {differ} from what the brokers use\n{}",
         join(&wrong),
         profile.release,
         compare::table(&views)
@@ -406,15 +405,16 @@ fn adopt_command(profile: &Profile) -> Command {
     mqctl!["credentials", "adopt", profile.name]
 }
 
-/// Of two secrets the cookie comes first: with a wrong one no broker can join the cluster.
+/// If both secrets are wrong, the cookie comes first, because no broker can join the cluster
+/// without it.
 fn rotate_command(profile: &Profile, kinds: &[SecretKind]) -> Command {
     let rotate = mqctl!["credentials", "rotate", profile.name];
     if kinds.contains(&SecretKind::ErlangCookie) { rotate.args(["--cookie"]) } else { rotate }
 }
 
-/// Names the secrets after a `the`: `Erlang cookie and the password`.
+/// Lists the secrets, as in "Erlang cookie and password".
 fn join(kinds: &[SecretKind]) -> String {
-    kinds.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and the ")
+    kinds.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
 }
 
 /// Keeps `--reveal` from writing secrets into a log or a file by accident.
@@ -422,6 +422,6 @@ pub(crate) fn require_terminal() -> Result<()> {
     if std::io::stdout().is_terminal() {
         return Ok(());
     }
-    let message = "stdout is not a terminal, so no secret is printed";
-    Err(Failure::new(ErrorKind::Usage, message).hint("print it anyway: add --force").into())
+    let message = "refusing to print secrets because stdout is not a terminal";
+    Err(Failure::new(ErrorKind::Usage, message).hint("use --force to print them anyway").into())
 }

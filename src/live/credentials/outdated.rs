@@ -14,9 +14,9 @@ use crate::text::{Command, Text, mqctl, text};
 
 /// A secrets file or a source that still has a retired secret.
 pub(crate) struct Outdated {
-    /// A sentence that names the place and the secret.
+    /// Says which secret is outdated, and where.
     pub(crate) problem: String,
-    /// What updates the place.
+    /// How to update it.
     pub(crate) hint: Text,
 }
 
@@ -81,17 +81,17 @@ impl Outdated {
     }
 }
 
-/// The hint after a purge, when the cluster has no secrets that could update the file.
+/// The hint after a purge, when the cluster has no secrets to update the file from.
 fn set_aside(file: &Path, profile: &str) -> Text {
     let copy = file.with_file_name(format!("retired.{profile}.secrets.yaml"));
     let rename = Command::new(["mv"]).path(file).path(&copy);
-    text!["set it aside, so that mqctl generates new secrets: ", rename]
+    text!["move it aside so that mqctl generates new secrets: ", rename]
 }
 
-/// Refuses to work with a retired secret, because the command could make it valid again.
+/// Rejects a retired secret, because the command could make it valid again.
 ///
 /// # Errors
-/// Exit 78, nothing changed.
+/// A secret was retired (exit code 78).
 pub(crate) fn require_current(
     profile: &Profile,
     local: &SecretStore,

@@ -12,9 +12,9 @@ use crate::live::discovery::login;
 use crate::system::process::CommandRunner;
 use crate::system::secret::{self, Secret, SecretKind, SecretStore};
 
-/// Returns cookie and password from these Secrets: those that the broker's container gets. If a
-/// script of the chart passes them on, the names of variables and keys decide. The name is that of
-/// the first Secret that contains one of them.
+/// Finds the cookie and password that the broker container gets from these Secrets. If a chart
+/// script passes them along, guesses from the variable and key names. Also returns the name of the
+/// first Secret that holds either.
 pub(crate) fn find_credentials(
     template: &PodSpec,
     container: &str,
@@ -23,9 +23,9 @@ pub(crate) fn find_credentials(
     let mut first_name = None;
     let mut credentials = SecretStore::default();
 
-    let mut of_broker = login::read(template, container, secrets).secrets;
+    let mut broker_secrets = login::read(template, container, secrets).secrets;
     for kind in SecretKind::BOTH {
-        if let Some(secret) = of_broker.remove(kind)
+        if let Some(secret) = broker_secrets.remove(kind)
             && let Some(object) = secrets.iter().find(|object| contains(object, &secret))
         {
             credentials.insert(kind, secret);
@@ -60,7 +60,7 @@ fn secret_in(object: &Value, kind: SecretKind, preferred_key: Option<&str>) -> O
     keys.find_map(|key| Secret::from_base64(object["data"][key].as_str()?))
 }
 
-/// The key of this Secret that a variable uses whose name contains `PASS` or `COOKIE`.
+/// The key in this Secret that feeds a variable with `PASS` or `COOKIE` in its name.
 fn key_of_variable<'a>(template: &'a PodSpec, secret: &str, kind: SecretKind) -> Option<&'a str> {
     let word = if kind == SecretKind::Password { "PASS" } else { "COOKIE" };
 
@@ -70,12 +70,12 @@ fn key_of_variable<'a>(template: &'a PodSpec, secret: &str, kind: SecretKind) ->
         .find_map(|variable| variable.key)
 }
 
-/// Fetches the Erlang cookie and the password from the chart's own Secret, or from those that the
-/// pods refer to instead. `own_secret` is the name of mqctl's Secret, which does not count.
+/// Fetches the Erlang cookie and password from the chart's Secret, or from whichever Secrets the
+/// pods use instead. Skips `own_secret`, which is mqctl's.
 ///
 /// # Errors
-/// The cluster is unreachable, or the user may not read the Secrets.
-pub(crate) fn secret_of_chart(
+/// The cluster is unreachable, or the user isn't allowed to read the Secrets.
+pub(crate) fn find_chart_secret(
     tools: &CommandRunner,
     target: &Target,
     own_secret: &str,
@@ -126,7 +126,7 @@ mod tests {
         parse(&template).unwrap()
     }
 
-    /// The name, the password and the cookie that are found in a Secret `mq` with this data.
+    /// The name, password and cookie found in a Secret `mq` with this data.
     fn find_in(template: &PodSpec, data: &Value) -> Option<[String; 3]> {
         let secret = json!({"metadata": {"name": "mq"}, "data": data});
         let (name, credentials) = find_credentials(template, "rabbitmq", &[secret])?;

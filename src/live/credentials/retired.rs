@@ -1,17 +1,17 @@
 //! The passwords and Erlang cookies that a release no longer uses.
 //!
-//! Another checkout still has them after a rotation. Without this record mqctl cannot tell such a
-//! secret from a new one that the user has chosen. The record is a Secret of its own, so that it
-//! remains when the Secret with the credentials is lost or purged. It is no ConfigMap, because a
-//! fingerprint confirms the guess of a weak password.
+//! Other checkouts still have them after a rotation, and without this record mqctl couldn't tell
+//! them from new secrets that the user chose. The record is a separate Secret, so it survives if
+//! the credentials Secret is lost or purged. It isn't a ConfigMap, because a fingerprint can be
+//! used to crack a weak password.
 
 use crate::kube::objects::SecretObject;
 use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
 
-/// The key of the Secret. Its value has one fingerprint on each line.
+/// The Secret key, which holds one fingerprint per line.
 pub(crate) const FINGERPRINTS_KEY: &str = "fingerprints";
 
-/// The fingerprints of all retired secrets of a release, the oldest first.
+/// The fingerprints of a release's retired secrets, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RetiredSecrets(Vec<Fingerprint>);
 
@@ -21,8 +21,8 @@ impl RetiredSecrets {
         Self(lines.reveal().lines().filter_map(Fingerprint::from_hex).collect())
     }
 
-    /// Leaves out the secrets that mqctl's Secret still contains. A rotation records the old secret
-    /// before it replaces it, and may be interrupted in between.
+    /// Drops the secrets that are still in mqctl's Secret. A rotation records the old secret before
+    /// replacing it, and can be interrupted in between.
     pub(crate) fn exclude_in_use(&mut self, in_use: &SecretStore) {
         for secret in SecretKind::ALL.into_iter().filter_map(|kind| in_use.get(kind)) {
             self.0.retain(|retired| *retired != secret.fingerprint());
@@ -33,7 +33,7 @@ impl RetiredSecrets {
         self.0.contains(&secret.fingerprint())
     }
 
-    /// The value for the Secret after these secrets are retired too.
+    /// The value to store once these secrets are retired too.
     pub(crate) fn lines_with(&self, added: &[Fingerprint]) -> String {
         let added = added.iter().filter(|fingerprint| !self.0.contains(fingerprint));
         self.0.iter().chain(added).map(Fingerprint::digits).collect::<Vec<_>>().join("\n")

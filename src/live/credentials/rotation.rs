@@ -1,4 +1,4 @@
-//! Recognizes a rotation of a secret that was interrupted.
+//! Detects an interrupted secret rotation.
 
 use super::ResolvedCredentials;
 use crate::context::operation::OperationKind;
@@ -7,8 +7,7 @@ use crate::live::state::{ClusterState, Unfinished};
 use crate::profile::Profile;
 use crate::system::secret::{Secret, SecretKind, SecretStore};
 
-/// How far an unfinished rotation of the password has come. The brokers may have the old or the new
-/// password.
+/// How far an unfinished password rotation got. The brokers may have either password.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum UnfinishedRotation {
     PodsHaveOldPassword,
@@ -16,7 +15,7 @@ pub enum UnfinishedRotation {
 }
 
 impl UnfinishedRotation {
-    /// Reads it from the content of mqctl's Secret.
+    /// Infers the stage from mqctl's Secret.
     pub(crate) fn of(secret: &SecretStore) -> Option<Self> {
         let next = secret.get(SecretKind::NextPassword)?.fingerprint();
         let is_active = secret.get(SecretKind::Password).map(Secret::fingerprint) == Some(next);
@@ -24,7 +23,7 @@ impl UnfinishedRotation {
     }
 }
 
-/// Refuses to use the secrets while their rotation is half done.
+/// Refuses to use the secrets in the middle of a rotation.
 pub(crate) fn require_no_rotation(state: &ClusterState, profile: &Profile) -> Result<(), Failure> {
     let Some(secret) = state.secret_annotations.rotation else { return Ok(()) };
     Err(Unfinished::new(
@@ -36,8 +35,8 @@ pub(crate) fn require_no_rotation(state: &ClusterState, profile: &Profile) -> Re
     .refusal())
 }
 
-/// Lets a recovery run during an unfinished rotation of the password, because that rotation needs a
-/// running broker. The password in mqctl's Secret counts meanwhile. Changes only the arguments.
+/// Lets a recovery run during an unfinished password rotation, which can't finish without a running
+/// broker. The password in mqctl's Secret is used in the meantime. Nothing is persisted.
 pub(crate) fn postpone_password_rotation(
     local: &mut ResolvedCredentials,
     state: &mut ClusterState,

@@ -14,14 +14,14 @@ use crate::live::applications::Workload;
 use crate::profile::Release;
 use crate::system::process::CommandRunner;
 
-/// Pods alone would miss an application that is scaled to zero, or that runs once a day.
+/// Listing only pods would miss an application that is scaled to zero or runs once a day.
 const WORKLOADS: &str = "deployments,statefulsets,daemonsets,cronjobs,pods";
-/// Where a `CronJob`, another workload and a pod have their pod spec.
+/// The path to the pod spec in a `CronJob`, in other workloads and in a pod.
 const POD_SPECS: [&str; 3] =
     ["/spec/jobTemplate/spec/template/spec", "/spec/template/spec", "/spec"];
 
-/// Each of these Secrets that an object besides the brokers uses, with the first such object. Kinds
-/// that the user may not list are skipped.
+/// Returns each of these Secrets that something other than the brokers uses, along with the first
+/// such object. Skips kinds that the user isn't allowed to list.
 ///
 /// # Errors
 /// The cluster is unreachable.
@@ -44,7 +44,6 @@ pub(crate) fn fetch(
     Ok(readers)
 }
 
-/// One key of a Secret.
 pub(crate) struct SecretKey {
     namespace: String,
     secret: String,
@@ -62,7 +61,7 @@ impl SecretKey {
     }
 }
 
-/// Each workload besides mqctl's own that reads one of these keys, with the name of the Secret.
+/// Maps each workload that reads one of these keys to the Secret name. Skips mqctl's own workloads.
 ///
 /// # Errors
 /// The cluster is unreachable.
@@ -85,7 +84,7 @@ pub(crate) fn workloads(
     Ok(readers)
 }
 
-/// Returns `None` for a pod that has ended, and for mqctl's own objects.
+/// Returns `None` for terminated pods and mqctl's own objects.
 fn workload_of(object: &Value) -> Option<Workload> {
     let metadata: Metadata = objects::parse(&object["metadata"]).ok()?;
     let has_ended = matches!(object["status"]["phase"].as_str(), Some("Succeeded" | "Failed"));

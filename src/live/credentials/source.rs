@@ -1,5 +1,5 @@
-//! The sources of secrets that a profile names: variables, files, commands and Secrets in the
-//! cluster.
+//! The secret sources that a profile can specify: environment variables, files, commands and
+//! Kubernetes Secrets.
 
 use std::time::Duration;
 
@@ -14,20 +14,20 @@ use crate::profile::{Profile, SecretSource};
 use crate::system::process::{CommandSpec, Program};
 use crate::system::secret::{self, Secret, SecretKind, placeholder};
 
-/// The time limit of a source command: enough for a request to a remote vault, but not for a
+/// The timeout for a source command: long enough to reach a remote vault, but not to wait on a
 /// prompt.
 const SOURCE_LIMIT: Duration = Duration::from_secs(30);
 
 /// The result of testing one of the profile's secret sources.
 pub(crate) struct SourceCheck {
     pub(crate) name: SecretKind,
-    /// The source, as text for messages.
+    /// The source's display name.
     pub(crate) source: String,
-    /// Whether the source has a usable secret, or why mqctl did not ask it.
+    /// Whether the source has a usable secret, or why it was skipped.
     pub(crate) usable: Result<Result<(), Failure>, &'static str>,
 }
 
-/// Tests each secret source that needs no cluster, and discards the secrets.
+/// Tests each source that works without a cluster, and discards the secrets.
 pub(crate) fn try_sources(context: &Context, profile: &Profile) -> Vec<SourceCheck> {
     let is_approved = commands::are_approved(context, profile);
 
@@ -35,8 +35,10 @@ pub(crate) fn try_sources(context: &Context, profile: &Profile) -> Vec<SourceChe
     for kind in SecretKind::BOTH {
         let Some(source) = source_of(profile, kind) else { continue };
         let usable = match source {
-            SecretSource::Secret { .. } => Err("not checked, because it is in the cluster"),
-            SecretSource::Command(_) if !is_approved => Err("not run (--allow-commands runs it)"),
+            SecretSource::Secret { .. } => Err("not checked (stored in the cluster)"),
+            SecretSource::Command(_) if !is_approved => {
+                Err("not run (use --allow-commands to run it)")
+            }
             _ => Ok(resolve(context, profile, kind, source).map(drop)),
         };
         checks.push(SourceCheck { name: kind, source: source.to_string(), usable });
@@ -53,10 +55,10 @@ pub(super) fn source_of(profile: &Profile, kind: SecretKind) -> Option<&SecretSo
     }
 }
 
-/// Reads the secret from a source of the profile.
+/// Reads a secret from one of the profile's sources.
 ///
 /// # Errors
-/// The source has no usable secret. That is a mistake in the profile, unless the error is more
+/// The source has no usable secret. This is reported as an invalid profile unless the error is more
 /// specific, such as an unreachable cluster.
 pub(super) fn resolve(
     context: &Context,
@@ -94,7 +96,7 @@ fn read_usable(
         bail!("{source} contains no usable value: {problem}");
     }
     if placeholder::source_instead(secret.reveal()).is_some() {
-        let problem = "it is a reference or a variable that was not replaced";
+        let problem = "it is an unresolved reference or variable";
         bail!("{source} contains no usable value: {problem}");
     }
     Ok(secret)
@@ -107,20 +109,20 @@ fn read_usable(
 fn run_command(context: &Context, profile: &Profile, words: &[String]) -> Result<Secret> {
     let (program, args) = words.split_first().context("the command is empty")?;
     let call = CommandSpec {
-        folder: Some(commands::working_folder(profile)),
+        dir: Some(commands::working_dir(profile)),
         limit: context.timeout_or(SOURCE_LIMIT).min(SOURCE_LIMIT),
         ..CommandSpec::new(Program::Named(program.clone()), args.iter().cloned())
     };
 
     let reply = context.tools.run(&call)?;
     if reply.timed_out {
-        let text = format!("source command `{program}` did not end in time");
+        let text = format!("source command `{program}` timed out");
         return Err(Failure::new(ErrorKind::TimedOut, text).into());
     }
     if !reply.success() {
         match reply.code {
-            Some(code) => bail!("source command `{program}` failed (exit {code})"),
-            None => bail!("source command `{program}` failed (by a signal)"),
+            Some(code) => bail!("source command `{program}` failed with exit code {code}"),
+            None => bail!("source command `{program}` was killed by a signal"),
         }
     }
     Secret::new(&reply.stdout)

@@ -1,4 +1,4 @@
-//! The public content of a Secret with a certificate, and its problems.
+//! Reads and checks the public parts of a TLS Secret.
 
 use crate::kube::objects::SecretObject;
 use crate::live::state::ClusterState;
@@ -10,16 +10,16 @@ use crate::text::{Text, mqctl};
 #[derive(Debug)]
 pub struct TlsSecret {
     pub(crate) name: String,
-    /// The certificates in `tls.crt`, the brokers' own first. It is empty if they cannot be read.
+    /// The certificates in `tls.crt`, leaf first. Empty if they can't be parsed.
     pub(crate) chain: Vec<Certificate>,
     /// The certificates in `ca.crt`.
     pub(crate) authorities: Vec<Certificate>,
-    /// The text of `ca.crt`, for clients. It is `None` if it contains a private key too.
+    /// The contents of `ca.crt`, for clients. `None` if it also contains a private key.
     pub(crate) authorities_pem: Option<String>,
     has_key: bool,
 }
 
-/// A reason why clients refuse a certificate, now or soon.
+/// Why clients reject a certificate, or soon will.
 pub(crate) struct CertificateProblem {
     pub(crate) message: String,
     pub(crate) evidence: String,
@@ -51,8 +51,8 @@ impl TlsSecret {
         }
     }
 
-    /// Why brokers cannot start or cannot connect to each other with this Secret. The text follows
-    /// its name.
+    /// Why brokers can't start or connect to each other with this Secret, phrased to follow its
+    /// name.
     pub(crate) fn defect(&self, profile: &Profile, now: Timestamp) -> Option<String> {
         let Some(own) = self.chain.first() else {
             return Some("has no certificate in `tls.crt`".to_owned());
@@ -69,17 +69,17 @@ impl TlsSecret {
         let missing = if !self.authorities.iter().any(Certificate::is_self_signed) {
             "the root certificate in `ca.crt`"
         } else if own.is_self_signed() || !reaches_authority {
-            "a chain from the certificate to a separate authority in `ca.crt`"
+            "a chain from the certificate to a separate CA in `ca.crt`"
         } else if !own.names.contains(&profile.service_host()) {
             &format!("the name {} in its certificate", profile.service_host())
         } else if !own.allows_client_auth {
-            "the usage `client auth` in its certificate"
+            "the `client auth` usage in its certificate"
         } else if own.not_after < now {
-            "a certificate that has not expired"
+            "an unexpired certificate"
         } else {
             return None;
         };
-        Some(format!("lacks {missing}, which `tls.betweenNodes` needs"))
+        Some(format!("is missing {missing}, which `tls.betweenNodes` requires"))
     }
 
     pub(crate) fn problems(&self, profile: &Profile, now: Timestamp) -> Vec<CertificateProblem> {
@@ -89,13 +89,12 @@ impl TlsSecret {
             .collect()
     }
 
-    /// How the user gets a new certificate.
+    /// How to get a new certificate.
     pub(crate) fn renewal(&self, profile: &Profile) -> Text {
         if profile.certificate.is_generated {
             return mqctl!["credentials", "rotate", profile.name, "--certificate"].into();
         }
-        format!("put a new certificate into Secret {}; the brokers need no restart", self.name)
-            .into()
+        format!("put a new certificate in Secret `{}`; no restart is needed", self.name).into()
     }
 
     /// Checks the brokers' certificate and its issuers. `ca.crt` may also contain old and unrelated
@@ -130,8 +129,8 @@ impl TlsSecret {
         })
     }
 
-    /// Checks the names in `tls.names`, or else that of the Service. A public authority cannot sign
-    /// the latter.
+    /// Checks `tls.names`, or the Service hostname if that list is empty. A public CA can't issue a
+    /// certificate for the latter.
     fn wrong_name(&self, profile: &Profile) -> Option<CertificateProblem> {
         let own = self.chain.first()?;
         let service = profile.service_host();

@@ -1,4 +1,4 @@
-//! The passwords of the profile's `users`, and what the brokers report about these users.
+//! The passwords for the profile's `users`, and what the brokers report about those users.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,20 +20,20 @@ use crate::text::Command;
 
 #[derive(Debug)]
 pub struct UserState {
-    /// `None` if a Secret is not usable during an outage. The plan leaves the users as they are
-    /// then.
+    /// `None` if a Secret is unusable during an outage, in which case the plan leaves the users
+    /// alone.
     pub(crate) passwords: Option<Arc<Passwords>>,
     pub(crate) generated: GeneratedPasswords,
-    /// The answer of a broker, or why no broker answered.
+    /// A broker's response, or the reason there is none.
     pub(crate) report: Result<UserReport, String>,
 }
 
-/// Reads all Secrets with one call, and asks one broker. Returns `None` without any call if the
+/// Reads all the Secrets in one call and queries one broker. Returns `None` immediately if the
 /// profile has no users.
 ///
 /// # Errors
-/// A Secret cannot be read or has no usable password. That is no error during an outage, which the
-/// change may repair.
+/// A Secret cannot be read or has no usable password. This is tolerated during an outage, which the
+/// change may be about to fix.
 pub(crate) fn fetch(
     tools: &CommandRunner,
     release: &Release,
@@ -57,7 +57,7 @@ pub(crate) fn fetch(
     let report = match state.ready().next() {
         Some(pod) => users::query(desired, &passwords).ask(tools, &release.target, pod)?,
         None if state.has_existing_data() => Err("no broker is ready".to_owned()),
-        // A new release starts without users, and with the default virtual host.
+        // A new release has no users and only the default virtual host.
         None => Ok(UserReport { vhosts: vec!["/".to_owned()], ..UserReport::default() }),
     };
     Ok(Some(UserState { passwords: Some(passwords), generated, report }))
@@ -100,7 +100,7 @@ fn fetch_secrets(tools: &CommandRunner, release: &Release) -> Result<Vec<SecretO
     let names = Vec::from_iter(names);
     let get = kubectl::get(&release.target, &names);
     let reply = tools.run(&get)?;
-    if !reply.success() || !kubectl::is_whole(&reply) {
+    if !reply.success() || !kubectl::is_complete(&reply) {
         return Err(kubectl::from_output("kubectl get secret", &reply).into());
     }
 
@@ -111,20 +111,20 @@ fn fetch_secrets(tools: &CommandRunner, release: &Release) -> Result<Vec<SecretO
     Ok(secrets)
 }
 
-/// Checks the password like any other, because a person may have edited it.
+/// Validates the password like any other, because someone may have edited it.
 fn generated_password(
     user: &ApplicationUser,
     generated: &GeneratedPasswords,
 ) -> Result<Secret, Failure> {
     let password = generated.get(&user.name).ok_or_else(|| "it is empty".to_owned());
     password.and_then(|password| check_password(user, password)).map_err(|why| {
-        let text = format!("`users`: the stored password of `{}` is not usable: {why}", user.name);
+        let text = format!("`users`: cannot use the stored password for `{}`: {why}", user.name);
         Failure::before_changes(ErrorKind::Mismatch, text)
     })
 }
 
 fn refusal(user: &ApplicationUser, secret: &str, problem: &str) -> Failure {
-    let text = format!("`users`: Secret `{secret}` of user `{}` {problem}", user.name);
+    let text = format!("`users`: Secret `{secret}` for user `{}` {problem}", user.name);
     Failure::before_changes(ErrorKind::Mismatch, text)
 }
 
@@ -148,7 +148,7 @@ fn missing_secret(
 }
 
 /// # Errors
-/// The problem, as a text that follows the name of the Secret.
+/// The problem, phrased to follow the Secret name.
 fn usable_password(
     user: &ApplicationUser,
     secret: &SecretObject,
@@ -158,9 +158,9 @@ fn usable_password(
     let unusable = |why: &str| Err(format!("has no usable password in `{key}`: {why}"));
     let Some(password) = secret.decode(key) else { return unusable("it is empty or not UTF-8") };
 
-    // Decoding removes a final line break, but an application that reads the Secret would send it.
+    // Decoding strips a trailing newline, but an application that reads the Secret would send it.
     if *password.to_base64() != *data {
-        return unusable("it ends with a line break");
+        return unusable("it ends with a newline");
     }
     check_password(user, password).or_else(|why| unusable(&why))
 }
@@ -170,15 +170,17 @@ fn check_password(user: &ApplicationUser, password: Secret) -> Result<Secret, St
         return Err(why.to_owned());
     }
     if placeholder::source_instead(password.reveal()).is_some() {
-        return Err("it is a reference or a variable that was not replaced".to_owned());
+        return Err("it is an unresolved reference or variable".to_owned());
     }
 
     let mut guesses = well_known_passwords::DEFAULTS.into_iter().chain([user.name.as_str()]);
     if guesses.any(|guess| guess.eq_ignore_ascii_case(password.reveal())) {
-        return Err("it is the user name or a well-known default".to_owned());
+        return Err("it is the username or a well-known default".to_owned());
     }
     if password.is_short() && user.tags.iter().any(|tag| tag == "administrator") {
-        return Err(format!("an administrator needs at least {MIN_SECRET_LENGTH} characters"));
+        return Err(format!(
+            "an administrator's password needs at least {MIN_SECRET_LENGTH} characters"
+        ));
     }
     Ok(password)
 }

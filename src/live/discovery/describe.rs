@@ -1,4 +1,4 @@
-//! Reads the names, the paths and the number of brokers from the objects of one workload.
+//! Derives the names, paths and broker count from a workload's objects.
 
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::Value;
@@ -17,7 +17,7 @@ use crate::profile::discovered::{Discovered, NodeName};
 use crate::profile::{Profile, Release, draft};
 
 /// # Errors
-/// The Services and volume claims cannot be read, or [`Workload::to_profile`] refuses the workload.
+/// The Services and volume claims cannot be read, or [`Workload::to_profile`] rejects the workload.
 pub(crate) fn describe(context: &Context, workload: &Workload) -> Result<Release> {
     let target = Target {
         namespace: workload.namespace.clone(),
@@ -33,7 +33,7 @@ pub(crate) fn describe(context: &Context, workload: &Workload) -> Result<Release
     ];
     let replies = context.tools.run_all(&calls);
     let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
-    if !kubectl::is_whole_list(&replies[0]) {
+    if !kubectl::is_complete_list(&replies[0]) {
         return Err(kubectl::from_output("kubectl get", &replies[0]).into());
     }
 
@@ -43,11 +43,11 @@ pub(crate) fn describe(context: &Context, workload: &Workload) -> Result<Release
 }
 
 impl Workload {
-    /// `objects` are the Services, volume claims and pods of the namespace. `sources` are the
+    /// `objects` are the Services, volume claims and pods in the namespace. `sources` are the
     /// Secrets and ConfigMaps that the pods use.
     ///
     /// # Errors
-    /// A name, a path or the number of brokers is invalid, or a Deployment has several brokers.
+    /// A name, a path or the broker count is invalid, or a Deployment has more than one broker.
     pub fn to_profile(&self, objects: &[Value], sources: &[Value]) -> Result<Profile> {
         let discovered = discover(self, objects, sources)?;
         if let Some(field) = discovered.invalid_field() {
@@ -64,13 +64,13 @@ impl Workload {
 fn discover(workload: &Workload, objects: &[Value], sources: &[Value]) -> Result<Discovered> {
     let Workload { set, release, namespace, .. } = workload;
     let pod = &set.spec.template.spec;
-    let broker = set.broker_container().context("no container runs RabbitMQ")?;
+    let broker = set.broker_container().context("could not find a RabbitMQ container")?;
     let own_secret = workload.own_secret();
 
     let mut names = RenderedNames::from_stateful_set(set, broker, objects, release);
-    // The copy that a recovery has saved is Parallel, but the source of the release may not be.
+    // The copy saved by a recovery is Parallel, but the release's source may not be.
     names.parallel &= !workload.is_saved;
-    // A Service may select pods by nothing but `app: NAME`, so mqctl's objects must not get that.
+    // A Service might select on `app: NAME` alone, so mqctl's objects must not carry that label.
     if !workload.has_helm_release {
         INSTANCE.clone_into(&mut names.release_label);
     }
@@ -91,7 +91,7 @@ fn discover(workload: &Workload, objects: &[Value], sources: &[Value]) -> Result
         .into_iter()
         .flatten()
         .find(|pod| pod.status.phase == "Running" && pod.metadata.deletion_timestamp.is_none());
-    // A Deployment without pods gets a name that no pod has.
+    // Use a placeholder name if the Deployment has no pods.
     let pod_of_deployment = workload.is_deployment.then(|| {
         newest.map_or_else(|| format!("{}-0", set.metadata.name), |pod| pod.metadata.name.clone())
     });
@@ -118,9 +118,9 @@ fn discover(workload: &Workload, objects: &[Value], sources: &[Value]) -> Result
     })
 }
 
-/// People scale a StatefulSet to one pod or none during an outage, and a recovery must not overlook
-/// the volume with the newest data. So each volume counts as a broker then. Beside a larger
-/// StatefulSet, further volumes are those that an earlier scale-down has left.
+/// During an outage, people scale a StatefulSet down to one pod or none. A recovery must not miss
+/// the volume with the newest data, so in that case every volume counts as a broker. With a larger
+/// StatefulSet, extra volumes are leftovers from an earlier scale-down.
 fn usual_replicas(workload: &Workload, names: &RenderedNames, objects: &[Value]) -> u32 {
     let requested = workload.set.spec.replicas.unwrap_or(1);
     let is_usual = requested > 1 || (requested == 1 && workload.set.status.ready_replicas > 0);
@@ -138,8 +138,8 @@ fn usual_replicas(workload: &Workload, names: &RenderedNames, objects: &[Value])
     ordinals.map(|ordinal| ordinal + 1).fold(requested.max(1), u32::max)
 }
 
-/// Source: RabbitMQ documentation, Clustering Guide, "Node Names". Bitnami's image has a variable of
-/// its own, whose default is `rabbit@localhost`.
+/// Source: RabbitMQ documentation, Clustering Guide, "Node Names". Bitnami's image has its own
+/// variable, which defaults to `rabbit@localhost`.
 fn node_name(workload: &Workload, broker: &Container, sources: &[Value]) -> NodeName {
     let pod = &workload.set.spec.template.spec;
     if !workload.is_deployment {
@@ -158,7 +158,7 @@ fn node_name(workload: &Workload, broker: &Container, sources: &[Value]) -> Node
     }
 }
 
-/// Returns the pods from the oldest to the newest, or none for a StatefulSet.
+/// Returns the pods, oldest first, or none for a StatefulSet.
 fn pods_of_deployment(workload: &Workload, objects: &[Value]) -> Result<Vec<Pod>, Failure> {
     if !workload.is_deployment {
         return Ok(Vec::new());
@@ -166,8 +166,8 @@ fn pods_of_deployment(workload: &Workload, objects: &[Value]) -> Result<Vec<Pod>
     let name = &workload.set.metadata.name;
     if let Some(replicas @ 2..) = workload.set.spec.replicas {
         let message = format!(
-            "Deployment `{name}` has {replicas} brokers, which get new names at each start; mqctl \
-             examines a Deployment only if it has one broker"
+            "Deployment `{name}` has {replicas} brokers, which get new names every time they \
+             start; mqctl only supports Deployments with a single broker"
         );
         return Err(Failure::new(ErrorKind::Mismatch, message));
     }

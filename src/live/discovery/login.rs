@@ -1,4 +1,4 @@
-//! Follows a pod template to the first user and the Erlang cookie of its broker.
+//! Finds a broker's default user and Erlang cookie from its pod template.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,18 +17,18 @@ use crate::system::process::CommandSpec;
 use crate::system::secret::{self, Secret, SecretKind, SecretStore};
 use crate::system::units::is_dns_name;
 
-// The variables of the official image and of Bitnami's, then the keys of rabbitmq.conf.
+// In order: the official image's variable, Bitnami's variable, and the rabbitmq.conf key.
 const USERNAME: [&str; 3] = ["RABBITMQ_DEFAULT_USER", "RABBITMQ_USERNAME", "default_user"];
 const PASSWORD: [&str; 3] = ["RABBITMQ_DEFAULT_PASS", "RABBITMQ_PASSWORD", "default_pass"];
 const COOKIE: [&str; 3] = ["RABBITMQ_ERLANG_COOKIE", "RABBITMQ_ERL_COOKIE", "ERLANG_COOKIE"];
 
-/// RabbitMQ creates this user, with the same password, if it is told no other.
+/// The default user and password when none is configured.
 const GUEST: &str = "guest";
 
-/// What a broker gets at its first boot. Its volume may have another password by now.
+/// The credentials a broker gets on first boot. The password on its volume may have changed since.
 pub(crate) struct Login {
     pub(crate) username: String,
-    /// Lacks what the user may not read.
+    /// Omits anything the user isn't allowed to read.
     pub(crate) secrets: SecretStore,
 }
 
@@ -41,7 +41,7 @@ pub(crate) fn call(target: &Target, pod: &PodSpec, own_secret: &str) -> CommandS
     kubectl::get(target, &Vec::from_iter(names))
 }
 
-/// The secrets of a release for which mqctl keeps none.
+/// Fetches the secrets of a release that mqctl doesn't manage.
 pub(crate) fn fetch_secrets(context: &Context, profile: &Profile) -> Result<SecretStore> {
     let Some(discovered) = profile.unmanaged() else { return Ok(SecretStore::default()) };
 
@@ -50,14 +50,14 @@ pub(crate) fn fetch_secrets(context: &Context, profile: &Profile) -> Result<Secr
     Ok(read(&discovered.pod, &discovered.names.container, &kubectl::items(&reply)).secrets)
 }
 
-/// `objects` are the answer to [`call`]. Sidecars do not count, because they have their own users.
+/// `objects` is the response to [`call`]. Sidecars are ignored, because they have their own users.
 pub(crate) fn read(pod: &PodSpec, container: &str, objects: &[Value]) -> Login {
     let mut settings = settings_in_files(pod, objects);
     for container in pod.init_containers.iter().chain(pod.container(container)) {
         settings.extend(variables(pod, container, objects));
     }
 
-    // A script of the chart may read the files of a Secret.
+    // A chart script may read the credentials from a mounted Secret.
     let mut keys = BTreeMap::new();
     for (kind, source) in references(pod).into_iter().filter(|(kind, _)| *kind == "Secret") {
         keys.extend(content(objects, kind, source));
@@ -87,7 +87,7 @@ pub(crate) fn read(pod: &PodSpec, container: &str, objects: &[Value]) -> Login {
     Login { username: username.as_ref().map_or(GUEST, Secret::reveal).to_owned(), secrets }
 }
 
-/// The environment of a container. A variable `NAME_FILE` gives `NAME` the content of its file.
+/// Resolves a container's environment. `NAME_FILE` sets `NAME` to the contents of that file.
 pub(crate) fn variables(
     pod: &PodSpec,
     container: &Container,
@@ -137,7 +137,7 @@ fn mounted_file(
     })
 }
 
-/// The lines `KEY = VALUE` of all files that end with `.conf`.
+/// The `KEY = VALUE` settings in all `.conf` files.
 pub(crate) fn settings_in_files(pod: &PodSpec, objects: &[Value]) -> BTreeMap<String, Secret> {
     let files = pod
         .volumes
@@ -156,8 +156,8 @@ pub(crate) fn settings_in_files(pod: &PodSpec, objects: &[Value]) -> BTreeMap<St
     settings
 }
 
-/// Finds the files that RabbitMQ reads its settings from, with rabbitmq.conf first. An init
-/// container may copy that one, but any other must be mounted in the broker's `conf.d`.
+/// Finds RabbitMQ's configuration files, rabbitmq.conf first. An init container may copy that one
+/// into place, but any other must be mounted in the broker's `conf.d`.
 pub(crate) fn configuration(pod: &PodSpec, broker: &Container, objects: &[Value]) -> Vec<ConfText> {
     let mut texts = Vec::new();
     for volume in &pod.volumes {
@@ -184,7 +184,7 @@ pub(crate) fn configuration(pod: &PodSpec, broker: &Container, objects: &[Value]
     texts
 }
 
-/// The kind of an object, and the place at which a pod uses it.
+/// An object's kind and the pod's reference to it.
 type Reference<'a> = (&'static str, &'a SecretSource);
 
 fn references(pod: &PodSpec) -> Vec<Reference<'_>> {
@@ -218,7 +218,7 @@ fn find<'a>(objects: &'a [Value], kind: &str, source: &SecretSource) -> Option<&
     objects.iter().find(|it| objects::kind(it) == kind && objects::name(it) == source.name())
 }
 
-/// The keys of a Secret or a ConfigMap that contain text.
+/// The text entries of a Secret or ConfigMap.
 fn content(objects: &[Value], kind: &str, source: &SecretSource) -> BTreeMap<String, Secret> {
     let decode = if kind == "Secret" { Secret::from_base64 } else { Secret::new };
     let data = find(objects, kind, source).and_then(|object| object["data"].as_object());

@@ -1,7 +1,9 @@
-//! Finds RabbitMQ in the cluster, for the commands that need no profile.
+//! Finds RabbitMQ in the cluster, for commands that work without a profile.
 //!
-//! [`Workloads`] lists what runs RabbitMQ, `describe` reads names and paths from the objects of one
-//! of them, and `login` follows its pod template to the credentials.
+//! [`Workloads`] lists the workloads that run RabbitMQ, `describe` derives names and paths from a
+//! workload's objects, and `login` finds the credentials through its pod template.
+
+use std::collections::BTreeSet;
 
 use anyhow::Result;
 
@@ -27,11 +29,11 @@ mod describe;
 pub(crate) mod login;
 mod workloads;
 
-/// Returns the release of the profile with this name, or else the release in the cluster.
-/// `NAMESPACE/RELEASE` never means a profile.
+/// Loads the profile with this name, falling back to a release in the cluster. `NAMESPACE/RELEASE`
+/// never refers to a profile.
 ///
 /// # Errors
-/// Neither exists, several releases are possible, or the cluster cannot be read.
+/// Neither exists, the name is ambiguous, or the cluster cannot be read.
 pub(crate) fn load(context: &Context, name: Option<&str>) -> Result<Release> {
     if means_profile(context, name) {
         return context.load(name);
@@ -74,7 +76,7 @@ fn split_qualified(name: &str) -> Option<(&str, &str)> {
     })
 }
 
-/// For a command that reads again and again: the pod of a Deployment gets a new name when it is
+/// Reloads the release for commands that poll, because a Deployment's pod gets a new name when it's
 /// replaced.
 pub(crate) fn renew(context: &Context, release: &Release) -> Result<Release> {
     if !release.profile.is_deployment() {
@@ -83,12 +85,12 @@ pub(crate) fn renew(context: &Context, release: &Release) -> Result<Release> {
     load(context, Some(&format!("{}/{}", release.target.namespace, release.target.release)))
 }
 
-/// Lists the namespace of `--namespace`, or else all that the user may read.
+/// Lists the workloads in `--namespace`, or all that the user can see.
 pub(crate) fn list(context: &Context) -> Result<Workloads> {
     list_in(context, context.globals.namespace.as_deref())
 }
 
-/// Without a namespace, it lists all that the user may read.
+/// Lists the workloads in `namespace`, or all that the user can see.
 pub(crate) fn list_in(context: &Context, namespace: Option<&str>) -> Result<Workloads> {
     context.require_kubectl()?;
     context.set_target_flags(None);
@@ -105,26 +107,48 @@ fn choose<'a>(
     let has_consent = context.globals.yes || context.globals.confirm.is_some();
     let titles: Vec<String> = candidates.iter().map(|workload| workload.title()).collect();
 
-    let problem = match candidates {
-        [only] if name.is_some() => return Ok(only),
+    match candidates {
+        [only] if name.is_some() => Ok(only),
         [only] if !has_consent || context.globals.omitted_name != OmittedName::Refused => {
-            output::print_status(format!("using the only release, {}", only.title()));
-            return Ok(only);
+            output::print_status(format!("Using the only release, {}", only.title()));
+            Ok(only)
         }
-        [_] => format!("`{command}` needs the name of the release if it does not ask"),
-        _ if context.may_ask() => return Ok(candidates[prompt::select("Release", &titles)?]),
-        _ => format!("several releases are possible:\n  {}", titles.join("\n  ")),
-    };
-
-    let mut failure =
-        Failure::new(ErrorKind::Usage, problem).hint(candidates[0].command(context, command));
-    if command == "doctor" {
-        failure = failure.hint(mqctl!["doctor", "-A"].comment("checks all of them"));
+        [_] => {
+            let message = format!("`{command}` requires a release name with --yes or --confirm");
+            let hint = format!("run the same command with `{}` as the release name", titles[0]);
+            Err(Failure::new(ErrorKind::Usage, message).hint(hint).into())
+        }
+        _ if context.can_prompt() => Ok(candidates[prompt::select("Release", &titles)?]),
+        _ => Err(ambiguous(command, name, candidates).into()),
     }
-    Err(failure.into())
 }
 
-/// Explains a RabbitmqCluster for which the operator hasn't created a StatefulSet.
+/// The hint says what to add instead of offering a command to paste, which would have to pick a
+/// release and would drop the user's other flags, such as `--dry-run`.
+fn ambiguous(command: &str, name: Option<&str>, candidates: &[&Workload]) -> Failure {
+    let titles: Vec<String> = candidates.iter().map(|workload| workload.title()).collect();
+    let problem = match name {
+        Some(name) => format!("`{name}` matches more than one release"),
+        None => "found more than one release".to_owned(),
+    };
+
+    let flags: BTreeSet<String> =
+        candidates.iter().map(|workload| format!("`-n {}`", workload.namespace)).collect();
+    let hint = if name.is_some() && flags.len() == candidates.len() {
+        format!("run the same command with {}", Vec::from_iter(flags).join(" or "))
+    } else {
+        "run the same command with one of these as the release name".to_owned()
+    };
+
+    let message = format!("{problem}:\n  {}", titles.join("\n  "));
+    let failure = Failure::new(ErrorKind::Usage, message).hint(hint);
+    if command == "doctor" {
+        return failure.hint(mqctl!["doctor", "-A"].comment("checks all of them"));
+    }
+    failure
+}
+
+/// The error for a RabbitmqCluster whose StatefulSet the operator hasn't created.
 fn unapplied_cluster(
     context: &Context,
     searched: &Workloads,
@@ -149,16 +173,16 @@ fn unapplied_cluster(
     let (reason, hint) = match cluster.failure() {
         Some(message) => {
             let edit = target.kubectl(&["edit", &operator::object(&target)]);
-            (one_line(message), edit.comment("correct what the message names"))
+            (one_line(message), edit.comment("fix the problem above"))
         }
-        None => ("the operator hasn't applied it".to_owned(), show_pods(&target).into()),
+        None => ("the operator has not reconciled it".to_owned(), show_pods(&target).into()),
     };
     let message =
         format!("RabbitmqCluster `{}` has no brokers: {reason}", one_line(&target.release));
     Some(Failure::new(ErrorKind::Mismatch, message).code(ErrorCode::Operator).hint(hint))
 }
 
-/// Names what exists instead, also in other namespaces than that of `--namespace`.
+/// The error lists the releases that do exist, including those outside `--namespace`.
 fn not_found(
     context: &Context,
     searched: &Workloads,
@@ -167,9 +191,11 @@ fn not_found(
     let scope = searched.scope();
     let (kind, mut message) = match missing {
         Some(missing) => {
-            (ErrorKind::InvalidProfile, format!("{missing}\nno release of this name in {scope}"))
+            (ErrorKind::InvalidProfile, format!("{missing}\nno release with that name in {scope}"))
         }
-        None => (ErrorKind::Usage, format!("no profile exists, and no RabbitMQ runs in {scope}")),
+        None => {
+            (ErrorKind::Usage, format!("found no profiles, and no RabbitMQ releases in {scope}"))
+        }
     };
 
     let everywhere = context.globals.namespace.as_ref().and_then(|_| {
@@ -187,14 +213,14 @@ fn not_found(
         if let Some(missing) = missing.filter(|it| !it.existing.is_empty() && similar.is_none()) {
             missing.hint()
         } else if let Some(workload) = existing.named(similar).first() {
-            // A guess must not lead to a change of another release.
+            // Never suggest a mutating command for a release that is only a guess.
             let typed = context.globals.command.as_str();
             let only_reads = context.operation.is_none()
                 && context.globals.omitted_name == OmittedName::MeansOnlyProfileOrRelease;
             let command = if only_reads { typed } else { "status" };
             Some(workload.command(context, command).into())
         } else if searched.is_restricted {
-            Some("pass --namespace: you may not list statefulsets in all namespaces".into())
+            Some("pass --namespace, since you cannot list StatefulSets in all namespaces".into())
         } else if let Some(missing) = missing {
             missing.hint()
         } else {
@@ -203,7 +229,7 @@ fn not_found(
     Failure { hints: Vec::from_iter(hint), ..Failure::new(kind, message) }
 }
 
-/// Refuses a Deployment, and names the commands of kubectl that do the work there.
+/// Rejects a Deployment and suggests the equivalent kubectl commands.
 pub(crate) fn require_stateful_set(release: &Release) -> Result<(), Failure> {
     let Release { profile, target, names } = release;
     let Some(live) = profile.discovered.as_ref().filter(|_| profile.is_deployment()) else {
@@ -211,7 +237,7 @@ pub(crate) fn require_stateful_set(release: &Release) -> Result<(), Failure> {
     };
 
     let message = format!(
-        "`{}` is a Deployment, and mqctl stops and starts only the brokers of a StatefulSet",
+        "`{}` is a Deployment; mqctl can only stop and start brokers in a StatefulSet",
         release.name()
     );
     let failure = Failure::before_changes(ErrorKind::Mismatch, message);
@@ -227,12 +253,12 @@ pub(crate) fn require_stateful_set(release: &Release) -> Result<(), Failure> {
 
     let restart = target.kubectl(&["delete", "pod", &names.pods[0]]);
     Err(failure
-        .hint(restart.comment("restarts the broker; data that is on no volume is lost"))
-        .hint(live.scale(target, 0).comment("stops it, with the same loss")))
+        .hint(restart.comment("restarts the broker; any data not on a volume is lost"))
+        .hint(live.scale(target, 0).comment("stops it, with the same data loss")))
 }
 
-/// For a release that is not installed: returns the correction of its profile, if a release with
-/// the same name runs in another namespace, or one with a similar name in the same.
+/// Suggests a fix for the profile of a release that isn't installed, if there is a release with the
+/// same name in another namespace or a similar name in this one.
 pub(crate) fn correction(context: &Context, target: &Target) -> Option<Text> {
     let workloads = Workloads::fetch(context, target, None).ok()?;
     let (field, workload) = workloads.all.iter().find_map(|workload| {
@@ -250,10 +276,10 @@ pub(crate) fn correction(context: &Context, target: &Target) -> Option<Text> {
             _ => None,
         }
     })?;
-    Some(text![field, "     ", Text::remark(format!("if you mean {}", workload.title()))])
+    Some(text![field, "     ", Text::remark(format!("if you meant {}", workload.title()))])
 }
 
-/// Puts the [`correction`] before the hint to install a release.
+/// Inserts the [`correction`] ahead of the hint to install the release.
 pub(crate) fn advise(context: &Context, mut error: anyhow::Error) -> anyhow::Error {
     if let Some(failure) = error.downcast_mut::<Failure>()
         && failure.code == Some(ErrorCode::NotInstalled)
@@ -272,7 +298,8 @@ impl Workload {
         if name == self.release { command.args(["-n", &self.namespace]) } else { command }
     }
 
-    /// The NAME for commands. If a profile has the name of the release, it is `NAMESPACE/RELEASE`.
+    /// The NAME argument for this workload: `NAMESPACE/RELEASE` if a profile shadows the release
+    /// name.
     fn argument(&self, context: &Context) -> String {
         match profile::find(&self.release, None, &context.search_path()) {
             Ok(_) => self.title(),

@@ -20,17 +20,17 @@ use crate::system::units::{is_dns_label, is_dns_name};
 /// A StatefulSet or a Deployment that runs RabbitMQ.
 #[expect(clippy::struct_excessive_bools, reason = "each is an independent observation")]
 pub struct Workload {
-    /// The name of the RabbitmqCluster or the Helm release, or else of the workload itself.
+    /// The RabbitmqCluster or Helm release name, falling back to the workload's own name.
     pub(crate) release: String,
     pub(crate) namespace: String,
     pub(crate) has_helm_release: bool,
     pub(crate) has_operator: bool,
     pub(crate) is_deployment: bool,
-    /// A Deployment has the same fields, as far as mqctl reads them.
+    /// Also holds a Deployment, which shares the fields that mqctl reads.
     pub(crate) set: StatefulSet,
-    /// An unfinished operation has saved the StatefulSet, and may have changed or deleted it.
+    /// An unfinished operation saved the StatefulSet, and may have changed or deleted it.
     pub(super) is_saved: bool,
-    /// The number of brokers that a stop or a recovery has saved.
+    /// The broker count saved by a stop or a recovery.
     pub(super) saved_replicas: Option<u32>,
 }
 
@@ -40,28 +40,28 @@ impl Workload {
         set.broker_container()?;
         let metadata = &set.metadata;
 
-        // Kubernetes has validated neither a saved copy nor any annotation, and these names end up
-        // in commands.
+        // Kubernetes doesn't validate saved copies or annotations, and these names end up in
+        // commands.
         let namespace = namespace.as_str().filter(|namespace| is_dns_label(namespace))?;
         if !is_dns_name(&metadata.name) {
             return None;
         }
 
-        // Before version 3.2, Helm set no annotation. Its label is also on what Argo CD renders, so
-        // it gives the name, but proves no Helm release.
-        let of_helm = ownership::release_of(object).filter(|name| is_dns_name(name));
-        let of_old_helm = metadata
+        // Helm set no annotation before 3.2. Its label also appears on objects that Argo CD
+        // renders, so it gives us the name but doesn't prove that a Helm release exists.
+        let helm_name = ownership::release_of(object).filter(|name| is_dns_name(name));
+        let legacy_helm_name = metadata
             .label("heritage")
             .and(metadata.label("release"))
             .filter(|name| is_dns_name(name));
         let has_operator = metadata.is_owned_by(rabbitmq_cluster::KIND);
-        let of_operator = metadata.name.strip_suffix("-server").filter(|_| has_operator);
-        let release = of_operator.or(of_helm).or(of_old_helm).unwrap_or(&metadata.name);
+        let operator_name = metadata.name.strip_suffix("-server").filter(|_| has_operator);
+        let release = operator_name.or(helm_name).or(legacy_helm_name).unwrap_or(&metadata.name);
 
         Some(Self {
             release: release.to_owned(),
             namespace: namespace.to_owned(),
-            has_helm_release: of_helm == Some(release),
+            has_helm_release: helm_name == Some(release),
             has_operator,
             is_deployment,
             is_saved: false,
@@ -70,12 +70,12 @@ impl Workload {
         })
     }
 
-    /// Reads the StatefulSet that an operation has saved before it deleted it.
+    /// Reads the StatefulSet that an operation saved before deleting it.
     fn read_saved(journal: &FoundJournal) -> Option<Self> {
         let saved = journal.content.stateful_set()?.manifest();
         let mut workload = Self::read(saved, &journal.namespace.as_str().into(), false)?;
 
-        // A journal speaks only for its own release. See `separate_namesakes` for the second case.
+        // Trust a journal only for its own release. See `disambiguate_names` for the second case.
         if workload.release != journal.release {
             if workload.set.metadata.name != journal.release {
                 return None;
@@ -86,7 +86,7 @@ impl Workload {
         Some(workload)
     }
 
-    /// Adds what the journal knows about the usual number of brokers.
+    /// Takes the normal broker count from the journal, if it has one.
     fn add_journal(&mut self, journals: &[FoundJournal]) {
         let mut own = journals.iter().filter(|journal| journal.namespace == self.namespace);
         let Some(journal) = own.find(|journal| journal.release == self.release) else { return };
@@ -138,9 +138,9 @@ pub struct Workloads {
     /// Sorted by namespace and name.
     pub(crate) all: Vec<Workload>,
     pub(super) target: Target,
-    /// `None` stands for all namespaces.
+    /// `None` means all namespaces.
     pub(super) namespace: Option<String>,
-    /// The user may not read all namespaces, so only that of the kube context was read.
+    /// The user can't list across namespaces, so only the kube context's namespace was searched.
     pub(crate) is_restricted: bool,
 }
 
@@ -176,19 +176,19 @@ impl Workloads {
         namespace: Option<&str>,
         is_raw: bool,
     ) -> [CommandSpec; 3] {
-        let notes = ["configmaps", "--selector", "app.kubernetes.io/managed-by=mqctl"];
+        let journals = ["configmaps", "--selector", "app.kubernetes.io/managed-by=mqctl"];
         [
             kubectl::list_many(target, namespace, ("/apis/apps/v1", "statefulsets"), is_raw),
             kubectl::list_many(target, namespace, ("/apis/apps/v1", "deployments"), is_raw),
-            kubectl::list_in(target, namespace, &notes),
+            kubectl::list_in(target, namespace, &journals),
         ]
     }
 
-    /// Parses the replies to `Self::calls`. Only the StatefulSets need a permission.
+    /// Parses the replies to `Self::calls`. Permission errors are ignored, except for StatefulSets.
     pub fn parse(replies: &[CommandOutput]) -> Result<Vec<Workload>, FailedRead> {
         for (kind, reply) in ["statefulsets", "deployments", "configmaps"].iter().zip(replies) {
             let is_refused = kubectl::kind_of(&reply.stderr) == ErrorKind::PermissionDenied;
-            if !kubectl::is_whole_list(reply) && (*kind == "statefulsets" || !is_refused) {
+            if !kubectl::is_complete_list(reply) && (*kind == "statefulsets" || !is_refused) {
                 return Err(FailedRead::from_reply(
                     Read::Other(format!("kubectl get {kind}")),
                     reply,
@@ -208,10 +208,10 @@ impl Workloads {
             }
         }
         all.sort_by_key(Workload::identity);
-        separate_namesakes(&mut all);
+        disambiguate_names(&mut all);
 
-        // Anyone may have written a saved copy. It must neither pass for another application's
-        // StatefulSet, nor take the name of a real release.
+        // Anyone could have written a saved copy, so don't let it impersonate another application's
+        // StatefulSet or take a real release's name.
         let journals: Vec<_> =
             kubectl::items(&replies[2]).iter().filter_map(FoundJournal::read).collect();
         for saved in journals.iter().filter_map(Workload::read_saved) {
@@ -228,7 +228,7 @@ impl Workloads {
         Ok(all)
     }
 
-    /// The workloads that have this name, or whose release has it. All without a name.
+    /// The workloads with this workload or release name, or all of them for `None`.
     pub(crate) fn named(&self, name: Option<&str>) -> Vec<&Workload> {
         let has_name = |workload: &&Workload| {
             name.is_none_or(|name| workload.release == name || workload.set.metadata.name == name)
@@ -236,7 +236,7 @@ impl Workloads {
         self.all.iter().filter(has_name).collect()
     }
 
-    /// Where mqctl has looked, for a sentence.
+    /// Where mqctl searched, for use in a message.
     pub(crate) fn scope(&self) -> String {
         match &self.namespace {
             Some(namespace) => format!("namespace `{namespace}`"),
@@ -245,9 +245,9 @@ impl Workloads {
     }
 }
 
-/// A wrapper chart may contain several clusters. They must not share a Lease or saved evidence, so
-/// each counts as a release of its own.
-fn separate_namesakes(workloads: &mut [Workload]) {
+/// An umbrella chart may contain several clusters. They must not share a Lease or saved evidence,
+/// so each is treated as a separate release.
+fn disambiguate_names(workloads: &mut [Workload]) {
     let titles: Vec<String> = workloads.iter().map(Workload::title).collect();
     for (workload, title) in workloads.iter_mut().zip(&titles) {
         if titles.iter().filter(|other| *other == title).count() > 1 {

@@ -1,4 +1,4 @@
-//! The last operations on a release: when, who, what changed, and how it ended.
+//! Recent operations on a release: who changed what, when, and with what result.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -8,28 +8,28 @@ use crate::system::timestamp::Timestamp;
 use crate::text::printable::one_line;
 
 const MAX_ENTRIES: usize = 50;
-/// Every observation reads the whole journal, so large entries make the history shorter.
+/// The whole journal is read on every observation, so the history is also capped by size.
 const MAX_BYTES: usize = 128 << 10;
-/// The limit for the profile changes of one entry.
+/// The size limit for one entry's profile changes.
 const MAX_CHANGE_BYTES: usize = 16 << 10;
 
-/// One run of a command that has changed the release.
+/// One run of a command that changed the release.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Entry {
     pub time: Timestamp,
-    /// `USER@HOST`, as that computer reports it.
+    /// `USER@HOST`, as reported by that machine.
     pub user: String,
     /// Such as `queues purge` or `scale 5`.
     pub command: String,
     /// What the plan said it would do.
     pub summary: String,
-    /// How the profile differs from the one that was applied before.
+    /// How the profile differs from the previously applied one.
     pub changes: Vec<RecordedChange>,
     /// The command was a recovery that gave up queues or messages on a volume that it kept.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub gives_up_data: bool,
-    /// `None` while the command runs, and if it was killed.
+    /// `None` if the command is still running or was killed.
     pub outcome: Option<Outcome>,
 }
 
@@ -43,14 +43,14 @@ pub enum Outcome {
     DataMissing,
 }
 
-/// A setting of the profile that has changed. Secrets in it are masked.
+/// A profile setting that changed. Secrets are masked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RecordedChange {
     /// Such as `resources.limits.memory`.
     pub field: String,
     /// The old value, or just the removed items or lines if it is a list or a multiline string.
     pub old: Vec<String>,
-    /// Like `old`. If both are empty, only the order has changed.
+    /// Like `old`. If both are empty, only the order changed.
     pub new: Vec<String>,
 }
 
@@ -69,10 +69,11 @@ impl Entry {
             self.summary += &format!("; only {} of {total} changes are listed", self.changes.len());
         }
 
-        let of_changes = self.changes.iter_mut().flat_map(|RecordedChange { field, old, new }| {
-            std::iter::once(field).chain(old).chain(new)
-        });
-        for text in of_changes.chain([&mut self.user, &mut self.command, &mut self.summary]) {
+        let change_strings =
+            self.changes.iter_mut().flat_map(|RecordedChange { field, old, new }| {
+                std::iter::once(field).chain(old).chain(new)
+            });
+        for text in change_strings.chain([&mut self.user, &mut self.command, &mut self.summary]) {
             *text = one_line(&redact(text));
         }
         self
@@ -80,7 +81,7 @@ impl Entry {
 }
 
 impl Journal {
-    /// Adds an entry, and drops the oldest ones if necessary.
+    /// Adds an entry, dropping the oldest ones if necessary.
     pub(crate) fn add_entry(&mut self, entry: Entry) {
         self.history.push(entry);
         while self.history.len() > MAX_ENTRIES || json_size(&self.history) > MAX_BYTES {
@@ -88,14 +89,14 @@ impl Journal {
         }
     }
 
-    /// Whether the last restore started at this time or later, and succeeded.
+    /// Whether the last restore succeeded and started no earlier than `time`.
     pub(crate) fn was_restored_since(&self, time: Timestamp) -> bool {
         let last = self.history.iter().rfind(|entry| entry.is_restore());
         last.is_some_and(|entry| entry.time >= time && entry.outcome == Some(Outcome::Succeeded))
     }
 
-    /// Whether a command has lost data since this time, without a restore bringing it back. What a
-    /// restore itself reports as missing, another one wouldn't bring back either.
+    /// Whether a command has lost data since `time` that no restore brought back. Losses reported
+    /// by a restore itself don't count, because restoring again wouldn't help.
     pub(crate) fn has_lost_data_since(&self, time: Timestamp) -> bool {
         self.history.iter().any(|entry| {
             (entry.gives_up_data || entry.outcome == Some(Outcome::DataMissing))
@@ -105,7 +106,7 @@ impl Journal {
         })
     }
 
-    /// The changes of the profile since the last command that succeeded, the oldest first.
+    /// The profile changes since the last successful command, oldest first.
     pub(crate) fn unfinished_changes(&self) -> impl Iterator<Item = &RecordedChange> {
         let succeeded = |entry: &Entry| entry.outcome == Some(Outcome::Succeeded);
         let start = self.history.iter().rposition(succeeded).map_or(0, |last| last + 1);

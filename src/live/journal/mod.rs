@@ -1,13 +1,13 @@
-//! The journal of a release: the operation in progress, the data that it needs after an
-//! interruption, and the history. It's stored in a ConfigMap that outlives the release.
+//! A release's journal: the operation in progress, the data needed to resume it, and the history.
+//! It's stored in a ConfigMap that outlives the release.
 //!
-//! Anyone who may write ConfigMaps in the namespace can forge a journal. [`StoredJournal`] validates
-//! it when it is read, and `verify` checks the parts that must agree with other objects.
+//! Anyone who can write ConfigMaps in the namespace can forge a journal. [`StoredJournal`]
+//! validates it on read, and `verify` cross-checks it against other objects.
 
 use serde::{Deserialize, Serialize};
 
 use super::MAX_BROKERS;
-use super::state::backup::BackupNote;
+use super::state::backup::BackupRecord;
 use crate::context::operation::OperationKind;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::is_dns_name;
@@ -26,38 +26,38 @@ mod saved_stateful_set;
 mod stored;
 mod verify;
 
-/// The content of the journal. A change of its fields needs a new `FORMAT` in `stored.rs`.
+/// The journal's contents. Bump `FORMAT` in `stored.rs` when changing these fields.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct Journal {
-    /// The operation that has begun and not ended.
+    /// The operation that has started but not finished.
     pub operation: Option<Operation>,
     /// A recovery has its own field, because it may run in the middle of another operation.
     pub recovery: Option<RecoveryInProgress>,
-    /// The StatefulSet that an operation has deleted for a while.
+    /// The StatefulSet that an operation has temporarily deleted.
     pub saved_stateful_set: Option<SavedStatefulSet>,
-    /// The number of brokers before a shutdown other than `mqctl stop`. The volumes don't tell,
-    /// because `scale` keeps those of the brokers that it removes.
+    /// The broker count before a shutdown other than `mqctl stop`. It can't be inferred from the
+    /// volumes, because `scale` keeps the volumes of removed brokers.
     pub size_before_shutdown: Option<u32>,
-    /// The UIDs of pods that still have to restart for a changed configuration.
+    /// The UIDs of pods that still need a restart to pick up a configuration change.
     pub outdated_pods: Vec<String>,
     /// The chart's own Secrets, which are deleted once every pod has been replaced.
     pub replaced_secrets: Vec<String>,
 
     /// Set from `mqctl stop` until the next start.
     pub stop: Option<Stop>,
-    /// Set while the messages are being moved to another release, and afterwards.
+    /// Set during and after a migration to another release.
     pub migration: Option<Migration>,
     /// Set while the volumes from before a restore are kept.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replaced: Option<ReplacedRelease>,
     pub timed_out_strategy: Option<TimedOutStrategy>,
     /// The last backup that was made or restored.
-    pub last_backup: Option<BackupNote>,
+    pub last_backup: Option<BackupRecord>,
     /// Set when a backup starts, and cleared once it is complete.
     pub failed_backup: Option<Timestamp>,
 
-    /// The oldest entry comes first.
+    /// Oldest first.
     pub history: Vec<Entry>,
 }
 
@@ -81,19 +81,18 @@ impl Journal {
         }
     }
 
-    /// The StatefulSet as it has to be when the unfinished operations have ended, if they have
-    /// saved it.
+    /// The saved StatefulSet, if any, that unfinished operations must restore.
     pub(crate) fn stateful_set(&self) -> Option<&SavedStatefulSet> {
-        let of_recovery = self.recovery.as_ref().map(|recovery| &recovery.stateful_set);
-        of_recovery.or(self.saved_stateful_set.as_ref())
+        let from_recovery = self.recovery.as_ref().map(|recovery| &recovery.stateful_set);
+        from_recovery.or(self.saved_stateful_set.as_ref())
     }
 
     fn stateful_sets(&self) -> impl Iterator<Item = &SavedStatefulSet> {
-        let of_recovery = self.recovery.iter().map(|recovery| &recovery.stateful_set);
-        of_recovery.chain(&self.saved_stateful_set)
+        let from_recovery = self.recovery.iter().map(|recovery| &recovery.stateful_set);
+        from_recovery.chain(&self.saved_stateful_set)
     }
 
-    /// Drops what only applied to volumes that have been deleted.
+    /// Drops the state that no longer applies once the volumes are deleted.
     pub(crate) fn forget_volumes(&mut self) {
         self.recovery = None;
         self.saved_stateful_set = None;

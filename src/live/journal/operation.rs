@@ -1,4 +1,4 @@
-//! The operations in the journal, each with the data that it needs after an interruption.
+//! The operations that the journal records, each with the data needed to resume it.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::context::operation::OperationKind;
 use crate::live::MAX_BROKERS;
-use crate::live::state::backup::BackupNote;
+use crate::live::state::backup::BackupRecord;
 use crate::live::state::is_tag;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::{ReleaseName, is_dns_name};
@@ -36,8 +36,8 @@ impl Operation {
             Self::Restore(restore) if restore.stage != RestoreStage::Counted => {
                 OperationKind::Restore
             }
-            // All that is left is an ordinary installation, which must not block the upgrade that
-            // corrects the profile.
+            // All that's left is an ordinary install, which must not block an upgrade that fixes
+            // the profile.
             Self::Rebuilt | Self::Restore(_) => OperationKind::Install,
             Self::Plain(kind) => kind.clone(),
         }
@@ -53,38 +53,38 @@ impl Operation {
     }
 }
 
-/// It's recorded before anything is deleted.
+/// Recorded before anything is deleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Rebuild {
     /// The UIDs of the old volume claims, and the creation time of the old StatefulSet. The new
     /// objects have the same names, so only these tell the old cluster from the new one.
     pub old_objects: Vec<String>,
-    /// The default queue type of the old cluster. Clients that name no type depend on it.
+    /// The old cluster's default queue type. Clients that don't specify a type depend on it.
     pub queue_type: Option<String>,
-    /// The absolute path of the definitions to import, on the computer that began the rebuild.
+    /// The absolute path to the definitions to import, on the machine that started the rebuild.
     pub backup: Option<String>,
 }
 
-/// It's recorded before anything is deleted.
+/// Recorded before anything is deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Restore {
-    pub backup: BackupNote,
+    pub backup: BackupRecord,
     pub stage: RestoreStage,
-    /// The user has agreed that shovels and federation links start.
+    /// The user agreed to start shovels and federation links.
     pub starts_links: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RestoreStage {
-    /// The present release is being removed, to make room for the backup or for the old release.
+    /// The current release is being removed to make room for the backup or the old release.
     Clearing,
     Filling,
-    /// All volumes have their data. From now on clients may add to it, so it is never replaced.
+    /// All volumes are restored. Clients may add data from here on, so they're never overwritten.
     Filled,
-    /// The brokers run, and their messages have been compared with the backup.
+    /// The brokers are running, and their messages have been compared with the backup.
     Counted,
 }
 
@@ -92,8 +92,8 @@ pub enum RestoreStage {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ReplacedRelease {
-    /// The backup that has replaced it.
-    pub backup: BackupNote,
+    /// The backup that replaced it.
+    pub backup: BackupRecord,
     #[serde(default)]
     pub since: Timestamp,
     /// The names of its `PersistentVolumes`.
@@ -121,7 +121,7 @@ impl ReplacedRelease {
 pub struct Stop {
     /// The number of brokers before the stop, which a start restores.
     pub replicas: u32,
-    /// The generation that the StatefulSet has once the last broker is stopped.
+    /// The StatefulSet's generation once the last broker has stopped.
     generation: u64,
     pub(crate) since: Timestamp,
     pub(crate) user: String,
@@ -143,15 +143,15 @@ impl Stop {
 
 impl fmt::Display for Stop {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "stopped by {} since {}", self.user, self.since)
+        write!(f, "stopped by {} at {}", self.user, self.since)
     }
 }
 
-/// A migration of all messages to another release, as the journal of the old one records it.
+/// A migration of all messages to another release, as recorded in the old release's journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Migration {
-    /// The profile of the new release.
+    /// The new release's profile.
     pub to: String,
     /// The old release is being stopped for good, or has been stopped.
     pub retired: bool,
@@ -160,7 +160,7 @@ pub struct Migration {
 }
 
 impl Migration {
-    /// The name becomes part of a path, and of printed commands.
+    /// The name ends up in a path and in printed commands.
     pub(super) fn is_valid(&self) -> bool {
         self.to.parse::<ReleaseName>().is_ok()
     }

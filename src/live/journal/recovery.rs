@@ -1,4 +1,4 @@
-//! What the journal records about a recovery, so that any later run can continue it.
+//! What the journal records about a recovery, so that a later run can resume it.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -8,7 +8,7 @@ use super::SavedStatefulSet;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::is_dns_name;
 
-/// The strategy that is running, and what must be restored in the end.
+/// The running strategy, and what to restore when it finishes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RecoveryInProgress {
@@ -16,23 +16,21 @@ pub struct RecoveryInProgress {
     pub details: StrategyDetails,
     /// The StatefulSet as it must be after the recovery. For a while this may be the only copy.
     pub stateful_set: SavedStatefulSet,
-    /// The last revision of the Helm release may have the chart's value for a force boot switched
-    /// on.
+    /// The latest Helm revision may have the chart's force-boot value enabled.
     #[serde(default)]
     pub by_chart: bool,
-    /// The volumes contain copies of the brokers' data folders.
+    /// The volumes contain copies of the brokers' data directories.
     #[serde(default)]
     pub copies: bool,
 }
 
-/// A strategy that ran into its time limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TimedOutStrategy {
     pub strategy: Strategy,
     pub at: Timestamp,
 }
 
-/// A way to start a cluster again after an outage.
+/// A way to bring a cluster back after an outage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[strum(serialize_all = "kebab-case")]
@@ -43,7 +41,7 @@ pub enum Strategy {
     Replace,
     ForceBoot,
     KhepriStandalone,
-    /// Repairs the cluster after a refused upgrade to 4.3.
+    /// Repairs the cluster after RabbitMQ rejected an upgrade to 4.3.
     Repair,
 }
 
@@ -58,7 +56,7 @@ impl Strategy {
         Self::Repair,
     ];
 
-    /// The name of the strategy on the command line.
+    /// The strategy's name on the command line.
     pub fn word(self) -> &'static str {
         self.into()
     }
@@ -68,8 +66,7 @@ impl Strategy {
         matches!(self, Self::Forget | Self::Replace | Self::ForceBoot | Self::KhepriStandalone)
     }
 
-    /// The estimated seconds for reading the evidence and running the strategy, on a computer that
-    /// is not busy.
+    /// The estimated time to collect the evidence and run the strategy on an idle machine.
     pub(crate) fn seconds(self) -> u32 {
         match self {
             Self::Together => 30,
@@ -83,17 +80,17 @@ impl Strategy {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct StrategyDetails {
-    /// The brokers that start first; the most likely newest one is at the front. All others are
-    /// held back until these serve clients. Empty if no broker is held back.
+    /// The brokers that start first, led by the one most likely to have the newest data. The others
+    /// are held back until these are serving clients. Empty if no broker is held back.
     pub first: Vec<String>,
     /// Members whose volumes are lost.
     pub lost: Vec<String>,
-    /// Those members of `lost` that have started as separate brokers since.
+    /// The members in `lost` that have since started as separate brokers.
     pub separate_brokers: Vec<String>,
-    /// The volume of the replaced broker is out of reach, so it gets a new one.
+    /// The replaced broker's volume is unreachable, so it gets a new one.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub deletes_claim: bool,
-    /// The repair after a refused upgrade to 4.3.
+    /// The repair to run after a rejected upgrade to 4.3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repair: Option<MetadataRepair>,
 }
@@ -103,21 +100,21 @@ impl StrategyDetails {
         self.first.iter().chain(&self.lost).chain(&self.separate_brokers)
     }
 
-    /// Whether all names of pods, brokers and feature flags are valid.
+    /// Whether all pod, broker and feature flag names are valid.
     pub(crate) fn has_valid_names(&self) -> bool {
         self.pods().all(|pod| is_dns_name(pod))
             && self.repair.as_ref().is_none_or(MetadataRepair::has_valid_names)
     }
 }
 
-/// The brokers of a cluster after a refused upgrade to 4.3, and the feature flags that they need.
+/// The brokers affected by a rejected upgrade to 4.3, and the feature flags they need.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MetadataRepair {
     /// The names (`rabbit@…`) of the brokers that ran without their metadata.
     pub damaged: Vec<String>,
     /// The names (`rabbit@…`) of the brokers that 4.3 refused to start.
     pub refused: Vec<String>,
-    /// The feature flags with which all these brokers must boot.
+    /// The feature flags that all of these brokers must boot with.
     pub flags: Vec<String>,
 }
 
@@ -128,12 +125,12 @@ impl MetadataRepair {
     }
 }
 
-/// Whether the text is an Erlang atom, as written in a list of feature flags.
+/// Whether `text` is an Erlang atom as it appears in a feature flag list.
 pub(crate) fn is_flag(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "_.@'".contains(c))
 }
 
-/// Whether the text is a valid broker name, `rabbit@HOST`. Such a name needs no quotes in a script.
+/// Whether `text` is a valid broker name (`rabbit@HOST`), and so safe to use unquoted in a script.
 pub(crate) fn is_broker_name(text: &str) -> bool {
     let consists_of = |part: &str, punctuation: &str| {
         part.starts_with(|c: char| c.is_ascii_alphanumeric())

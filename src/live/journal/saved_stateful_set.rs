@@ -10,8 +10,8 @@ use crate::system::units::is_dns_name;
 
 /// A manifest that mqctl may apply with an administrator's permissions.
 ///
-/// When it is read from the journal, it's rebuilt from the fields that a StatefulSet needs. So it
-/// can't be of another kind, be in another namespace, or make Kubernetes delete volumes.
+/// When read from the journal, it's rebuilt from just the fields that a StatefulSet needs, so it
+/// can't be another kind, target another namespace, or make Kubernetes delete volumes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Value")]
 pub struct SavedStatefulSet(Value);
@@ -29,8 +29,8 @@ impl SavedStatefulSet {
         objects::name(&self.0)
     }
 
-    /// Takes the fields that no operation changes from the StatefulSet in the cluster. A forged
-    /// copy could otherwise create volume claims, or name an owner that doesn't exist.
+    /// Copies the fields that operations never change from the live StatefulSet. Otherwise a forged
+    /// copy could create volume claims or specify a nonexistent owner.
     pub(super) fn take_fixed_fields(&mut self, current: &Value) {
         for (section, field) in [
             ("metadata", "ownerReferences"),
@@ -73,7 +73,7 @@ fn rebuild_metadata(saved: &Value) -> Map<String, Value> {
     let mut metadata = saved.as_object().cloned().unwrap_or_default();
     metadata.retain(|key, _| ["name", "labels", "annotations"].contains(&key.as_str()));
 
-    // Kubernetes deletes an object whose owner is gone, so only the operator may be one.
+    // Kubernetes garbage-collects objects whose owner is gone, so allow only a RabbitmqCluster.
     let mut owners = saved["ownerReferences"].as_array().into_iter().flatten();
     if let Some(owner) = owners.find(|it| it["kind"] == rabbitmq_cluster::KIND) {
         metadata.insert("ownerReferences".to_owned(), json!([owner]));
@@ -84,10 +84,10 @@ fn rebuild_metadata(saved: &Value) -> Map<String, Value> {
 fn rebuild_spec(saved: &Map<String, Value>) -> Map<String, Value> {
     let mut spec = saved.clone();
 
-    // The brokers are always numbered from zero once an operation has ended.
+    // Brokers are always numbered from zero once an operation has finished.
     spec.remove("ordinals");
 
-    // If the chart really wants `Delete`, its next upgrade sets that again.
+    // If the chart really wants `Delete`, the next upgrade will restore it.
     if let Some(policy) = spec.get_mut("persistentVolumeClaimRetentionPolicy") {
         *policy = json!({"whenDeleted": "Retain", "whenScaled": "Retain"});
     }

@@ -1,4 +1,4 @@
-//! The ConfigMap of the journal: its format, and what can be wrong with it.
+//! The format and validation of the journal's ConfigMap.
 
 use std::fmt;
 
@@ -11,21 +11,21 @@ use crate::kube::target::Target;
 use crate::text::printable::one_line;
 use crate::text::{Text, mqctl, with_remark};
 
-/// The version of the format. mqctl refuses a higher one, because it would drop what it doesn't
-/// understand with its next write.
+/// The format version. mqctl rejects newer versions, because its next write would drop anything it
+/// doesn't understand.
 const FORMAT: u64 = 1;
 const FORMAT_KEY: &str = "format";
 const CONTENT_KEY: &str = "journal.json";
 
-/// Half of what a ConfigMap can hold. A journal that someone has padded would leave no room for the
-/// next operation, so it counts as damaged, and `abandon` replaces it.
+/// Half of the ConfigMap size limit. A padded journal would leave no room for the next operation,
+/// so it's treated as damaged and `abandon` replaces it.
 const MAX_BYTES: usize = 512 << 10;
 
-/// The journal as it was found in the cluster. `version` is the `resourceVersion` that a write has
-/// to name.
+/// The journal as found in the cluster. `version` is the `resourceVersion` that a write must
+/// specify.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub enum StoredJournal {
-    /// It wasn't read, for example because the user lacks the permission.
+    /// It wasn't read, for example because the user doesn't have permission.
     #[default]
     Unknown,
     Missing,
@@ -39,16 +39,16 @@ pub enum StoredJournal {
     },
 }
 
-/// Why mqctl doesn't use a journal.
+/// Why a journal is unusable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Problem {
     /// It's invalid, or contradicts other objects.
     Damaged(String),
-    /// A newer mqctl has written it in this format.
+    /// A newer mqctl wrote it in this format.
     Newer(u64),
-    /// Another program has a ConfigMap of that name.
+    /// Another program owns a ConfigMap with that name.
     Foreign,
-    /// The objects that would prove it couldn't be read, for this reason.
+    /// The objects needed to verify it couldn't be read, for this reason.
     Unverified(String),
 }
 
@@ -92,7 +92,7 @@ impl StoredJournal {
         }
     }
 
-    /// The same ConfigMap with other content, which the next write starts from.
+    /// The same ConfigMap with new contents, as the basis for the next write.
     pub(crate) fn with_content(&self, journal: Journal) -> Self {
         match self.version() {
             Some(version) => Self::Present { version: version.to_owned(), content: journal.into() },
@@ -141,7 +141,7 @@ fn is_printable(value: &Value) -> bool {
 }
 
 impl Journal {
-    /// The ConfigMap with this content. `version` is that of the object to replace.
+    /// Builds the ConfigMap. `version` is the `resourceVersion` of the object to replace.
     pub fn manifest(&self, target: &Target, name: &str, version: Option<&str>) -> Value {
         let mut content = json!(self);
         if let Some(fields) = content.as_object_mut() {
@@ -163,7 +163,7 @@ impl Journal {
 }
 
 impl Problem {
-    /// The refusal of a command that would change the release. `name` is that of the ConfigMap.
+    /// The error for a command that would change the release. `name` is the ConfigMap name.
     pub(crate) fn refusal(&self, target: &Target, name: &str, profile: &str) -> Failure {
         let kind = match self {
             Self::Unverified(_) => ErrorKind::Unreachable,
@@ -173,19 +173,21 @@ impl Problem {
 
         Failure::before_changes(kind, self.describe(target))
             .hint(show.comment("shows the journal"))
-            .hint(self.way_out(target, name, profile))
+            .hint(self.recovery_hint(target, name, profile))
             .code(ErrorCode::Journal)
     }
 
     pub(crate) fn describe(&self, target: &Target) -> String {
-        format!("the journal of `{}` {self}", target.release)
+        format!("the journal for `{}` {self}", target.release)
     }
 
-    pub(crate) fn way_out(&self, target: &Target, name: &str, profile: &str) -> Text {
+    pub(crate) fn recovery_hint(&self, target: &Target, name: &str, profile: &str) -> Text {
         let abandon = mqctl!["abandon", profile];
         match self {
             Self::Damaged(_) => with_remark(abandon, "starts a new journal"),
-            Self::Newer(_) => with_remark(abandon, "starts a new journal; better, upgrade mqctl"),
+            Self::Newer(_) => {
+                with_remark(abandon, "starts a new journal, if you can't upgrade mqctl")
+            }
             Self::Foreign => with_remark(
                 target.kubectl(&["delete", "configmap", name]),
                 "if nothing else needs it",
@@ -205,8 +207,10 @@ impl fmt::Display for Problem {
             Self::Newer(format) => {
                 write!(f, "was written by a newer mqctl (format {format}; this one reads {FORMAT})")
             }
-            Self::Foreign => f.write_str("can't be kept: another ConfigMap already has its name"),
-            Self::Unverified(reason) => write!(f, "can't be verified: {reason}"),
+            Self::Foreign => {
+                f.write_str("cannot be stored: another ConfigMap already has its name")
+            }
+            Self::Unverified(reason) => write!(f, "cannot be verified: {reason}"),
         }
     }
 }

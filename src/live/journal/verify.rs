@@ -1,5 +1,5 @@
-//! Checks the journal against objects that take more to forge than the permission to write a
-//! ConfigMap. These checks make calls only while an operation is unfinished.
+//! Checks the journal against objects that are harder to forge than a ConfigMap. These checks only
+//! make API calls while an operation is unfinished.
 
 use anyhow::Result;
 use serde_json::{Value, json};
@@ -35,8 +35,8 @@ pub(crate) fn verify(
     }
     if let Some(current) = &state.stateful_set {
         let Journal { recovery, saved_stateful_set, .. } = &mut state.journal;
-        let of_recovery = recovery.iter_mut().map(|recovery| &mut recovery.stateful_set);
-        for saved in of_recovery.chain(saved_stateful_set) {
+        let from_recovery = recovery.iter_mut().map(|recovery| &mut recovery.stateful_set);
+        for saved in from_recovery.chain(saved_stateful_set) {
             saved.take_fixed_fields(&current.manifest);
         }
     }
@@ -60,27 +60,27 @@ fn find_problem(
     if !pods.all(|pod| names.is_broker_pod(pod))
         || journal.stateful_sets().any(|saved| saved.name() != names.stateful_set)
     {
-        return damaged("it names objects that don't belong to the release");
+        return damaged("it refers to objects that don't belong to the release");
     }
 
-    // A forged pod template would give its author a pod of their choice. So it must be one that the
-    // StatefulSet has, or has had.
+    // A forged pod template would let its author run any pod, so it must match one of the
+    // StatefulSet's current or past templates.
     let is_repair = journal.recovery.as_ref().is_some_and(|it| it.details.repair.is_some());
-    let template_of = |holder: &Value| essence(&holder["spec"]["template"], is_repair);
+    let template_of = |holder: &Value| privileged_parts(&holder["spec"]["template"], is_repair);
 
     let current = state.stateful_set.as_ref().map(|set| template_of(&set.manifest));
-    let mut unproven: Vec<Value> =
+    let mut unverified: Vec<Value> =
         journal.stateful_sets().map(|saved| template_of(saved.manifest())).collect();
-    unproven.retain(|template| Some(template) != current.as_ref());
-    if unproven.is_empty() {
+    unverified.retain(|template| Some(template) != current.as_ref());
+    if unverified.is_empty() {
         return Ok(None);
     }
 
-    // Kubernetes keeps each template in a ControllerRevision, also after the StatefulSet has been
-    // deleted without its pods. Even the `admin` role can't create one.
+    // Kubernetes keeps each template in a ControllerRevision, even after an orphaning delete of the
+    // StatefulSet. Not even the `admin` role can create one.
     let list = kubectl::list_all(target, "controllerrevisions");
     let reply = tools.run(&list)?;
-    if !kubectl::is_whole_list(&reply) {
+    if !kubectl::is_complete_list(&reply) {
         let failure = kubectl::from_output("kubectl get controllerrevisions", &reply);
         return Ok(Some(Problem::Unverified(failure.message)));
     }
@@ -89,18 +89,18 @@ fn find_problem(
         let owner = objects::name(&revision).rsplit_once('-').map(|(owner, _hash)| owner);
         if owner == Some(&names.stateful_set) {
             let known = template_of(&revision["data"]);
-            unproven.retain(|template| *template != known);
+            unverified.retain(|template| *template != known);
         }
     }
-    if unproven.is_empty() {
+    if unverified.is_empty() {
         return Ok(None);
     }
-    damaged("it contains a pod template that the StatefulSet has never had")
+    damaged("it contains a pod template that the StatefulSet never used")
 }
 
-/// What decides the privileges of a pod. A repair goes back to an earlier version, and its plan
-/// names the image, so the tags don't count for it.
-fn essence(template: &Value, is_repair: bool) -> Value {
+/// The parts of a template that determine a pod's privileges. Image tags are ignored for a repair,
+/// which returns to an earlier version and shows the image in its plan.
+fn privileged_parts(template: &Value, is_repair: bool) -> Value {
     let mut spec = template["spec"].clone();
     if is_repair {
         remove_image_tags(&mut spec);
@@ -121,8 +121,8 @@ fn remove_image_tags(pod_spec: &mut Value) {
     }
 }
 
-/// Those of the replaced Secrets that mqctl has marked, so that Helm keeps them. A forged list
-/// could otherwise have any Secret in the namespace deleted.
+/// The replaced Secrets that mqctl marked for Helm to keep. Without this check, a forged list could
+/// get any Secret in the namespace deleted.
 fn kept_secrets(
     tools: &CommandRunner,
     release: &Release,

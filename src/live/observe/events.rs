@@ -1,15 +1,15 @@
-//! Finds the events that explain why an object makes no progress.
+//! Finds the events that explain why an object is stuck.
 
 use crate::kube::objects::Event;
 
-/// The reasons of events that explain nothing.
+/// Event reasons that don't explain anything.
 const ROUTINE: [&str; 6] = ["Scheduled", "Created", "Started", "Killing", "Pulled", "Unhealthy"];
 
 /// The first line of an object's newest event, starting in lower case; `None` if that event is
 /// routine.
 pub(crate) fn newest_message(events: &[Event], uid: &str) -> Option<String> {
-    let of_object = events.iter().filter(|event| event.involved_object.uid.as_deref() == Some(uid));
-    let newest = of_object.max_by_key(|event| event.time())?;
+    let matching = events.iter().filter(|event| event.involved_object.uid.as_deref() == Some(uid));
+    let newest = matching.max_by_key(|event| event.time())?;
     if ROUTINE.contains(&newest.reason.as_str()) {
         return None;
     }
@@ -18,22 +18,22 @@ pub(crate) fn newest_message(events: &[Event], uid: &str) -> Option<String> {
     Some(chars.next()?.to_lowercase().chain(chars).collect())
 }
 
-/// Why the API server rejects a pod or its volume claim. The event belongs to the StatefulSet,
-/// because the pod does not exist. Only its message names the pod: `create Pod q-0 in StatefulSet q
-/// failed error: …` or `create Claim data-q-0 for Pod q-0 in …`.
+/// Why the API server rejected a pod or its volume claim. The pod doesn't exist, so the event is on
+/// the StatefulSet and only its message identifies the pod: `create Pod q-0 in StatefulSet q failed
+/// error: …` or `create Claim data-q-0 for Pod q-0 in …`.
 pub(crate) fn pod_rejection(events: &[Event], pod: &str) -> Option<String> {
     let attempts = events.iter().filter(|event| {
         let action = event.message.split(" StatefulSet ").next().unwrap_or_default();
-        let is_of_pod = action.starts_with("create ") && action.contains(&format!("Pod {pod} in"));
+        let is_for_pod = action.starts_with("create ") && action.contains(&format!("Pod {pod} in"));
         match event.reason.as_str() {
-            // A claim that is being deleted is gone a moment later.
-            "FailedCreate" => is_of_pod && !event.message.ends_with("is being deleted"),
-            "SuccessfulCreate" => is_of_pod && action.starts_with("create Pod"),
+            // A claim that is being deleted will be gone in a moment.
+            "FailedCreate" => is_for_pod && !event.message.ends_with("is being deleted"),
+            "SuccessfulCreate" => is_for_pod && action.starts_with("create Pod"),
             _ => false,
         }
     });
 
-    // An event stays for an hour, also if the pod has existed since.
+    // Events linger for an hour, even if the pod has since been created.
     let is_rejection = |event: &Event| event.reason == "FailedCreate";
     let last = attempts.max_by_key(|event| (event.time(), is_rejection(event)))?;
     is_rejection(last).then(|| last.one_line_message())

@@ -1,7 +1,7 @@
-//! Finds out whether Argo CD or Flux would undo a change of the StatefulSet.
+//! Detects whether Argo CD or Flux would revert a change to the StatefulSet.
 //!
 //! Anyone in the namespace can set the labels that point to these tools, so they only say where to
-//! look. mqctl suspends an object only if that object says that it manages the release.
+//! look. mqctl suspends an object only if that object confirms that it manages the release.
 
 use anyhow::Result;
 use serde_json::Value;
@@ -15,22 +15,22 @@ use crate::live::state::ClusterState;
 use crate::system::process::CommandRunner;
 use crate::system::units::is_dns_name;
 
-/// The object of the release that Argo CD or Flux would apply.
+/// The object that Argo CD or Flux would apply.
 struct Applied {
     kind: String,
     metadata: Metadata,
 }
 
-/// Makes calls only if the labels or annotations of the release point to one of these tools.
+/// Makes no API calls unless the release's labels or annotations point to one of these tools.
 pub(super) fn fetch(
     tools: &CommandRunner,
     target: &Target,
     state: &ClusterState,
 ) -> Result<Option<GitSync>> {
     let Some(applied) = applied_object(state) else { return Ok(None) };
-    let mut sync = match of_flux(tools, target, &applied)? {
+    let mut sync = match find_flux(tools, target, &applied)? {
         Some(sync) => Some(sync),
-        None => of_argo(tools, target, &applied)?,
+        None => find_argo(tools, target, &applied)?,
     };
 
     if let Some(sync) = &mut sync
@@ -42,8 +42,8 @@ pub(super) fn fetch(
     Ok(sync)
 }
 
-/// Names the Argo CD or Flux object that the release's labels point to, such as ``Flux HelmRelease
-/// `mq` ``. Nothing proves the claim, so this is only good for advice.
+/// The Argo CD or Flux object that the release's labels point to, such as ``Flux HelmRelease `mq`
+/// ``. It's unverified, so use it only for advice.
 pub(crate) fn named_by_labels(state: &ClusterState) -> Option<String> {
     let metadata = &applied_object(state)?.metadata;
     let candidates = [
@@ -61,7 +61,7 @@ fn tracked_application(metadata: &Metadata) -> Option<&str> {
         .or(metadata.label("argocd.argoproj.io/instance"))
 }
 
-/// The RabbitmqCluster or the StatefulSet, which an operation may have deleted for a moment.
+/// The RabbitmqCluster or the StatefulSet, which an operation may have temporarily deleted.
 fn applied_object(state: &ClusterState) -> Option<Applied> {
     if let Some(cluster) = &state.rabbitmq_cluster {
         let kind = rabbitmq_cluster::KIND.to_owned();
@@ -73,7 +73,7 @@ fn applied_object(state: &ClusterState) -> Option<Applied> {
     Some(Applied { kind: objects::kind(&manifest).to_owned(), metadata })
 }
 
-fn of_flux(tools: &CommandRunner, target: &Target, applied: &Applied) -> Result<Option<GitSync>> {
+fn find_flux(tools: &CommandRunner, target: &Target, applied: &Applied) -> Result<Option<GitSync>> {
     for (kind, group) in [(SyncKind::HelmRelease, "helm"), (SyncKind::Kustomization, "kustomize")] {
         let label = |key| {
             let value = applied.metadata.label(&format!("{group}.toolkit.fluxcd.io/{key}"));
@@ -87,7 +87,7 @@ fn of_flux(tools: &CommandRunner, target: &Target, applied: &Applied) -> Result<
             return Ok(Some(out_of_reach(kind, name)));
         };
 
-        // mqctl must be able to resume what it has suspended for this release.
+        // mqctl must be able to resume whatever it suspended for this release.
         let sync = GitSync::read(kind, &object, target);
         let is_proven = sync.state == SyncState::SuspendedByMqctl
             || flux_manages(kind, &object, target, applied);
@@ -113,8 +113,8 @@ fn flux_manages(kind: SyncKind, object: &Value, target: &Target, applied: &Appli
     entries.iter().any(|entry| entry["id"] == id)
 }
 
-/// Whether the Helm release of a `HelmRelease` is the target. Source: Flux documentation,
-/// `HelmRelease`, "Release name" and "Target namespace".
+/// Whether a `HelmRelease` installs the target release. Source: Flux documentation, `HelmRelease`,
+/// "Release name" and "Target namespace".
 fn installs_release(object: &Value, target: &Target) -> bool {
     let spec = &object["spec"];
     let target_namespace = spec["targetNamespace"].as_str();
@@ -129,7 +129,7 @@ fn installs_release(object: &Value, target: &Target) -> bool {
 }
 
 /// Before version 3, Argo CD marked its objects only with the label that most charts set anyway.
-fn of_argo(tools: &CommandRunner, target: &Target, applied: &Applied) -> Result<Option<GitSync>> {
+fn find_argo(tools: &CommandRunner, target: &Target, applied: &Applied) -> Result<Option<GitSync>> {
     let kind = SyncKind::Application;
     let metadata = &applied.metadata;
     let certain = tracked_application(metadata);
@@ -142,7 +142,7 @@ fn of_argo(tools: &CommandRunner, target: &Target, applied: &Applied) -> Result<
             && resource["kind"].as_str().is_none_or(|kind| kind == applied.kind)
     };
 
-    // An Application outside the namespace of Argo CD is tracked as `NAMESPACE_NAME`.
+    // An Application outside Argo CD's namespace is tracked as `NAMESPACE_NAME`.
     let has_applied_it = |application: &&Value| {
         let mut resources = application["status"]["resources"].as_array().into_iter().flatten();
         name.rsplit('_').next() == Some(objects::name(application))

@@ -1,4 +1,4 @@
-//! Fetches the state of a release with a few parallel calls that change nothing.
+//! Fetches a release's state with a few parallel, read-only calls.
 
 use anyhow::Result;
 use serde::de::DeserializeOwned;
@@ -32,15 +32,15 @@ pub(crate) mod readable;
 mod volume_nodes;
 
 impl Live {
-    /// Reads everything about a release. It changes nothing.
+    /// Reads the full state of a release.
     ///
     /// # Errors
-    /// An unreachable cluster, a missing permission to read, Helm or kubectl not installed.
+    /// The cluster is unreachable, a read is forbidden, or Helm or kubectl isn't installed.
     pub(crate) fn observe(tools: &CommandRunner, query: &StateQuery<'_>) -> Result<Self> {
         let desired = query.release;
         let mut live = query.fetch(tools, desired)?;
 
-        // Pods and claims are read by name, and the profile didn't have all the names.
+        // Pods and claims are fetched by name, and the profile didn't cover all of them.
         if live.size() > desired.profile.replicas {
             live = query.fetch(tools, live.release())?;
         }
@@ -52,7 +52,7 @@ impl Live {
             live.storage_classes = storage_classes(tools, &desired.target)?;
         }
 
-        // These need a call only in the rare states in which they matter.
+        // These only make API calls in the rare states where they matter.
         live.git_sync = git_sync::fetch(tools, &desired.target, &live)?;
         live.rollback_may_scale = rollback_may_scale(tools, &live)?;
         live.former_claims = former_claims(tools, &live)?;
@@ -60,7 +60,7 @@ impl Live {
     }
 }
 
-/// Whether the revision before an interrupted upgrade may have another number of brokers.
+/// Whether the revision before an interrupted upgrade might have a different broker count.
 fn rollback_may_scale(tools: &CommandRunner, live: &Live) -> Result<bool> {
     let Some(pending) = live.release.get().filter(|release| release.is_interrupted_upgrade())
     else {
@@ -86,8 +86,8 @@ fn replicas_in_manifest(manifest: &str, release: &Release) -> Option<u64> {
     workload["spec"]["replicas"].as_u64()
 }
 
-/// The volume claims that another chart has left, if the release had brokers and the profile names
-/// none of its volumes. A user without the permission to list claims sees none.
+/// The volume claims left behind by another chart, if the release once had brokers but none of the
+/// profile's claims exist. Empty if the user isn't allowed to list claims.
 fn former_claims(tools: &CommandRunner, live: &Live) -> Result<Vec<String>> {
     let Release { profile, target, names } = live.release();
     let is_deleted = live.release.is_missing() && live.stateful_set.is_none();
@@ -100,7 +100,7 @@ fn former_claims(tools: &CommandRunner, live: &Live) -> Result<Vec<String>> {
     let claims: Vec<VolumeClaim> = if_permitted(fetch(tools, &list))?;
 
     let is_own = |claim: &str| match profile.chart.external() {
-        // The values of an external chart may rename its volume claim template.
+        // An external chart's values can rename its volume claim template.
         Some(_) => claim.match_indices('-').any(|(at, _)| names.is_broker_pod(&claim[at + 1..])),
         None => names.is_broker_volume(claim, names.claim_template()),
     };
@@ -109,11 +109,10 @@ fn former_claims(tools: &CommandRunner, live: &Live) -> Result<Vec<String>> {
     Ok(former)
 }
 
-/// Fetches the secrets in mqctl's own Secret. Returns nothing if it does not exist or the user may
-/// not read it.
+/// Fetches mqctl's own Secret. Returns `None` if it doesn't exist or the user can't read it.
 ///
 /// # Errors
-/// An unreachable cluster, kubectl not installed.
+/// The cluster is unreachable, or kubectl isn't installed.
 pub(crate) fn secret_in_cluster(
     tools: &CommandRunner,
     target: &Target,
@@ -123,8 +122,8 @@ pub(crate) fn secret_in_cluster(
     Ok(secret.as_ref().map(read_secret))
 }
 
-/// Finds out whether each broker can get a volume that was created by hand. Kubernetes binds such a
-/// volume by the name of its class, and needs no StorageClass for that.
+/// Checks whether there is a statically provisioned volume for every broker. Kubernetes binds those
+/// by class name, even without a StorageClass.
 fn volumes_of_class(tools: &CommandRunner, query: &StateQuery<'_>) -> Result<Existence> {
     let Release { profile, target, .. } = query.release;
     let reply = tools.run(&kubectl::list_all(target, "persistentvolumes"))?;
@@ -133,7 +132,7 @@ fn volumes_of_class(tools: &CommandRunner, query: &StateQuery<'_>) -> Result<Exi
     }
 
     let volumes = kubectl::items(&reply);
-    let classes = volumes.iter().filter_map(objects::class_of_available_volume);
+    let classes = volumes.iter().filter_map(objects::available_volume_class);
     let available = classes.filter(|class| Some(*class) == query.storage_class).count();
     Ok(if available >= profile.replicas as usize {
         Existence::Present(())
@@ -142,8 +141,7 @@ fn volumes_of_class(tools: &CommandRunner, query: &StateQuery<'_>) -> Result<Exi
     })
 }
 
-/// Fetches the names of all StorageClasses for an error message. Returns nothing if they cannot be
-/// listed.
+/// Fetches the StorageClass names for an error message. Returns `None` if they can't be listed.
 fn storage_classes(tools: &CommandRunner, target: &Target) -> Result<Option<Vec<String>>> {
     let reply = tools.run(&kubectl::list_all(target, "storageclasses"))?;
     if !reply.success() {
@@ -154,7 +152,7 @@ fn storage_classes(tools: &CommandRunner, target: &Target) -> Result<Option<Vec<
     Ok(Some(classes.iter().map(|class| objects::name(class).to_owned()).collect()))
 }
 
-/// Fetches one object by its name, such as `secret/q`.
+/// Fetches one object by name, such as `secret/q`.
 pub(crate) fn fetch_object<T: DeserializeOwned>(
     tools: &CommandRunner,
     target: &Target,
@@ -171,7 +169,7 @@ fn fetch<T: DeserializeOwned>(tools: &CommandRunner, get: &CommandSpec) -> Resul
     Ok(objects::read_all(&reply)?)
 }
 
-/// Takes a read for which the user lacks the permission as one that found nothing.
+/// Treats a forbidden read as an empty result.
 fn if_permitted<T: Default>(read: Result<T>) -> Result<T> {
     match read {
         Err(error) if error_code_of(&error) == Some(ErrorCode::Rights) => Ok(T::default()),

@@ -1,12 +1,11 @@
-//! The permissions that each command needs; mqctl asks the API server for all of them before it
+//! The permissions that each command needs. mqctl checks them all with the API server before it
 //! changes anything.
 
 use crate::kube::kubectl::Permission;
 use crate::profile::Profile;
 
-/// The permissions that an installation needs. Helm stores its release records in Secrets. While
-/// mqctl waits for the brokers, it reads pods and logs. It also reads events, but works without
-/// that permission.
+/// Helm stores its release records in Secrets, and mqctl reads pods and logs while waiting for the
+/// brokers. It also reads events, but can do without them.
 pub(crate) const INSTALL_PERMISSIONS: [Permission; 15] = [
     ("get", "", "secrets"),
     ("list", "", "secrets"),
@@ -25,8 +24,7 @@ pub(crate) const INSTALL_PERMISSIONS: [Permission; 15] = [
     ("get", "", "persistentvolumeclaims"),
 ];
 
-/// The value of the built-in chart that enables an object, and the API group and the resource of
-/// that object.
+/// The built-in chart's optional objects, as (enabling value, API group, resource).
 const OPTIONAL_OBJECTS: [(&str, &str, &str); 6] = [
     ("networkPolicy", "networking.k8s.io", "networkpolicies"),
     ("ingress", "networking.k8s.io", "ingresses"),
@@ -36,7 +34,7 @@ const OPTIONAL_OBJECTS: [(&str, &str, &str); 6] = [
     ("prometheusRule", "monitoring.coreos.com", "prometheusrules"),
 ];
 
-/// The permissions for an installation, with those for the optional objects of the built-in chart.
+/// The permissions for an install, including any optional objects that the profile enables.
 pub(crate) fn install_permissions(profile: &Profile) -> Vec<Permission> {
     let mut permissions = INSTALL_PERMISSIONS.to_vec();
     for (value, group, resource) in OPTIONAL_OBJECTS {
@@ -53,8 +51,8 @@ pub(crate) fn install_permissions(profile: &Profile) -> Vec<Permission> {
     permissions
 }
 
-/// The additional permissions for a release with `chart: operator`, for each command that may
-/// change its StatefulSet.
+/// Additional permissions for any command that may change the StatefulSet of a release with `chart:
+/// operator`.
 pub(crate) const OPERATOR_PERMISSIONS: [Permission; 3] = [
     ("patch", "rabbitmq.com", "rabbitmqclusters"),
     ("list", "", "persistentvolumeclaims"),
@@ -72,7 +70,7 @@ pub(crate) const RECREATE_PERMISSIONS: [Permission; 3] = [
     ("patch", "", "persistentvolumeclaims"),
 ];
 
-/// The additional permissions for a new secret if brokers have to restart for it.
+/// The additional permissions for a rotation that restarts brokers.
 pub(crate) const RESTART_PERMISSIONS: [Permission; 4] = [
     ("get", "", "pods"),
     ("delete", "", "pods"),
@@ -80,12 +78,12 @@ pub(crate) const RESTART_PERMISSIONS: [Permission; 4] = [
     ("patch", "apps", "statefulsets/scale"),
 ];
 
-/// The permissions to renew a generated certificate, or the generated password of a user.
+/// The permissions to renew a generated certificate or user password.
 pub(crate) const RENEWAL_PERMISSIONS: [Permission; 3] =
     [("create", "", "secrets"), ("patch", "", "secrets"), ("create", "", "pods/exec")];
 
-/// The permissions that `stop`, `start` and `restart` may need. `scale` needs them besides those of
-/// an upgrade.
+/// The permissions that `stop`, `start` and `restart` may need. `scale` needs these on top of the
+/// upgrade permissions.
 pub(crate) const STOP_PERMISSIONS: [Permission; 7] = [
     ("get", "", "pods"),
     ("list", "", "pods"),
@@ -96,7 +94,6 @@ pub(crate) const STOP_PERMISSIONS: [Permission; 7] = [
     ("patch", "apps", "statefulsets/scale"),
 ];
 
-/// The permissions that `delete` needs.
 pub(crate) const DELETE_PERMISSIONS: [Permission; 8] = [
     ("list", "", "pods"),
     ("list", "coordination.k8s.io", "leases"),
@@ -112,7 +109,7 @@ pub(crate) const DELETE_PERMISSIONS: [Permission; 8] = [
 pub(crate) const PURGE_PERMISSIONS: [Permission; 2] =
     [("delete", "", "persistentvolumeclaims"), ("create", "", "pods/exec")];
 
-/// The permissions that `rebuild` needs besides those of an installation.
+/// What `rebuild` needs on top of the install permissions.
 pub(crate) const REBUILD_PERMISSIONS: [Permission; 6] = [
     ("delete", "apps", "statefulsets"),
     ("delete", "", "pods"),
@@ -135,7 +132,7 @@ pub(crate) const ABANDON_PERMISSIONS: [Permission; 2] =
 pub(crate) const UNEXPOSE_PERMISSIONS: [Permission; 2] =
     [("get", "", "services"), ("delete", "", "services")];
 
-/// The permissions for the Lease and the journal, which each command needs that changes a release.
+/// The permissions for the Lease and the journal, needed by every command that changes a release.
 pub(crate) const LEASE_PERMISSIONS: [Permission; 8] = [
     ("get", "", "configmaps"),
     ("create", "", "configmaps"),
@@ -147,7 +144,7 @@ pub(crate) const LEASE_PERMISSIONS: [Permission; 8] = [
     ("delete", "coordination.k8s.io", "leases"),
 ];
 
-/// The permissions that a recovery needs with every strategy.
+/// The permissions that every recovery strategy needs.
 pub(crate) const RECOVER_PERMISSIONS: [Permission; 15] = [
     ("list", "apps", "controllerrevisions"),
     ("get", "", "pods"),
@@ -176,14 +173,14 @@ pub(crate) const STRATEGY_PERMISSIONS: [Permission; 5] = [
     ("patch", "apps", "statefulsets/scale"),
 ];
 
-/// The permissions to move brokers to other volumes, besides those of a recovery.
+/// What moving brokers to other volumes needs on top of the recovery permissions.
 pub(crate) const MOVE_PERMISSIONS: [Permission; 2] =
     [("create", "", "persistentvolumeclaims"), ("delete", "", "persistentvolumeclaims")];
 
-/// The permission that `connect` needs besides reading the release.
+/// What `connect` needs on top of read access.
 pub(crate) const CONNECT_PERMISSIONS: [Permission; 1] = [("create", "", "pods/portforward")];
 
 pub(crate) const CTL_PERMISSIONS: [Permission; 1] = [("create", "", "pods/exec")];
 
-/// The permission that `definitions import` needs besides reading the release.
+/// What `definitions import` needs on top of read access.
 pub(crate) const IMPORT_PERMISSIONS: [Permission; 1] = [("create", "", "pods/exec")];

@@ -1,5 +1,4 @@
-//! Refuses a change before it begins if the fetched state shows that the user lacks a permission,
-//! or that the namespace is being deleted.
+//! Rejects a change up front if the user is missing a permission or the namespace is being deleted.
 
 use anyhow::Result;
 
@@ -17,8 +16,8 @@ use crate::live::journal::StoredJournal;
 use crate::live::state::ClusterState;
 use crate::text::Text;
 
-/// Checks what every change needs that creates objects. The permissions to recreate a StatefulSet
-/// are checked later, with the plan that needs them.
+/// Checks the preconditions for any change that creates objects. The permissions to recreate a
+/// StatefulSet are checked later, if the plan needs them.
 ///
 /// # Errors
 /// The namespace is being deleted, or permissions are missing.
@@ -27,21 +26,20 @@ pub(crate) fn require_can_change(state: &ClusterState, target: &Target) -> Resul
     refuse_without(state, target, |permission| !is_one_of(&RECREATE_PERMISSIONS, permission))
 }
 
-/// Checks what every change of a secret needs. The permissions to restart brokers are checked
-/// later, with the plan that needs them.
+/// Checks the preconditions for any secret rotation. The permissions to restart brokers are checked
+/// later, if the plan needs them.
 ///
 /// # Errors
-/// As `require_can_change`.
+/// See `require_can_change`.
 pub(crate) fn require_can_rotate(state: &ClusterState, target: &Target) -> Result<()> {
     require_active_namespace(state, target)?;
     refuse_without(state, target, |permission| !is_one_of(&RESTART_PERMISSIONS, permission))
 }
 
-/// Refuses to go on without the journal, because it may have the only copy of the
-/// StatefulSet.
+/// Refuses to continue without the journal, which may hold the only copy of the StatefulSet.
 ///
 /// # Errors
-/// The user may not read it.
+/// The user isn't allowed to read it.
 pub(crate) fn require_readable_journal(live: &Live) -> Result<()> {
     if live.stored_journal != StoredJournal::Unknown {
         return Ok(());
@@ -49,19 +47,17 @@ pub(crate) fn require_readable_journal(live: &Live) -> Result<()> {
     Err(not_permitted(live.target(), &["get configmaps"]).into())
 }
 
-/// Checks that no permission is missing. The error names all that are.
-///
 /// # Errors
-/// At least one permission is denied.
+/// At least one permission is missing. The error lists all of them.
 pub(crate) fn require_permissions(state: &ClusterState, target: &Target) -> Result<()> {
     refuse_without(state, target, |_| true)
 }
 
-/// Checks only the permissions in `needed`. Before a recovery strategy is chosen, those that only
-/// some strategies need do not matter.
+/// Checks only the permissions in `needed`. For example, strategy-specific permissions don't matter
+/// until a recovery strategy is chosen.
 ///
 /// # Errors
-/// As `require_permissions`.
+/// See `require_permissions`.
 pub(crate) fn require_permissions_in(
     needed: &[Permission],
     state: &ClusterState,
@@ -70,10 +66,10 @@ pub(crate) fn require_permissions_in(
     refuse_without(state, target, |permission| is_one_of(needed, permission))
 }
 
-/// Checks only the permissions that the calls of a plan need.
+/// Checks only the permissions that a plan's calls need.
 ///
 /// # Errors
-/// As `require_permissions`.
+/// See `require_permissions`.
 pub(crate) fn require_permissions_for(
     ops: impl Iterator<Item = Op>,
     state: &ClusterState,
@@ -92,12 +88,11 @@ pub(crate) fn require_permissions_for(
     require_permissions_in(&needed, state, target)
 }
 
-/// Checks that the namespace is not being deleted, because Kubernetes creates no more objects in
-/// it.
+/// Kubernetes won't create objects in a namespace that is being deleted.
 ///
 /// # Errors
-/// The namespace is being deleted. The message says what the deletion waits for. The exit code is
-/// 75, because the same command can succeed after the deletion.
+/// The namespace is being deleted. The message says what the deletion is waiting for. The exit code
+/// is 75, because a retry can succeed once it's gone.
 fn require_active_namespace(state: &ClusterState, target: &Target) -> Result<()> {
     let Some(blockers) = &state.namespace_deletion else { return Ok(()) };
 
@@ -109,7 +104,7 @@ fn require_active_namespace(state: &ClusterState, target: &Target) -> Result<()>
     let namespace = format!("namespace/{}", target.namespace);
     let wait = target.kubectl(&["wait", "--for=delete", &namespace, "--timeout=5m"]);
     Err(Failure::before_changes(ErrorKind::TimedOut, text)
-        .hint(wait.comment("then the same command again"))
+        .hint(wait.comment("then try again"))
         .code(ErrorCode::Namespace)
         .into())
 }
@@ -128,7 +123,8 @@ fn refuse_without(
 }
 
 fn not_permitted(target: &Target, missing: &[&str]) -> Failure {
-    let text = format!("not permitted in namespace `{}`: {}", target.namespace, missing.join(", "));
+    let text =
+        format!("missing permissions in namespace `{}`: {}", target.namespace, missing.join(", "));
     let mut failure = Failure::before_changes(ErrorKind::PermissionDenied, text)
         .hint(target.kubectl(&["auth", "can-i", "--list"]))
         .code(ErrorCode::Rights);
@@ -140,7 +136,7 @@ fn not_permitted(target: &Target, missing: &[&str]) -> Failure {
     failure
 }
 
-/// `description` is a text such as `create statefulsets`.
+/// `description` looks like `create statefulsets`.
 fn is_one_of(list: &[Permission], description: &str) -> bool {
     list.iter().any(|permission| permissions::describe(permission) == description)
 }

@@ -1,11 +1,11 @@
-//! The calls that read a release, and how their replies become its state.
+//! Reads a release's objects and parses the replies into its state.
 
 use std::collections::BTreeSet;
 
 use anyhow::Result;
 
 use super::permissions::{LEASE_PERMISSIONS, OPERATOR_PERMISSIONS};
-use super::readable::{empty_answer, require_whole};
+use super::readable::{empty_answer, require_complete};
 use crate::helm;
 use crate::kube::kubectl::{self, Permission};
 use crate::kube::{objects, operator, permissions};
@@ -17,10 +17,10 @@ use crate::live::{Live, require_plausible_size};
 use crate::profile::Release;
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec};
 
-/// How kubectl names the objects whose read may be refused. Namespaces and StorageClasses are
-/// cluster-wide: many users may not read them, and mqctl can work without them. A command that
-/// changes nothing can do without the Lease, the `CronJob` and the `ConfigMaps`. For all other
-/// commands the permission check names what is missing.
+/// The objects that mqctl can do without, as they appear in kubectl's permission errors. Namespaces
+/// and StorageClasses are cluster-scoped, so many users can't read them. Read-only commands don't
+/// need the Lease, the `CronJob` or the `ConfigMaps`, and for other commands the permission check
+/// reports what's missing.
 const OPTIONAL_OBJECTS: [&str; 5] = [
     "configmaps \"",
     "cronjobs.batch \"",
@@ -34,15 +34,15 @@ const OPTIONAL_OBJECTS: [&str; 5] = [
 pub(crate) struct StateQuery<'a> {
     pub(crate) release: &'a Release,
     pub(crate) storage_class: Option<&'a str>,
-    /// The permissions that the plan needs in addition to those for the Lease. Empty if the command
-    /// changes nothing.
+    /// The permissions that the plan needs on top of the Lease permissions. Empty for read-only
+    /// commands.
     pub(crate) permissions: &'a [Permission],
     /// Recoveries and scheduled backups must work without Helm, and without access to its records.
     pub(crate) asks_helm: bool,
-    /// Also finds what the release no longer uses, such as the volumes of removed brokers. This
-    /// needs the permission to list.
+    /// Also finds objects that the release no longer uses, such as the volumes of removed brokers.
+    /// Requires the `list` permission.
     pub(crate) lists_leftovers: bool,
-    /// Also counts members that were scaled away by hand as brokers of the release.
+    /// Also counts cluster members that were scaled down by hand.
     pub(crate) counts_absent_members: bool,
 }
 
@@ -58,7 +58,7 @@ impl<'a> StateQuery<'a> {
         }
     }
 
-    /// Makes all calls in parallel. `named` has the names of the pods and claims to read.
+    /// Runs all calls in parallel. `named` supplies the pod and claim names.
     pub(super) fn fetch(&self, tools: &CommandRunner, named: &Release) -> Result<Live> {
         let Release { target, names, .. } = named;
         let by_name = StateQuery { release: named, ..*self };
@@ -82,12 +82,12 @@ impl<'a> StateQuery<'a> {
         if let [list] = &replies[gets..reads] {
             state.release = Existence::read(helm::read_list(list)?);
         } else if self.permissions.is_empty() && kubectl::items(&replies[0]).is_empty() {
-            // No other answer confirms that the cluster was reached.
+            // There is no other response to confirm that we reached the cluster.
             return Err(empty_answer().into());
         }
 
-        // If the API server does not answer the permission check, nothing counts as denied. The
-        // call that lacks a permission then fails with its own error.
+        // If the permission check itself fails, assume nothing is denied. A forbidden call will
+        // then fail with its own error.
         state.denied = replies.get(reads).map(permissions::denied).unwrap_or_default();
         state.owners.note(target, &calls[0], &replies[0]);
         state.baseline = Baseline::new(named.name(), names, &calls[..reads], &replies)?;
@@ -112,7 +112,7 @@ impl<'a> StateQuery<'a> {
         Some(permissions::access_reviews(&self.release.target, &needed))
     }
 
-    /// The call that reads all objects of the release by their names.
+    /// The call that gets all of the release's objects by name.
     pub(crate) fn get(&self) -> CommandSpec {
         let Release { profile, target, names } = self.release;
 
@@ -159,7 +159,7 @@ impl<'a> StateQuery<'a> {
         kubectl::get(target, &objects)
     }
 
-    /// Reads the state from the reply to [`Self::get`], and from lists of further objects.
+    /// Parses the state from the reply to [`Self::get`] and any additional object lists.
     pub(crate) fn parse_objects(
         &self,
         get: &CommandOutput,
@@ -189,7 +189,7 @@ impl<'a> StateQuery<'a> {
             lease.is_expired = lease.has_no_holder();
         }
 
-        // An object that the answer lacks is missing only if the user may read it.
+        // An object's absence from the response only means something if the user can read it.
         let may_read = |kind: &str| !get.stderr.contains(&format!("{kind} \""));
         if !state.namespace.is_present() && may_read("namespaces") {
             state.namespace = Existence::Missing;
@@ -213,7 +213,7 @@ impl<'a> StateQuery<'a> {
 /// Checks that the reply to `kubectl get` contains all objects that matter.
 pub(crate) fn require_readable(get: &CommandOutput) -> Result<()> {
     tolerate_forbidden_scopes(get)?;
-    Ok(require_whole(get)?)
+    Ok(require_complete(get)?)
 }
 
 fn tolerate_forbidden_scopes(get: &CommandOutput) -> Result<()> {
@@ -229,7 +229,7 @@ fn tolerate_forbidden_scopes(get: &CommandOutput) -> Result<()> {
     if get.timed_out {
         return Err(kubectl::from_output("kubectl get", get).into());
     }
-    // The ignored lines are left out, so that the error names a permission that is needed.
+    // Drop the tolerated lines so that the error reports a permission that is actually needed.
     Err(kubectl::from_error_line("kubectl get", &serious.join("\n")).into())
 }
 

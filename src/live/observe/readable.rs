@@ -1,5 +1,4 @@
-//! Reads what `doctor` and `status` can show of a release if the user lacks the permission to read
-//! some of its objects.
+//! Reads as much of a release as the user's permissions allow, for `doctor` and `status`.
 
 use anyhow::Result;
 
@@ -14,12 +13,11 @@ use crate::live::state::{ClusterState, Existence};
 use crate::system::process::CommandOutput;
 
 impl StateQuery<'_> {
-    /// The state of the release, and the refused reads of Secrets and `ConfigMaps`. The other
-    /// objects are useful without them.
+    /// Returns the release's state, plus any forbidden reads of Secrets and `ConfigMaps`. The other
+    /// objects are still useful without them.
     ///
     /// # Errors
-    /// Any other failure, and an answer that is empty although one of `others` shows that the
-    /// release exists.
+    /// Any other failure, or an empty response when one of `others` shows that the release exists.
     pub(crate) fn read_objects(
         &self,
         get: &CommandOutput,
@@ -31,7 +29,7 @@ impl StateQuery<'_> {
                 is_optional && line.contains("forbidden")
             });
 
-        // The reply as it would be if mqctl had not asked for the refused objects.
+        // Pretend that mqctl never asked for the forbidden objects.
         let is_only_refused = other_errors.is_empty() && !refused.is_empty();
         let readable = CommandOutput {
             code: if is_only_refused { Some(0) } else { get.code },
@@ -63,35 +61,34 @@ impl StateQuery<'_> {
 }
 
 impl ClusterState {
-    /// A failed read if Helm lists no release although Helm's metadata on the StatefulSet name this
-    /// one.
+    /// Reports a failed read if the StatefulSet is annotated as part of this release but Helm
+    /// doesn't list it.
     pub(crate) fn lost_release(&self, target: &Target) -> Option<FailedRead> {
         let owner = ownership::release_of(&self.stateful_set.as_ref()?.manifest)?;
         if self.release.is_present() || owner != target.release {
             return None;
         }
 
-        let reason = "helm lists no release, although the StatefulSet belongs to one";
+        let reason = "the StatefulSet belongs to a release that Helm does not list";
         let hint = "use the HELM_DRIVER that the release was installed with";
         Some(FailedRead::new(Read::HelmList, reason).hint(hint))
     }
 }
 
-/// The error for an empty answer. It cannot be right, because the query includes the namespace, and
-/// a release always has one.
+/// The error for an empty response. That can't be right, because the query includes the namespace,
+/// and a release always has one.
 pub(crate) fn empty_answer() -> Failure {
     Failure::new(
         ErrorKind::Unreachable,
-        "`kubectl get`: the answer is empty: not even the namespace exists",
+        "`kubectl get`: the response was empty; even the namespace is missing",
     )
 }
 
-/// Refuses an incomplete or damaged answer, because the objects that it lacks would seem to be
-/// missing.
-pub(crate) fn require_whole(get: &CommandOutput) -> Result<(), Failure> {
-    if kubectl::is_whole(get) {
+/// Rejects an incomplete or malformed response, which would make objects appear to be missing.
+pub(crate) fn require_complete(get: &CommandOutput) -> Result<(), Failure> {
+    if kubectl::is_complete(get) {
         return Ok(());
     }
-    let text = "`kubectl get`: the answer is incomplete or damaged";
+    let text = "`kubectl get`: the response was incomplete or malformed";
     Err(Failure::new(ErrorKind::Unreachable, text).hint("run the same command again"))
 }

@@ -1,5 +1,5 @@
-//! Finds out why a pod cannot run on the node of its local volume. The scheduler gives only a count
-//! for each reason, and newer versions of Kubernetes do not name a taint.
+//! Works out why a pod can't run on the node that holds its local volume. The scheduler only
+//! reports a count per reason, and newer Kubernetes versions don't say which taint applies.
 
 use anyhow::Result;
 
@@ -10,8 +10,8 @@ use crate::live::state::{ClusterState, VolumeNode};
 use crate::profile::Release;
 use crate::system::process::CommandRunner;
 
-/// Sets the `volume_node` of each pod that waits for it. Volumes and nodes are cluster-wide: for a
-/// user who may not read them, it stays unknown.
+/// Sets `volume_node` on each pod that is waiting for that node. Volumes and nodes are
+/// cluster-scoped, so it stays unknown if the user can't read them.
 ///
 /// # Errors
 /// kubectl cannot be started.
@@ -42,7 +42,7 @@ fn node_of(tools: &CommandRunner, target: &Target, volume: &str) -> Result<Volum
     let Some((key, name)) = selector.single_node() else { return Ok(VolumeNode::Several) };
 
     let reply = tools.run(&kubectl::list_nodes(target, key, name))?;
-    if !kubectl::is_whole_list(&reply) {
+    if !kubectl::is_complete_list(&reply) {
         return Ok(VolumeNode::Unknown);
     }
     Ok(match objects::read_all::<Node>(&reply)?.pop() {

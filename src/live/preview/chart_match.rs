@@ -1,21 +1,20 @@
-//! Checks that a StatefulSet has the names that the profile's chart gives it.
+//! Checks that a StatefulSet uses the names expected from the profile's chart.
 //!
-//! With a wrong name mqctl would not find an object that exists. It would, for example, report a
-//! volume as lost.
+//! With a wrong name, mqctl would miss existing objects and might, for example, report a volume as
+//! lost.
 
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::labels_with_value;
 use crate::kube::objects::stateful_set::StatefulSetSpec;
 use crate::profile::Release;
 
-/// Refuses a StatefulSet that differs from what the profile says.
+/// Rejects a StatefulSet that doesn't match the profile.
 ///
-/// `live` is the StatefulSet in the cluster, and `rendered` the one of the next revision. Either
-/// may be missing. Fields that the next revision can change are compared with `rendered`, all
-/// others with `live`.
+/// `live` is the StatefulSet in the cluster and `rendered` is the next revision's. Either may be
+/// missing. Mutable fields are checked against `rendered`, and the rest against `live`.
 ///
 /// # Errors
-/// The first name that differs, with its field.
+/// Reports the first mismatched name and its field.
 pub(crate) fn require_match(
     release: &Release,
     live: Option<&StatefulSetSpec>,
@@ -27,8 +26,8 @@ pub(crate) fn require_match(
     }
     let (Some(set), Some(next)) = (live.or(rendered), rendered.or(live)) else { return Ok(()) };
 
-    // mqctl finds all objects of the release by this label. Pods get it from the pod template,
-    // volume claims from the selector or from the volume claim template.
+    // mqctl finds all of the release's objects by this label. Pods get it from the pod template,
+    // and volume claims from the selector or the volume claim template.
     let label = profile.release_label();
     let release = profile.release.as_str();
     let mut claim_labels = labels_with_value(&set.selector.match_labels, release);
@@ -51,13 +50,12 @@ pub(crate) fn require_match(
         }
 
         let text = format!(
-            "{}: this chart has `{expected}` as {field}, but StatefulSet `{}` has {}",
+            "{}: this chart's {field} is `{expected}`, but StatefulSet `{}` uses {}",
             profile.path.display(),
             names.stateful_set,
             actual.join(" or ")
         );
-        let hint =
-            "name the chart and the version that created it: `chart.ref` and `chart.version`";
+        let hint = "set `chart.ref` and `chart.version` to the chart that created it";
         return Err(Failure::before_changes(ErrorKind::InvalidProfile, text).hint(hint));
     }
     Ok(())

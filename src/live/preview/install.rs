@@ -1,4 +1,4 @@
-//! Lets the API server check a first installation in a dry run.
+//! Validates a fresh install with a server-side dry run.
 
 use anyhow::Result;
 use serde_json::{Value, json};
@@ -13,11 +13,11 @@ use crate::kube::target::Target;
 use crate::live::state::Existence;
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec};
 
-/// Checks that the API server accepts the objects of a first installation, and a pod of their
-/// StatefulSet: quotas and Pod Security apply only to pods.
+/// Checks that the API server accepts the objects of a fresh install. Includes a pod from the
+/// StatefulSet, because quotas and Pod Security only apply to pods.
 ///
 /// # Errors
-/// The API server refuses one of them.
+/// The API server rejects one of them.
 pub(crate) fn require_accepted(
     tools: &CommandRunner,
     target: &Target,
@@ -35,7 +35,7 @@ pub(crate) fn require_accepted(
     }
 }
 
-/// The dry run for the objects of a first installation and their first pod.
+/// The dry run for a fresh install's objects and first pod.
 pub(crate) fn dry_run_install(
     target: &Target,
     namespace: Existence,
@@ -60,7 +60,7 @@ pub(crate) fn dry_run_install(
     dry_run(&target, &with_helm_metadata(&target, checked), true)
 }
 
-/// The error if the reply to `dry_run_install` proves that the installation would fail.
+/// Returns an error if the reply to `dry_run_install` shows that the install would fail.
 pub(crate) fn install_rejection(reply: &CommandOutput, namespace: Existence) -> Option<Failure> {
     let reason = if namespace == Existence::Missing {
         refused(reply).filter(|reason| is_about_the_object(reason))
@@ -70,14 +70,14 @@ pub(crate) fn install_rejection(reply: &CommandOutput, namespace: Existence) -> 
     Some(rejected(&reason?))
 }
 
-/// Whether the refusal is about the object itself. Policies of the other namespace, and an object
-/// with the same name there, do not matter.
+/// Whether the rejection is about the object itself, rather than a policy or a name clash in the
+/// stand-in namespace.
 fn is_about_the_object(reason: &str) -> bool {
     !["denied", "Forbidden", "immutable"].iter().any(|word| reason.contains(word))
 }
 
-/// The first pod of a StatefulSet, as its controller creates it. The service account is left out,
-/// because it may be one of the objects that do not exist yet.
+/// A StatefulSet's first pod, as its controller would create it. The service account is omitted
+/// because it may not exist yet.
 fn first_pod(set: &Value) -> Value {
     let name = format!("{}-0", objects::name(set));
     let template = &set["spec"]["template"];

@@ -36,13 +36,14 @@ pub struct UpgradePreview {
     pub changes: ManifestDiff,
     /// Fields that were changed outside Helm.
     pub foreign: Vec<FieldConflict>,
-    /// Helm has to remove a field of the StatefulSet, and cannot, because another program manages
-    /// that field too.
+    /// Helm needs to remove a StatefulSet field but can't, because another program also manages it.
     pub keeps_old_field: bool,
-    /// All objects as Helm renders them without secrets, and the StatefulSet that the operator would create.
+    /// All objects as Helm renders them without secrets, plus the StatefulSet that the operator
+    /// would create.
     pub rendered: Vec<Value>,
-    /// The objects whose fields an upgrade sets again if they were changed outside Helm, as a JSON
-    /// List.
+    /// The objects of the current revision. They can contain secrets, so never print them.
+    pub deployed: Vec<Value>,
+    /// A JSON List of the objects whose fields an upgrade resets if they were changed outside Helm.
     pub objects: String,
 }
 
@@ -56,11 +57,11 @@ pub struct FieldConflict {
     pub manager: String,
 }
 
-/// Fetches both manifests from Helm and the status of the brokers in parallel. Then the API server
-/// checks the new objects in a dry run.
+/// Fetches both Helm manifests and the brokers' status in parallel, then validates the new objects
+/// with a server-side dry run.
 ///
 /// # Errors
-/// A chart that does not render with these values, objects that the API server would refuse.
+/// The chart doesn't render with these values, or the API server rejects an object.
 pub(crate) fn preview(
     tools: &CommandRunner,
     target: &Target,
@@ -84,8 +85,8 @@ pub(crate) fn preview(
     match (live, next_set) {
         (Some(live), Some(next)) => changes.compare_pod_management_policy(&live.manifest, next),
         (Some(_), None) => {}
-        // The StatefulSet was deleted so that its immutable fields can change, and Helm creates it
-        // again.
+        // The StatefulSet was deleted so that its immutable fields can change. Helm will recreate
+        // it.
         (None, _) => changes.immutable.clear(),
     }
 
@@ -95,12 +96,12 @@ pub(crate) fn preview(
 
     let (objects, checked) = lists_for_dry_run(target, rendered.clone(), live, &changes.immutable);
     let conflicts = match (field_conflicts(tools, target, &objects, &checked), &public) {
-        // A refusal repeats the invalid value.
+        // The rejection quotes the invalid value, which could be a secret.
         (Err(error), Some(public)) if kind_of(&error) == ErrorKind::InvalidProfile => {
             let (objects, checked) =
                 lists_for_dry_run(target, public.clone(), live, &changes.immutable);
             field_conflicts(tools, target, &objects, &checked)?;
-            return Err(public::withheld("the API server rejects the chart's objects").into());
+            return Err(public::withheld("the API server rejected the chart").into());
         }
         (conflicts, _) => conflicts?,
     };
@@ -112,22 +113,25 @@ pub(crate) fn preview(
     }
 
     let rendered = with_stateful_sets(&public.unwrap_or(rendered));
-    Ok((UpgradePreview { changes, foreign, keeps_old_field, rendered, objects }, broker_replies))
+    let deployed = with_stateful_sets(&yaml::parse_documents(&next.previous));
+    let preview = UpgradePreview { changes, foreign, keeps_old_field, rendered, deployed, objects };
+    Ok((preview, broker_replies))
 }
 
-/// The manifest of the next revision.
 pub(crate) struct NextManifest {
     manifest: String,
-    /// The text that may be shown, if the chart has seen secrets while it rendered `manifest`.
+    /// The deployed manifest, which this one replaces.
+    previous: String,
+    /// A version that is safe to show, if `manifest` was rendered with secrets.
     public: Option<String>,
 }
 
-/// Compares the deployed manifest with the next one. Also returns the next manifest and the replies
-/// of the brokers. `may_generate`: the chart may generate certificates, passwords or times when it
-/// renders.
+/// Diffs the deployed manifest against the next one. Also returns the next manifest and the
+/// brokers' replies. `may_generate` means the chart may generate certificates, passwords or
+/// timestamps when it renders.
 ///
 /// # Errors
-/// A chart that does not render with these values.
+/// The chart doesn't render with these values.
 pub(crate) fn compare(
     tools: &CommandRunner,
     target: &Target,
@@ -154,8 +158,8 @@ pub(crate) fn compare(
     };
     let next = helm::read_rendered(&next_reply)?;
 
-    // A release without a manifest counts as empty. Any other error ends the preview, because the
-    // unread manifest could differ in fields that restart every pod.
+    // Treat a missing manifest as empty. Any other error aborts the preview, because the unread
+    // manifest could differ in fields that restart every pod.
     let deployed = if !deployed_reply.success() && deployed_reply.stderr.contains("not found") {
         String::new()
     } else {
@@ -163,11 +167,12 @@ pub(crate) fn compare(
     };
     let mut changes = ManifestDiff::between(&deployed, &next);
 
-    // Values that differ in a second rendering are generated. They alone are no reason to upgrade.
+    // Values that change between two renders are generated, and don't justify an upgrade on their
+    // own.
     if may_generate && !changes.objects.is_empty() {
         let reply = tools.run_with_secrets(&render, secrets)?;
         if !reply.success() && public.is_some() {
-            return Err(public::withheld("Helm can't render the chart a second time").into());
+            return Err(public::withheld("Helm could not re-render the chart").into());
         }
 
         let again = helm::read_rendered(&reply)?;
@@ -180,12 +185,12 @@ pub(crate) fn compare(
     if let Some(public) = &public {
         changes.mask_unless_in(&ManifestDiff::between(&deployed, public));
     }
-    Ok((changes, NextManifest { manifest: next, public }, broker_replies))
+    Ok((changes, NextManifest { manifest: next, previous: deployed, public }, broker_replies))
 }
 
-/// Two lists: the objects whose fields an upgrade may set again, and the objects that the API
-/// server checks. If the StatefulSet has to be recreated, the first list does not contain it, and
-/// the second one contains it with its present immutable fields.
+/// Returns the objects whose fields an upgrade may reset, and the objects for the API server to
+/// validate. If the StatefulSet has to be recreated, it's left out of the first list and keeps its
+/// current immutable fields in the second.
 fn lists_for_dry_run(
     target: &Target,
     mut objects: Vec<Value>,
@@ -211,8 +216,8 @@ fn lists_for_dry_run(
     (with_helm_metadata(target, others), with_helm_metadata(target, objects))
 }
 
-/// The objects as a JSON List, with Helm's ownership metadata. Without these, applying the objects
-/// would remove the metadata from the cluster.
+/// The objects as a JSON List, with Helm's ownership metadata. Applying them without it would strip
+/// it from the live objects.
 pub(crate) fn with_helm_metadata(target: &Target, mut objects: Vec<Value>) -> String {
     for object in &mut objects {
         ownership::add_helm_metadata(object, target);
@@ -220,9 +225,9 @@ pub(crate) fn with_helm_metadata(target: &Target, mut objects: Vec<Value>) -> St
     json!({"apiVersion": "v1", "kind": "List", "items": objects}).to_string()
 }
 
-/// The fields that were changed outside Helm. Fails if the API server refuses one of the objects.
-/// Returns `None` if the objects are valid, but server-side apply cannot change the existing
-/// StatefulSet to the new one.
+/// The fields that were changed outside Helm. Fails if the API server rejects an object. Returns
+/// `None` if the objects are valid but server-side apply can't turn the existing StatefulSet into
+/// the new one.
 fn field_conflicts(
     tools: &CommandRunner,
     target: &Target,
@@ -247,9 +252,9 @@ fn field_conflicts(
     }
 }
 
-/// Whether the new StatefulSet is invalid only together with a field of the old one, such as a
-/// `value` that a `valueFrom` replaces. Server-side apply keeps such a field if Helm 3 or another
-/// program has written it.
+/// Whether the new StatefulSet is invalid only when merged with an old field, such as a `value`
+/// replaced by a `valueFrom`. Server-side apply keeps such a field if Helm 3 or another program
+/// wrote it.
 fn is_caused_by_old_field(
     tools: &CommandRunner,
     target: &Target,
@@ -267,10 +272,10 @@ fn is_caused_by_old_field(
     Ok(reply.stdout.lines().any(|line| line == accepted))
 }
 
-/// Whether Helm uses server-side apply. Helm 4 does, unless Helm 3 has installed the release.
+/// Whether Helm uses server-side apply. Helm 4 does, unless Helm 3 installed the release.
 fn uses_server_side_apply(tools: &CommandRunner, target: &Target) -> Result<bool> {
     let reply = tools.run(&helm::metadata(target))?;
-    // Helm before 3.13 does not know this command, and complains about its `--output`.
+    // Helm doesn't have this command before 3.13, and complains about `--output`.
     if reply.stderr.contains("unknown flag") {
         return Ok(false);
     }

@@ -1,4 +1,4 @@
-//! The objects that a profile results in, for the commands that show or check them.
+//! The objects that a profile produces, for the commands that show or check them.
 
 use anyhow::Result;
 use serde_json::Value;
@@ -62,7 +62,7 @@ pub(crate) fn refusal(reason: &str, profile: &Profile) -> Failure {
         }
     };
 
-    let text = format!("{}: the chart rejects these settings: {reason}", profile.path.display());
+    let text = format!("{}: the chart rejected these settings: {reason}", profile.path.display());
     Failure::new(ErrorKind::InvalidProfile, text)
-        .hint(show_values.comment("lists the possible `values`"))
+        .hint(show_values.comment("lists the available `values`"))
 }

@@ -1,9 +1,9 @@
-//! The rendering of a chart that a plan may quote.
+//! A rendering of the chart that is safe to quote in a plan.
 //!
-//! To find out what changes, Helm must render the chart with the real secrets, and some charts also
-//! look up their Secret. But a template or a value can encode a secret in ways that no mask
-//! recognizes, and put it into a field, a name or an error. So mqctl renders the chart a second time
-//! without any secret, and prints only what that rendering contains too.
+//! To find out what will change, Helm must render the chart with the real secrets, and some charts
+//! also look up their Secret. But a template or value can encode a secret in ways that defeat
+//! masking, and put it in a field, a name or an error. So mqctl renders the chart again without
+//! secrets, and prints only what appears in both renderings.
 
 use anyhow::Result;
 
@@ -11,7 +11,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::helm;
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec};
 
-/// The manifest of a chart that has seen no secret, or Helm's error.
+/// The manifest rendered without secrets, or Helm's error.
 pub(super) struct PublicRendering(Result<String>);
 
 impl PublicRendering {
@@ -39,19 +39,19 @@ impl PublicRendering {
         self.0.unwrap_or_default()
     }
 
-    /// The error for a dry run with secrets that has failed with this reply.
+    /// The error to report when the dry run with secrets fails.
     pub(super) fn explain(self, failed: &CommandOutput) -> anyhow::Error {
         if let Some(failure) = helm::failure_without_chart_text(failed) {
             return failure.into();
         }
-        self.0.err().unwrap_or_else(|| withheld("Helm can't render the chart").into())
+        self.0.err().unwrap_or_else(|| withheld("Helm could not render the chart").into())
     }
 }
 
 /// The error for a problem that only appears with the real secrets.
 pub(super) fn withheld(problem: &str) -> Failure {
     let message =
-        format!("{problem} with its secrets; the reason isn't shown, as it could reveal them");
+        format!("{problem} with the real secrets; details are hidden to avoid revealing them");
     Failure::before_changes(ErrorKind::InvalidProfile, message)
         .hint("check the secret values for characters that the chart doesn't quote")
 }

@@ -1,5 +1,6 @@
-//! Whether the quotas of a namespace leave room for the volumes that a plan creates halfway. A dry
-//! run cannot tell: it checks each claim alone, and still counts the claims that the plan deletes.
+//! Checks that the namespace's quotas leave room for the volumes that a plan creates along the way.
+//! A dry run can't tell, because it checks each claim in isolation and still counts the claims that
+//! the plan will delete.
 
 use anyhow::Result;
 use serde_json::Value;
@@ -14,7 +15,7 @@ use crate::system::process::CommandRunner;
 use crate::system::units::parse_bytes;
 use crate::ui::output::format_bytes;
 
-/// What a claim counts against a quota.
+/// A claim's quota usage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RequestedVolume {
     class: String,
@@ -55,7 +56,8 @@ pub(crate) struct Quotas<'a> {
 }
 
 impl<'a> Quotas<'a> {
-    /// A user who may not list quotas gets none, and learns of them from the API server.
+    /// Empty if the user isn't allowed to list quotas. The API server will still enforce them
+    /// later.
     pub(crate) fn fetch(tools: &CommandRunner, target: &'a Target) -> Result<Self> {
         let list = kubectl::list_all(target, "resourcequotas");
         Ok(Self { target, objects: kubectl::items(&tools.run(&list)?) })
@@ -88,8 +90,10 @@ impl<'a> Quotas<'a> {
     fn refusal(&self, quota: &str, resource: &str, needed: u64) -> Failure {
         let amount =
             if resource.ends_with(".storage") { format_bytes(needed) } else { needed.to_string() };
-        let message =
-            format!("quota `{quota}` is too low: the volumes need a `{resource}` of {amount}");
+        let message = format!(
+            "quota `{quota}` is too low: `{resource}` must be at least {amount} to fit \
+                 the volumes"
+        );
         let show = self.target.kubectl(&["describe", "resourcequota", quota]);
 
         Failure::before_changes(ErrorKind::Mismatch, message)
@@ -98,8 +102,8 @@ impl<'a> Quotas<'a> {
     }
 }
 
-/// For a plan that creates the claims of the profile, after it has deleted some of the old ones and
-/// set others aside.
+/// Checks the quotas for a plan that creates the profile's claims after deleting some old ones and
+/// setting others aside.
 pub(crate) fn require_room_to_replace(
     tools: &CommandRunner,
     release: &Release,
@@ -110,7 +114,7 @@ pub(crate) fn require_room_to_replace(
     let mut added = vec![RequestedVolume::instead_of(first, release); release.names.claims.len()];
     let removed: Vec<RequestedVolume> = deleted.iter().map(RequestedVolume::of).collect();
 
-    // A volume has two claims while it's being renamed, and any of them may have to be.
+    // A volume has two claims while it's being renamed, so allow for the largest one twice.
     if !set_aside.is_empty() {
         let all = set_aside.iter().map(RequestedVolume::of).chain(added.clone());
         added.extend(all.max_by_key(|volume| volume.bytes));

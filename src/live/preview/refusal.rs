@@ -1,13 +1,12 @@
-//! Reads from the error output of a dry run why the API server refuses an object.
+//! Parses a dry run's stderr for the reason the API server rejected an object.
 
 use super::FieldConflict;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::system::process::CommandOutput;
 
-/// A refusal such as `The StatefulSet "prodmq" is invalid: spec.template…: must be less than or
-/// equal to memory limit`. If there are several reasons, kubectl lists them below, and only the
-/// first one is returned.
+/// A rejection such as `The StatefulSet "prodmq" is invalid: spec.template…: must be less than or
+/// equal to memory limit`. If kubectl lists several reasons, returns the first.
 pub(crate) fn refused(reply: &CommandOutput) -> Option<String> {
     first_refusal(reply.stderr.lines()).or_else(|| invalid_rabbitmq_cluster(&reply.stderr))
 }
@@ -24,9 +23,9 @@ pub(super) fn first_refusal<'a>(mut lines: impl Iterator<Item = &'a str>) -> Opt
     Some(line.to_owned())
 }
 
-/// A refusal such as `RabbitmqCluster.spec: unknown field "replica"`. Helm would drop the field
-/// silently. In other objects, such a field may come from an external chart, where the user cannot
-/// remove it.
+/// A rejection such as `RabbitmqCluster.spec: unknown field "replica"`. Helm would silently drop
+/// the field. Other kinds aren't checked, because the field could come from an external chart that
+/// the user can't fix.
 fn invalid_rabbitmq_cluster(stderr: &str) -> Option<String> {
     let (_, error) = stderr.split_once("ValidationError(RabbitmqCluster")?;
     let (path, rest) = error.split_once("): ")?;
@@ -34,8 +33,8 @@ fn invalid_rabbitmq_cluster(stderr: &str) -> Option<String> {
     Some(format!("RabbitmqCluster{path}: {reason}"))
 }
 
-/// A refusal such as `pods "rmq-0" is forbidden: failed quota: …`. A permission that the user lacks
-/// and a missing service account do not count.
+/// A rejection such as `pods "rmq-0" is forbidden: failed quota: …`. Missing permissions and
+/// missing service accounts don't count.
 pub(super) fn forbidden(reply: &CommandOutput) -> Option<String> {
     let line = reply.stderr.lines().find(|line| {
         line.contains(" is forbidden: ")
@@ -46,10 +45,10 @@ pub(super) fn forbidden(reply: &CommandOutput) -> Option<String> {
 }
 
 pub(super) fn rejected(reason: &str) -> Failure {
-    let text = format!("the API server rejects an object: {reason}");
+    let text = format!("the API server rejected an object: {reason}");
     let failure = Failure::before_changes(ErrorKind::InvalidProfile, text);
 
-    // A policy or a quota. Other objects are invalid in every cluster.
+    // These come from a policy or a quota. Anything else would be invalid in every cluster.
     if reason.contains("denied") || reason.contains("is forbidden") {
         failure.code(ErrorCode::Admission)
     } else {
@@ -61,7 +60,7 @@ pub(super) fn rejected(reason: &str) -> Failure {
 /// .data.x` or from a list of fields below such a line.
 pub(super) fn parse_conflicts(stderr: &str) -> Vec<FieldConflict> {
     let mut conflicts = Vec::new();
-    // The field manager whose list is being read. The fields of Helm itself are no conflict.
+    // The field manager whose list is being parsed. Helm's own fields aren't conflicts.
     let mut manager = None;
 
     for line in stderr.lines() {
@@ -93,7 +92,7 @@ mod tests {
     use super::*;
     use crate::kube::kubectl::tests::reply;
 
-    /// As kubectl 1.34 printed it.
+    /// Captured from kubectl 1.34.
     const CONFLICTS: &str = r#"error: Apply failed with 1 conflict: conflict with "kubectl-patch" using v1: .data.enabled_plugins
 Please review the fields above--they currently have other managers. Here
 are the ways you can resolve this warning:

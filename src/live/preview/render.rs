@@ -1,4 +1,4 @@
-//! Renders the chart of a release that need not be installed.
+//! Renders a release's chart, whether or not it's installed.
 
 use std::path::Path;
 
@@ -10,8 +10,8 @@ use crate::profile::{Profile, Release};
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec, StdinPart};
 use crate::{chart, helm};
 
-/// Runs `helm template` with the values of the profile. That command does not ask the cluster, so
-/// `state` tells it the platform.
+/// Runs `helm template` with the profile's values. That command doesn't contact the cluster, so the
+/// platform comes from `state`.
 ///
 /// # Errors
 /// The built-in chart cannot be written to the cache, or Helm cannot be started.
@@ -25,7 +25,8 @@ pub(crate) fn render_chart(
     tools.run(&call)
 }
 
-/// The command of `render_chart` for other values, and writes the built-in chart to the cache.
+/// Builds the `helm template` command for these values, and extracts the built-in chart to the
+/// cache.
 pub(crate) fn template_call(
     cache: &Path,
     release: &Release,
@@ -43,7 +44,7 @@ pub(crate) fn template_call(
     Ok(if state.assigns_users { helm::for_openshift(call) } else { call })
 }
 
-/// The values for the chart, with the immutable settings of the existing release.
+/// The chart values, preserving the existing release's immutable settings.
 pub(crate) fn chart_values(profile: &Profile, state: &ClusterState) -> Value {
     let mut values = profile.chart_values_for(state.stateful_set.as_ref().map(|set| set.parallel));
 

@@ -1,5 +1,5 @@
-//! Checks that the objects which a pod refers to exist. Kubernetes accepts a StatefulSet with a
-//! misspelled name in it, stops the old pod, and only then finds that it can't start the new one.
+//! Checks that the objects a pod refers to exist. Kubernetes will accept a StatefulSet with a
+//! misspelled reference, stop the old pod, and only then find that it can't start the new one.
 
 use std::collections::BTreeSet;
 use std::{fmt, slice};
@@ -32,7 +32,8 @@ mod planned;
 #[derive(Debug, Default)]
 pub(crate) struct ReferenceReport {
     pub(crate) missing: Vec<MissingReference>,
-    /// The objects that the user may not read, such as `PriorityClass/high`. They may well exist.
+    /// The objects that the user isn't allowed to read, such as `PriorityClass/high`. They may well
+    /// exist.
     forbidden: Vec<String>,
 }
 
@@ -46,16 +47,16 @@ pub struct MissingReference {
 enum Problem {
     NoObject,
     NoKey,
-    /// The object, or the key, exists now, but the next revision of the release drops it.
+    /// The object or key exists now, but the next revision drops it.
     Removed,
-    /// The scheduler places no new pod on a claim that is being deleted.
+    /// The scheduler won't place a pod whose claim is being deleted.
     BeingDeleted,
 }
 
-/// Finds what the pods of this StatefulSet will lack once the `planned` objects are in place.
+/// Finds what this StatefulSet's pods will be missing once the `planned` objects are in place.
 ///
 /// # Errors
-/// A read failed for another reason than a missing permission.
+/// A read fails for any reason other than a missing permission.
 pub(crate) fn check(
     tools: &CommandRunner,
     target: &Target,
@@ -68,7 +69,7 @@ pub(crate) fn check(
         references.retain(|reference| reference.kind != ReferencedKind::Secret);
     }
 
-    // A name that mqctl has masked, because it contains a password, is not the real one.
+    // Skip names that mqctl masked because they contain a password.
     references.retain(|reference| {
         !reference.name.contains('(')
             && !reference.key.as_ref().is_some_and(|key| key.contains('('))
@@ -87,14 +88,14 @@ pub(crate) fn check(
     Ok(ReferenceReport { missing, forbidden })
 }
 
-/// The brokers' StatefulSet among the objects of a chart, or the one that the operator would create.
+/// The brokers' StatefulSet from a rendered chart, or the one that the operator would create.
 pub(crate) fn rendered_set(release: &Release, objects: &[Value]) -> Option<StatefulSetSpec> {
     let set =
         StatefulSet::find(&with_stateful_sets(objects), &release.names.stateful_set).ok()??;
     Some(set.spec)
 }
 
-/// Whether all that the pod needs from this Secret is the release's credentials, which mqctl knows.
+/// Whether the pod uses this Secret only for the release's credentials, which mqctl knows.
 pub(crate) fn needs_only_credentials(profile: &Profile, pod: &PodSpec, secret: &str) -> bool {
     let is_known = |key: &&str| {
         KEYS.iter().any(|(known, _)| known == key)
@@ -114,7 +115,7 @@ fn is_automatic(reference: &Reference) -> bool {
     )
 }
 
-/// Returns the objects that exist, and the names of those that the user may not read.
+/// Returns the objects that exist, and the names of any that the user isn't allowed to read.
 pub(crate) fn fetch(
     tools: &CommandRunner,
     target: &Target,
@@ -128,7 +129,7 @@ pub(crate) fn fetch(
         let arguments: Vec<String> = names.iter().map(|name| kubectl_name(name)).collect();
         kubectl::get(target, &arguments)
     };
-    let is_usable = |reply: &CommandOutput| reply.success() && kubectl::is_whole(reply);
+    let is_usable = |reply: &CommandOutput| reply.success() && kubectl::is_complete(reply);
 
     let reply = tools.run(&get(names))?;
     if is_usable(&reply) {
@@ -153,7 +154,7 @@ pub(crate) fn fetch(
     Ok((objects, forbidden))
 }
 
-/// `secret/Ldap` for `Secret/Ldap`.
+/// Turns `Secret/Ldap` into `secret/Ldap`.
 fn kubectl_name(object: &str) -> String {
     let (kind, name) = object.split_once('/').unwrap_or_default();
     format!("{}/{name}", kind.to_lowercase())
@@ -181,26 +182,26 @@ fn has_key(object: &Value, reference: &Reference) -> bool {
     let Some(key) = &reference.key else { return true };
     let has_key_in = |field: &str| object[field].get(key).is_some();
 
-    // The binary data of a ConfigMap can become a file, but not a variable.
+    // A ConfigMap's binary data can be mounted as a file, but not used as a variable.
     let is_file = matches!(reference.place, Place::Volume(_));
     has_key_in("data") || has_key_in("stringData") || (is_file && has_key_in("binaryData"))
 }
 
 impl ReferenceReport {
-    /// The error that names everything that is missing, with a fix for the first.
+    /// An error that lists every missing reference, with a fix for the first.
     pub(crate) fn refusal(&self, release: &Release) -> Option<Failure> {
         let first = self.missing.first()?;
         let problems: Vec<String> = self.missing.iter().map(ToString::to_string).collect();
-        let message = format!("a new pod could not start: {}", problems.join("; "));
+        let message = format!("new pods would fail to start: {}", problems.join("; "));
 
         let correction = match &release.profile.discovered {
-            Some(discovered) => format!("correct the reference in {}", discovered.source()),
-            None => "correct the reference in the profile".to_owned(),
+            Some(discovered) => format!("fix the reference in {}", discovered.source()),
+            None => "fix the reference in the profile".to_owned(),
         };
         let failure = Failure::before_changes(ErrorKind::Mismatch, message);
         let failure = failure.code(ErrorCode::MissingObject).hint(correction);
         Some(match first.creation(&release.target) {
-            Some(command) => failure.hint(command.comment("or, if the reference is right")),
+            Some(command) => failure.hint(command.comment("if the reference is correct")),
             None => failure,
         })
     }
@@ -208,17 +209,17 @@ impl ReferenceReport {
     pub(crate) fn warning(&self) -> Option<String> {
         let objects = named(&self.forbidden);
         (!objects.is_empty()).then(|| {
-            format!("no permission to check that these exist, but the pods need them: {objects}")
+            format!("the pods need objects that you don't have permission to check: {objects}")
         })
     }
 }
 
 impl MissingReference {
-    /// The command that provides what is missing. The user replaces the words in capitals.
+    /// The command that creates the missing object or key. Uppercase words are placeholders.
     pub(crate) fn creation(&self, target: &Target) -> Option<Command> {
         let Reference { kind, name, key, .. } = &self.reference;
 
-        // kubectl would take such a name for a flag. No object can have it.
+        // kubectl would parse this as a flag, and it isn't a valid object name anyway.
         if name.starts_with('-') {
             return None;
         }
@@ -255,7 +256,7 @@ impl fmt::Display for MissingReference {
             Problem::NoObject => "which does not exist".to_owned(),
             Problem::NoKey => format!("which has no key `{key}`"),
             Problem::Removed if key.is_empty() => "which this change removes".to_owned(),
-            Problem::Removed => format!("whose key `{key}` this change removes"),
+            Problem::Removed => format!("but this change removes its key `{key}`"),
             Problem::BeingDeleted => "which is being deleted".to_owned(),
         };
         formatter.write_str(&one_line(&format!("{place} refers to {kind} `{name}`, {problem}")))

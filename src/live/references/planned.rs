@@ -13,7 +13,7 @@ use crate::system::secret::KEYS;
 /// The default is a plan that changes no objects.
 #[derive(Debug, Default)]
 pub(crate) struct Planned {
-    /// The objects that mqctl or Helm writes. Only the keys of their data matter.
+    /// The objects that mqctl or Helm will write. Only their data keys matter.
     objects: Vec<Value>,
     /// The objects that the operator creates, such as `ConfigMap/mq-server-conf`.
     by_operator: Vec<String>,
@@ -21,7 +21,7 @@ pub(crate) struct Planned {
 }
 
 impl Planned {
-    /// `rendered` are the objects of the chart, and `changes` compares them with the last revision.
+    /// `rendered` holds the chart's objects, and `changes` is their diff against the last revision.
     pub(crate) fn by_deploy(
         release: &Release,
         rendered: &[Value],
@@ -48,7 +48,7 @@ impl Planned {
         Self { objects, by_operator, changes: changes.to_vec() }
     }
 
-    /// Whether the reference needs nothing that exists now.
+    /// Whether the plan itself satisfies the reference.
     pub(super) fn provides(&self, reference: &Reference) -> bool {
         if let Some(object) = self.find(reference) {
             return has_key(object, reference);
@@ -61,7 +61,7 @@ impl Planned {
         self.find(reference).is_some()
     }
 
-    /// Whether Helm deletes the object or the key. It leaves alone a key that others have added.
+    /// Whether Helm will delete the object or key. It leaves keys added by others alone.
     pub(super) fn removes(&self, reference: &Reference) -> bool {
         let Some(change) = self.changes.iter().find(|it| it.object == reference.object()) else {
             return false;
@@ -106,9 +106,9 @@ fn secret(name: &str, keys: &[impl AsRef<str>]) -> Value {
     json!({"kind": "Secret", "metadata": {"name": name}, "data": data})
 }
 
-/// Whether a Job, or the controller of a custom resource, may create the object: a `Certificate` of
-/// cert-manager, an `ExternalSecret`, a `SealedSecret`. mqctl can't know every such kind, so it is
-/// enough that one of them mentions the name.
+/// Whether a Job or a custom resource (a cert-manager `Certificate`, an `ExternalSecret`, a
+/// `SealedSecret`) might create the object. mqctl can't know every such kind, so any mention of the
+/// name counts.
 fn may_create(object: &Value, reference: &Reference) -> bool {
     let kind = objects::kind(object);
     let api = object["apiVersion"].as_str().unwrap_or_default();
@@ -117,7 +117,7 @@ fn may_create(object: &Value, reference: &Reference) -> bool {
 
     let source = match kind {
         "Job" | "Pod" => object,
-        // OpenShift creates the Secret that an annotation of a Service names.
+        // OpenShift creates a Secret when a Service annotation asks for one.
         "Service" if reference.kind == ReferencedKind::Secret => &object["metadata"]["annotations"],
         _ if is_custom => object,
         _ => return false,

@@ -13,16 +13,16 @@ use crate::system::timestamp::Timestamp;
 use crate::system::units::ParseError;
 use crate::text::{Command, mqctl};
 
-/// The annotation of mqctl's Secret with the digest of the objects of the schedule.
+/// The annotation on mqctl's Secret that holds a digest of the backup schedule's objects.
 pub const SCHEDULE: &str = "mqctl/backup-schedule";
 
-/// The time at which a backup began, in UTC, such as `2026-12-26T02-00-00Z`.
+/// A backup's start time in UTC, such as `2026-12-26T02-00-00Z`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, JsonSchema)]
 #[serde(try_from = "String")]
 pub struct BackupId(String);
 
 impl BackupId {
-    /// Without the colons that some file systems refuse.
+    /// Avoids colons, which some file systems reject.
     const FORMAT: &str = "%Y-%m-%dT%H-%M-%SZ";
 
     pub(crate) fn at(time: jiff::Timestamp) -> Self {
@@ -55,7 +55,7 @@ impl fmt::Display for BackupId {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
-pub struct BackupNote {
+pub struct BackupRecord {
     pub id: BackupId,
     /// Anyone in the namespace can change it, so mqctl shows it but never opens it.
     pub repository: Location,
@@ -65,24 +65,24 @@ pub struct BackupNote {
     pub lineage: Lineage,
 }
 
-impl BackupNote {
-    /// The note as users see it.
+impl BackupRecord {
+    /// The record as users see it.
     pub(crate) fn without_lineage(&self) -> Self {
         Self { lineage: Lineage::default(), ..self.clone() }
     }
 
-    /// A repository on a server is left out, so that the command uses the profile's. Otherwise,
-    /// pasting it would send the user's credentials to a server that the note has chosen.
+    /// Omits a remote repository so that the command uses the profile's. Otherwise, pasting it
+    /// would send the user's credentials to a server chosen by whoever wrote the record.
     pub(crate) fn restore_command(&self, name: &str) -> Command {
         let restore = mqctl!["backup", "restore", name, self.id];
-        if !self.repository.is_on_this_computer() {
+        if !self.repository.is_on_this_machine() {
             return restore;
         }
         restore.args(["--repository", &self.repository.to_string()])
     }
 }
 
-/// The `CronJob` of the schedule.
+/// The `CronJob` for scheduled backups.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct BackupJob {
@@ -103,14 +103,14 @@ impl BackupJob {
         format!("{release}-backup")
     }
 
-    /// When the last run began, unless it still runs.
+    /// When the last run started, unless it's still running.
     pub(crate) fn last_ended_run(&self) -> Option<Timestamp> {
         self.status.last_schedule_time.filter(|_| self.status.active.is_empty())
     }
 }
 
-/// The command for a new backup. It never names the repository of the last one: anyone in the
-/// namespace can change that note, and would then get the backup.
+/// The command to create a backup. It never reuses the last backup's repository, because anyone in
+/// the namespace could edit that record and receive the backup.
 pub(crate) fn create_command(profile: &Profile) -> Command {
     let create = mqctl!["backup", "create", profile.name];
     match profile.backup.repository {

@@ -1,6 +1,6 @@
-//! The state for which a plan was made. A plan may wait at its prompt for hours, and other
-//! processes may change the release meanwhile. So mqctl repeats the reads before the first change,
-//! and compares the answers.
+//! The state that a plan is based on. A plan can sit at its prompt for hours while other processes
+//! change the release, so mqctl repeats the reads before making the first change and compares the
+//! results.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ use crate::live::observe::require_readable;
 use crate::system::digest;
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec, Program};
 
-/// What a digest stands for. `Display` names it for the user.
+/// What a digest covers. `Display` describes it to the user.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, strum::Display)]
 enum Subject {
     /// An object, by its kind and name.
@@ -24,13 +24,13 @@ enum Subject {
     Object(String, String),
     #[strum(to_string = "the Helm release")]
     HelmRelease,
-    /// Whether this pod has started, even if it serves no clients.
-    #[strum(to_string = "the start of {0}")]
+    /// Whether this pod has started, even if it isn't serving clients.
+    #[strum(to_string = "the startup state of {0}")]
     Start(String),
 }
 
-/// The reads that a plan rests on, and a digest of each object that they found. The default rests
-/// on nothing.
+/// The reads that a plan is based on, and a digest of each object they returned. The default is
+/// empty.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Baseline(Option<Reading>);
 
@@ -43,7 +43,7 @@ struct Reading {
 }
 
 impl Baseline {
-    /// Records the replies to `helm list` and `kubectl get`, which are in the order of the calls.
+    /// Records the replies to `helm list` and `kubectl get`, given in the same order as `calls`.
     pub(crate) fn new(
         release: &str,
         names: &ResourceNames,
@@ -60,11 +60,11 @@ impl Baseline {
         Ok(Self(Some(reading)))
     }
 
-    /// Repeats the reads, and names the objects that were created, changed or deleted since.
+    /// Repeats the reads and lists the objects that have been created, changed or deleted.
     ///
-    /// A broker that has started but serves no clients counts only if `is_destructive`: it may have
-    /// brought back the data that the plan gives up. For other plans it would only make mqctl plan
-    /// again all through a boot.
+    /// A broker that has started but isn't serving clients counts only if `is_destructive`, since
+    /// it may have brought back the data that the plan gives up. For other plans, it would just
+    /// cause repeated replanning during a boot.
     ///
     /// # Errors
     /// A read fails. An unknown state never counts as unchanged.
@@ -105,8 +105,8 @@ impl Reading {
                 let name = objects::name(&object);
                 let subject = Subject::Object(objects::kind(&object).to_owned(), name.to_owned());
                 if objects::kind(&object) == "Pod" && self.names.is_broker_pod(name) {
-                    // A pod that crashes or boots changes all the time, so only these two steps
-                    // count.
+                    // A crashing or booting pod changes constantly, so track only these two
+                    // milestones.
                     let pod = BrokerPod::read(&object, &self.names.container)?;
                     if pod.is_running() || pod.restarts > 0 {
                         facts.insert(Subject::Start(name.to_owned()), json!(pod.uid));
@@ -120,18 +120,18 @@ impl Reading {
             }
         }
 
-        // A plan must not contain the data of a Secret.
+        // Keep only digests, because a plan must not contain Secret data.
         let digest = |fact: Value| digest::sha256_prefix([fact.to_string().as_bytes()], 32);
         Ok(facts.into_iter().map(|(subject, fact)| (subject, digest(fact))).collect())
     }
 
-    /// Selects what a planner may have relied on. The `resourceVersion` would not do: controllers
-    /// change it with every update of the status.
+    /// Selects what a planner may have relied on. `resourceVersion` won't work, because every
+    /// status update changes it.
     fn relevant_part(&self, object: &Value) -> Option<Value> {
         let name = objects::name(object);
         let metadata = &object["metadata"];
 
-        // For a chart without the usual labels, the answer contains the whole namespace.
+        // For a chart without the standard labels, the response covers the whole namespace.
         if !name.contains(&self.release) && !name.contains(&self.names.stateful_set) {
             return None;
         }
@@ -147,15 +147,15 @@ impl Reading {
                 }
                 _ => &object["data"],
             },
-            // Kubernetes completes the rest of the `spec` when it binds the claim.
+            // Kubernetes fills in the rest of the `spec` when it binds the claim.
             "PersistentVolumeClaim" => &object["spec"]["resources"],
             "ConfigMap" | "Secret" => &object["data"],
             _ => &object["spec"],
         };
 
         let annotations = metadata["annotations"].as_object().into_iter().flatten();
-        let notes: BTreeMap<_, _> =
+        let own_annotations: BTreeMap<_, _> =
             annotations.filter(|(key, _)| key.starts_with("mqctl/")).collect();
-        Some(json!([metadata["uid"], metadata["deletionTimestamp"], notes, content]))
+        Some(json!([metadata["uid"], metadata["deletionTimestamp"], own_annotations, content]))
     }
 }

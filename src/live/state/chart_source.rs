@@ -1,5 +1,5 @@
-//! What Helm's records say about the chart that installed a broker, as far as a fix needs it. The
-//! records contain secrets, so this keeps the names of values but never their contents.
+//! Extracts enough from Helm's records about the brokers' chart to suggest fixes. The records
+//! contain secrets, so this keeps the names of values but never their contents.
 
 use std::collections::BTreeSet;
 
@@ -24,24 +24,24 @@ use crate::system::yaml;
 pub struct ChartSource {
     /// The release's own chart, such as `shop-1.2.0`.
     pub(crate) title: String,
-    /// The keys that lead to the values of the brokers' chart. Empty unless it's a subchart.
+    /// The path to the values of the brokers' chart. Empty unless it's a subchart.
     pub(crate) prefix: Vec<String>,
     family: Option<String>,
-    /// The release's chart is the one that its family publishes, and neither a fork nor a parent.
+    /// The release uses the upstream chart directly, rather than a fork or a parent chart.
     pub(crate) is_public: bool,
     /// An upgrade would replace the password or the Erlang cookie with a random one.
     pub(crate) regenerates_secrets: bool,
-    /// The number of brokers that Helm has rendered.
+    /// The broker count in Helm's manifest.
     pub(crate) replicas: Option<u64>,
-    /// Helm 4 applies the release on the server, where fields that kubectl has set are conflicts.
+    /// Helm 4 uses server-side apply, so fields set by kubectl cause conflicts.
     pub(crate) applies_server_side: bool,
-    /// The values of the brokers' chart that aren't left to its defaults, such as `rbac.create`.
+    /// The overridden values of the brokers' chart, such as `rbac.create`.
     changed_values: BTreeSet<String>,
-    /// The ones among them that are `false`.
+    /// The overrides that are `false`.
     pub(crate) turned_off: BTreeSet<String>,
     /// The values that contain settings for rabbitmq.conf.
     pub(crate) configuration: Vec<ConfText>,
-    /// The newest revision with an older series of RabbitMQ than the current one, and its tag.
+    /// The latest revision that ran an older RabbitMQ series than the current one, and its tag.
     pub(crate) previous_version: Option<(u32, String)>,
     /// The revision before the current one, if it ran the same image and the current one isn't a
     /// rollback itself.
@@ -49,20 +49,21 @@ pub struct ChartSource {
 }
 
 impl ChartSource {
-    /// `records` are sorted by revision. Returns `None` if the last one lacks the brokers.
+    /// `records` must be sorted by revision. Returns `None` if the last one doesn't include the
+    /// brokers.
     pub(crate) fn read(records: &[ReleaseRecord], target: &Target) -> Option<Self> {
         let (record, earlier) = records.split_last()?;
         let workload = RenderedWorkload::find(record, target)?;
         let release = record.reveal();
 
-        // Helm stores the defaults of a subchart among those of its parent.
+        // Helm nests a subchart's defaults inside its parent's.
         let prefix = workload.subcharts();
-        let below_prefix = |values: &'_ Value| {
+        let under_prefix = |values: &'_ Value| {
             let values = prefix.iter().fold(values, |values, key| &values[key]);
             values.as_object().cloned().unwrap_or_default()
         };
-        let defaults = below_prefix(&release["chart"]["values"]);
-        let values = below_prefix(&release["config"]);
+        let defaults = under_prefix(&release["chart"]["values"]);
+        let values = under_prefix(&release["config"]);
 
         let chart_yaml =
             if prefix.is_empty() { &release["chart"]["metadata"] } else { &Value::Null };
@@ -96,7 +97,7 @@ impl ChartSource {
         ChartFamily::from_name(self.family.as_deref()?)
     }
 
-    /// Whether the user has set this value, such as `rbac.create`, or one below it.
+    /// Whether the user has set this value, such as `rbac.create`, or anything under it.
     pub(crate) fn has_value(&self, path: &str) -> bool {
         self.changed_values.contains(path)
     }
@@ -108,7 +109,7 @@ impl ChartSource {
         earlier: &[ReleaseRecord],
         target: &Target,
     ) {
-        // A rollback must not remove brokers or volumes, so other revisions don't count.
+        // A rollback must not remove brokers or volumes, so skip revisions with different storage.
         let tag_in = |record| {
             RenderedWorkload::find(record, target).filter(|it| it.storage == current.storage)?.tag
         };
@@ -132,10 +133,10 @@ impl ChartSource {
 struct RenderedWorkload {
     /// The template that rendered it, such as `shop/charts/rabbitmq/templates/statefulset.yaml`.
     template: String,
-    /// The label that names its chart, such as `rabbitmq-16.0.16`.
+    /// Its chart label, such as `rabbitmq-16.0.16`.
     chart: Option<String>,
     tag: Option<String>,
-    /// The fields that decide which volumes exist.
+    /// The fields that determine which volumes exist.
     storage: [Value; 3],
 }
 
@@ -172,7 +173,7 @@ impl RenderedWorkload {
         })
     }
 
-    /// The names or aliases of the charts that lead from the release's chart to the template.
+    /// The subchart names or aliases on the path to the template.
     fn subcharts(&self) -> Vec<String> {
         let parts: Vec<&str> = self.template.split('/').skip(1).collect();
         let nested = parts.chunks_exact(2).take_while(|pair| pair[0] == "charts");
@@ -189,7 +190,7 @@ fn paths_where(values: &Map<String, Value>, condition: fn(&Value) -> bool) -> BT
     matching.map(|(path, _)| path.join(".")).collect()
 }
 
-/// Whether the values name both secrets, either directly or through existing Secrets.
+/// Whether the values set both secrets, either directly or through existing Secrets.
 fn pins_secrets(table: &FamilySpec, values: &Map<String, Value>) -> bool {
     let is_set = |path| chart::find_in(values, path).is_some_and(|value| !chart::is_empty(value));
     let mut secrets = table.reserved.iter().filter(|row| row.why == NO_SECRET);

@@ -1,4 +1,4 @@
-//! The Service for clients outside the cluster, as it exists in the cluster.
+//! The live state of the Service for external clients.
 
 use std::fmt;
 
@@ -9,17 +9,17 @@ use super::ClusterState;
 use crate::kube::objects::{Service, ServicePort};
 use crate::profile::exposure::{ExposedPort, host_port};
 
-/// The annotation with a digest of what mqctl applied last. Fields that other programs added do not
-/// change it.
+/// The annotation that holds a digest of what mqctl last applied. Fields added by other programs
+/// don't affect it.
 pub const EXPOSURE_DIGEST: &str = "mqctl/exposed";
 
 /// The addresses and ports for clients outside the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExternalAddress {
-    /// The type of the Service.
+    /// The Service type.
     kind: String,
     addresses: Vec<String>,
-    /// The name and the number of each port.
+    /// Each port's name and number.
     ports: Vec<(String, u16)>,
 }
 
@@ -41,9 +41,9 @@ pub(crate) struct NamedPort {
 }
 
 impl ExternalAddress {
-    /// The address for clients; `None` until there is one. A node port is open on every Kubernetes
-    /// node. mqctl names the nodes that the brokers run on, because it finds these addresses in the
-    /// pods and needs no permission to read nodes.
+    /// Returns `None` until the Service has an address. A node port is open on every node, but
+    /// mqctl lists the brokers' nodes because it can get their addresses from the pods, without
+    /// permission to read nodes.
     pub fn from_service(service: &Service, nodes: &[String]) -> Option<Self> {
         let kind = service.service_type().to_owned();
         let is_node_port = kind == "NodePort";
@@ -78,8 +78,8 @@ impl ExternalAddress {
         urls
     }
 
-    /// Address and port for a connection test, and whether the port speaks AMQP. The plain AMQP
-    /// port is used if it is open.
+    /// The address and port for a connection test, and whether that port speaks AMQP. Prefers the
+    /// plain AMQP port.
     pub fn test_address(&self) -> (&str, u16, bool) {
         let amqp = self.ports.iter().find(|(name, _)| name == ExposedPort::AMQP.name());
         let number = amqp.or(self.ports.first()).map_or(0, |(_, number)| *number);
@@ -97,8 +97,7 @@ impl ExternalAddress {
     }
 }
 
-/// Prints a text such as `LoadBalancer 192.168.1.39:5672`. If there are several ports, each one has
-/// its name.
+/// For example, `LoadBalancer 192.168.1.39:5672`. Ports are labeled if there are several.
 impl fmt::Display for ExternalAddress {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut ports = Vec::new();
@@ -121,7 +120,7 @@ impl ClusterState {
     }
 }
 
-/// The address and the permitted source ranges, as text for the status page.
+/// The address and allowed source ranges, for the status page.
 pub(crate) fn describe(service: &Service, nodes: &[String]) -> String {
     let address = match ExternalAddress::from_service(service, nodes) {
         Some(address) => address.to_string(),
@@ -131,8 +130,7 @@ pub(crate) fn describe(service: &Service, nodes: &[String]) -> String {
     if ranges.is_empty() { address } else { format!("{address}  ({})", ranges.join(", ")) }
 }
 
-/// The port's name. If it does not lead to the broker's usual port, the text also contains both
-/// numbers.
+/// The port's name, plus its port and target port if they aren't the standard ones.
 pub(crate) fn describe_port(port: &ServicePort) -> String {
     let ServicePort { name, port, target_port, .. } = port;
     let is_usual = name

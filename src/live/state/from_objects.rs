@@ -1,4 +1,4 @@
-//! Sorts the objects that kubectl has returned into the state of a release.
+//! Builds a release's state from the objects that kubectl returned.
 
 use serde_json::Value;
 
@@ -10,13 +10,11 @@ use crate::live::credentials::tls_secret::TlsSecret;
 use crate::live::journal::StoredJournal;
 use crate::system::secret::{SecretKind, SecretStore};
 
-/// Annotations by which `OpenShift` shows that it assigns user ids: the range of a namespace, and
-/// the security context constraint that accepted a pod.
+/// Annotations that show `OpenShift` is assigning user IDs: a namespace's UID range, and the
+/// security context constraint that admitted a pod.
 const OPENSHIFT_ANNOTATIONS: [&str; 2] = ["openshift.io/sa.scc.uid-range", "openshift.io/scc"];
 
 impl ClusterState {
-    /// Reads the state from these objects.
-    ///
     /// # Errors
     /// An object cannot be parsed.
     pub fn from_objects(objects: &[Value], names: &ResourceNames) -> Result<Self, Failure> {
@@ -33,8 +31,8 @@ impl ClusterState {
         Ok(state)
     }
 
-    /// Adds one object to the state. Other objects with the release's label, which the chart
-    /// created for other purposes, are ignored.
+    /// Ignores objects that carry the release's label but that the chart created for other
+    /// purposes.
     fn add_object(&mut self, object: &Value, names: &ResourceNames) -> Result<(), Failure> {
         self.assigns_users |=
             OPENSHIFT_ANNOTATIONS.iter().any(|key| objects::annotation(object, key).is_some());
@@ -124,7 +122,7 @@ impl ClusterState {
     }
 }
 
-/// Reads the Erlang cookie and the password from mqctl's Secret, and those of a rotation.
+/// Reads the Erlang cookie and password from mqctl's Secret, including any pending rotation's.
 pub(crate) fn read_secret(object: &SecretObject) -> SecretStore {
     let mut secrets = SecretStore::default();
     for kind in SecretKind::BOTH.into_iter().flat_map(|kind| [kind, kind.next()]) {

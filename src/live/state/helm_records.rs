@@ -1,6 +1,5 @@
-//! Finds Helm's release records that contain an API which the cluster no longer serves. Before each
-//! change Helm reads the latest and the deployed record. It can neither upgrade nor uninstall a
-//! release with such a record.
+//! Finds Helm release records that use an API the cluster no longer serves. Helm reads the latest
+//! and the deployed record before every change, so it can't upgrade or uninstall such a release.
 
 use std::collections::BTreeSet;
 
@@ -25,12 +24,12 @@ const MAPKUBEAPIS: &str = "https://github.com/helm/helm-mapkubeapis";
 #[derive(Clone, Debug, PartialEq)]
 pub struct UnusableRecord {
     pub revision: u32,
-    /// The objects whose APIs the cluster does not serve; at least one.
+    /// The objects whose APIs the cluster doesn't serve. Never empty.
     pub removed: Vec<RemovedApi>,
 }
 
 impl UnusableRecord {
-    /// What makes the record usable again.
+    /// How to make the record usable again.
     pub(crate) fn fix(&self, target: &Target) -> Text {
         // The plugin only knows Kubernetes' own APIs.
         if let Some(custom) = self.removed.iter().find(|removed| removed.is_custom_resource()) {
@@ -64,27 +63,26 @@ pub(crate) fn require_usable(tools: &CommandRunner, release: &Release) -> Result
 
     let RemovedApi { object, api } = &unusable.removed[0];
     let message = format!(
-        "Helm cannot change release `{}`: its record (revision {}) contains {object} of {api}, \
-         which this cluster does not serve",
+        "Helm cannot change release `{}`: revision {} contains {object} with API version \
+         {api}, which this cluster does not serve",
         target.release, unusable.revision,
     );
     let failure = Failure::before_changes(ErrorKind::Mismatch, message);
     Err(failure.code(ErrorCode::RecordApi).hint(unusable.fix(target)).into())
 }
 
-/// The call that lists the records. The built-in chart needs none, because it has never used an API
-/// that was removed.
+/// The call that lists the records. It's skipped for the built-in chart, which has never used a
+/// removed API.
 pub(crate) fn call(release: &Release) -> Option<CommandSpec> {
     let has_records = release.target.origin != Origin::Objects;
     (has_records && release.profile.chart != ChartRef::Builtin)
         .then(|| record_secrets::list(&release.target))
 }
 
-/// Reads the records from the reply to `call`. The API server is asked about each API in them that
-/// not every cluster serves.
+/// Parses the reply to `call`, and checks any possibly removed APIs with the API server.
 ///
 /// # Errors
-/// The user may not read the records, or the API server does not answer which APIs it serves.
+/// The user isn't allowed to read the records, or API discovery fails.
 pub(crate) fn read(
     tools: &CommandRunner,
     target: &Target,
@@ -120,8 +118,8 @@ pub(crate) fn read(
     Ok(HelmRecords { release, unusable, chart })
 }
 
-/// Asks the API server which kinds it serves of the APIs in these records. APIs that every cluster
-/// serves are not asked for.
+/// Asks the API server which kinds it serves for each API in these records, skipping APIs that
+/// every cluster has.
 fn fetch_served_apis(
     tools: &CommandRunner,
     target: &Target,

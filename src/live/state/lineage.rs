@@ -1,8 +1,8 @@
-//! Finds out whether data has been lost since a backup.
+//! Detects whether data has been lost since a backup.
 //!
-//! The first backup writes an ID into each broker's data folder. The ID goes wherever the data goes,
-//! so it survives a restore or a move to another volume, but not a volume that is replaced or wiped.
-//! Each backup records the IDs, and passes the losses that it knows of on to the next one.
+//! The first backup writes an ID into each broker's data directory. The ID travels with the data,
+//! so it survives a restore or a move to another volume, but not a replaced or wiped volume. Each
+//! backup records the IDs and passes any known losses on to the next one.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -12,18 +12,19 @@ use serde::{Deserialize, Serialize};
 use strum::Display;
 
 use super::ClusterState;
-use super::backup::{BackupId, BackupNote};
+use super::backup::{BackupId, BackupRecord};
 use crate::live::MAX_BROKERS;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::is_dns_name;
 
 const DAY: i64 = 86_400;
-/// For this many seconds after a backup has noticed a loss, mqctl recommends the one from before it.
+/// How long after a backup detects a loss mqctl recommends the previous backup, in seconds.
 pub(crate) const RECOMMENDED_FOR: i64 = 7 * DAY;
-/// For this many seconds, `restore` needs an ID, and a later loss doesn't end the protection.
+/// For this many seconds after a loss, `restore` requires an ID, and the backup stays protected
+/// even if another loss follows.
 pub(crate) const RECENT_FOR: i64 = 30 * DAY;
 
-/// A lineage is also stored in the journal, where room is limited.
+/// A lineage is also stored in the journal, where space is limited.
 const MAX_LOSSES: usize = 20;
 const MAX_BYTES: usize = 64 << 10;
 
@@ -32,7 +33,7 @@ const MAX_BYTES: usize = 64 << 10;
 #[serde(default)]
 pub struct Lineage {
     pub(crate) brokers: Vec<BrokerData>,
-    /// The latest loss comes first.
+    /// Newest first.
     pub(crate) losses: Vec<DataLoss>,
 }
 
@@ -42,14 +43,14 @@ pub(crate) struct BrokerData {
     pub(crate) pod: String,
     /// The ID of the backup that first marked this data.
     pub(crate) data_id: BackupId,
-    /// The broker has messages that aren't replicated to any other.
+    /// The broker has messages that aren't replicated anywhere else.
     pub(crate) has_sole_copies: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 pub(crate) struct DataLoss {
     /// The last backup from before the loss.
-    pub(crate) backup: BackupNote,
+    pub(crate) backup: BackupRecord,
     pub(crate) cause: LossCause,
     pub(crate) noticed: Timestamp,
 }
@@ -61,7 +62,7 @@ pub(crate) enum LossCause {
     AllVolumes,
     #[strum(to_string = "a broker with unreplicated messages started over with an empty volume")]
     OneVolume,
-    #[strum(to_string = "a command reported missing data, or a recovery gave up messages")]
+    #[strum(to_string = "a command reported missing data, or a recovery discarded messages")]
     Command,
     #[strum(to_string = "the queues that held most of the messages were deleted")]
     DeletedQueues,
@@ -80,7 +81,7 @@ impl Lineage {
 }
 
 impl DataLoss {
-    pub(crate) fn new(backup: &BackupNote, cause: LossCause, noticed: Timestamp) -> Self {
+    pub(crate) fn new(backup: &BackupRecord, cause: LossCause, noticed: Timestamp) -> Self {
         Self { backup: backup.without_lineage(), cause, noticed }
     }
 
@@ -89,23 +90,23 @@ impl DataLoss {
     }
 }
 
-/// The release as it is now, for a comparison with its backups.
+/// The release's current state, for comparison with its backups.
 pub(crate) struct CurrentData<'a> {
     pub(crate) state: &'a ClusterState,
-    /// What each broker that has answered reports, by pod.
+    /// The ID reported by each broker that responded, keyed by pod.
     pub(crate) data_ids: BTreeMap<&'a str, &'a str>,
     pub(crate) now: Timestamp,
 }
 
 impl CurrentData<'_> {
-    /// The loss whose backup mqctl recommends, going by the last backup in the journal.
+    /// The loss whose backup mqctl recommends, based on the last backup in the journal.
     pub(crate) fn recent_loss(&self) -> Option<DataLoss> {
         let losses = self.losses(self.state.journal.last_backup.as_ref()?);
         best_to_restore(&losses, RECOMMENDED_FOR, self.now).cloned()
     }
 
-    /// The losses that this backup knows of, and the one that has happened since, if any.
-    pub(crate) fn losses(&self, backup: &BackupNote) -> Vec<DataLoss> {
+    /// The losses recorded in this backup, plus any that happened since.
+    pub(crate) fn losses(&self, backup: &BackupRecord) -> Vec<DataLoss> {
         let has_command_lost_data = self.state.journal.has_lost_data_since(backup.time);
         let cause =
             self.lost_volumes(backup).or(has_command_lost_data.then_some(LossCause::Command));
@@ -115,7 +116,7 @@ impl CurrentData<'_> {
     }
 
     /// Brokers that were added or removed since the backup don't count.
-    fn lost_volumes(&self, backup: &BackupNote) -> Option<LossCause> {
+    fn lost_volumes(&self, backup: &BackupRecord) -> Option<LossCause> {
         let brokers = backup.lineage.brokers.iter();
         let (intact, lost): (Vec<&BrokerData>, Vec<_>) = brokers
             .filter(|broker| self.data_ids.contains_key(broker.pod.as_str()))
@@ -154,8 +155,8 @@ pub(crate) fn to_remember(mut losses: Vec<DataLoss>, now: Timestamp) -> Vec<Data
     losses
 }
 
-/// Chooses among the losses of the last `seconds`. After two losses in a row, the backup between
-/// them may be empty, so one with messages is preferred to a later one without.
+/// Picks from the losses in the last `seconds`. After two losses in a row, the backup between them
+/// may be empty, so a backup with messages beats a newer one without.
 pub(crate) fn best_to_restore(
     losses: &[DataLoss],
     seconds: i64,

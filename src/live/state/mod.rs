@@ -1,4 +1,4 @@
-//! The state of a release in the cluster at one moment. `observe` fetches it.
+//! A snapshot of a release in the cluster, as fetched by `observe`.
 
 use std::collections::BTreeMap;
 
@@ -54,9 +54,9 @@ mod unfinished;
 pub(crate) mod volume_claim;
 pub(crate) mod volume_settings;
 
-/// The objects of one release, at one moment.
+/// A snapshot of one release's objects.
 ///
-/// An observation always reads all of them. If a read may be skipped or refused, its field is an
+/// An observation always reads all of them. If a read can be skipped or forbidden, its field is an
 /// [`Existence`], so that it can't be mistaken for a missing object.
 #[derive(Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is an independent observation")]
@@ -68,7 +68,7 @@ pub struct ClusterState {
     pub pods: Vec<BrokerPod>,
     /// The addresses of the Kubernetes nodes that `pods` run on.
     pub nodes: Vec<String>,
-    /// The volume claims of the same brokers.
+    /// Those brokers' volume claims.
     pub claims: Vec<VolumeClaim>,
     /// The names of the chart's Services.
     pub services: Vec<String>,
@@ -82,62 +82,61 @@ pub struct ClusterState {
     pub open_services: Vec<Service>,
     /// The Service with the name of mqctl's external Service, even if another program created it.
     pub external: Option<Service>,
-    /// The secrets in mqctl's own Secret. It is `None` if that does not exist, and after
+    /// The contents of mqctl's own Secret. `None` if it doesn't exist, or once
     /// `credentials::check_against_cluster` has taken them.
     pub secret: Option<SecretStore>,
     /// The metadata of mqctl's own Secret.
     pub secret_annotations: SecretAnnotations,
-    /// The secret values of the chart. They are read only if the profile has some.
+    /// The chart's secret values. Only read if the profile has any.
     pub secret_values: SecretValues,
-    /// The generated passwords of `users`. They are read only if the profile has some.
+    /// The generated passwords for `users`. Only read if the profile has any.
     pub user_passwords: Option<SecretValues>,
-    /// The secrets that the release had before its present ones.
+    /// The secrets that the release used previously.
     pub retired: RetiredSecrets,
     /// The certificates in all other Secrets that were read.
     pub tls_secrets: Vec<TlsSecret>,
-    /// The Lease of the mqctl process that is changing the release. It is also `None` if the user
-    /// may not read it.
+    /// The Lease held by the mqctl process that is changing the release. Also `None` if the user
+    /// isn't allowed to read it.
     pub lease: Option<Lease>,
-    /// Whether the platform assigns the user ids of a namespace and refuses all others.
+    /// Whether the platform assigns the namespace's user IDs and rejects all others.
     pub assigns_users: bool,
     pub namespace: Existence,
-    /// What the deletion of the namespace waits for, as Kubernetes reports it; `None` if it is not
-    /// being deleted.
+    /// What Kubernetes says is blocking the namespace's deletion. `None` if it isn't being deleted.
     pub namespace_deletion: Option<String>,
-    /// `Unknown` unless the query names a StorageClass.
+    /// `Unknown` unless the query specifies a StorageClass.
     pub storage_class: Existence,
     /// The StorageClasses that exist, if the requested one is missing.
     pub storage_classes: Option<Vec<String>>,
-    /// It is read only if the profile has a schedule.
+    /// Only read if the profile has a backup schedule.
     pub backup_job: Option<backup::BackupJob>,
-    /// What the journal says, as far as it is valid and still applies. It's empty unless
-    /// `stored_journal` is present.
+    /// The parts of the journal that are valid and still apply. Empty unless `stored_journal` is
+    /// present.
     pub journal: Journal,
     pub stored_journal: StoredJournal,
     /// mqctl's own ConfigMap with the saved evidence of an outage.
     pub evidence: Existence<ConfigMap>,
-    /// Whether the start gate holds pods back.
+    /// Whether the start gate is holding pods back.
     pub pods_held_back: bool,
     /// The helper pods that exist. They may belong to another mqctl process that is still running.
     pub helper_pods: Vec<String>,
-    /// The claims that a deleted release had with another chart.
+    /// Claims left over from a deleted release that used another chart.
     pub former_claims: Vec<String>,
-    /// The Argo CD or Flux object that would undo changes of the StatefulSet.
+    /// The Argo CD or Flux object that would revert changes to the StatefulSet.
     pub git_sync: Option<GitSync>,
 
-    /// `Unknown` if the query has left Helm out, or if `status` or `doctor` couldn't ask it.
+    /// `Unknown` if the query skipped Helm, or if the call failed in `status` or `doctor`.
     pub release: Existence<HelmRelease>,
     /// Whether a rollback of an interrupted upgrade may change the number of brokers.
     pub rollback_may_scale: bool,
-    /// The permissions of the query that the user lacks, such as `create statefulsets`. It is also
-    /// empty if the API server did not answer.
+    /// The requested permissions that the user doesn't have, such as `create statefulsets`. Also
+    /// empty if the API server didn't respond.
     pub denied: Vec<String>,
-    /// Tells later whether the release is still in this state. `status` and `doctor` record none.
+    /// Used later to check that the release hasn't changed. `status` and `doctor` don't record one.
     pub baseline: Baseline,
-    /// Who has created each object that the query has read by name.
+    /// Who created each object that the query read by name.
     pub owners: Owners,
 
-    // No operation depends on these. Each belongs to the commands that fill it.
+    // No operation depends on the fields below. Each belongs to the commands that fill it in.
     /// The state of the profile's `users`. From `users::fetch`, for `install`, `upgrade`, `plan`
     /// and `rebuild`.
     pub users: Option<UserState>,
@@ -145,10 +144,9 @@ pub struct ClusterState {
     pub unusable_record: Option<UnusableRecord>,
     /// The chart of a Helm release without a profile. Only `doctor` reads it.
     pub chart_source: Option<chart_source::ChartSource>,
-    /// The events of the namespace and of the nodes. Only `doctor` fetches them, and only if a pod
-    /// is not ready.
+    /// Namespace and node events. Only `doctor` fetches them, and only if a pod isn't ready.
     pub events: Vec<Event>,
-    /// What the volumes of a backup had recorded. `backup restore` sets this for its installation.
+    /// The volume annotations saved in a backup. `backup restore` sets this for its install.
     pub restored_annotations: Option<BTreeMap<String, String>>,
 }
 
@@ -157,13 +155,13 @@ pub struct ClusterState {
 pub enum Existence<T = ()> {
     Present(T),
     Missing,
-    /// It wasn't read, for example because the user lacks the permission.
+    /// It wasn't read, for example because the user doesn't have permission.
     #[default]
     Unknown,
 }
 
 impl<T> Existence<T> {
-    /// The result of a read that has succeeded.
+    /// Wraps the result of a successful read.
     pub fn read(found: Option<T>) -> Self {
         found.map_or(Self::Missing, Self::Present)
     }
@@ -185,7 +183,7 @@ impl<T> Existence<T> {
 }
 
 impl ClusterState {
-    /// Whether the release is installed, and has no broker or one that is not ready.
+    /// Whether the release is installed but has no brokers, or has one that isn't ready.
     pub(crate) fn is_outage(&self) -> bool {
         self.release.is_present() && self.ready().count() < self.pods.len().max(1)
     }
@@ -202,20 +200,20 @@ impl ClusterState {
         self.stateful_set.as_ref().map(BrokerSet::pod_spec)
     }
 
-    /// Whether the release has a StatefulSet or volumes. Volumes count because they may contain
-    /// data of an earlier installation.
+    /// Whether the release has a StatefulSet or volumes, which may hold data from an earlier
+    /// install.
     pub fn has_existing_data(&self) -> bool {
         self.stateful_set.is_some() || !self.claims.is_empty()
     }
 
-    /// The chart that installed the release, if it is not the profile's chart. A Helm record that
-    /// names no chart is ignored.
+    /// The chart that installed the release, if it isn't the profile's chart. Ignores a Helm record
+    /// with no chart name.
     pub(crate) fn foreign_chart(&self, profile: &Profile) -> Option<&str> {
         let chart = self.release.get().filter(|_| profile.discovered.is_none())?.chart.as_str();
         (!chart.is_empty() && !profile.uses_chart(chart)).then_some(chart)
     }
 
-    /// Masks these secrets in a text, and those of mqctl's Secret.
+    /// Masks both the `local` secrets and the ones in mqctl's Secret.
     pub(crate) fn redact(&self, local: &SecretStore, text: &str) -> String {
         let text = local.redact(text);
         match &self.secret {
@@ -224,7 +222,6 @@ impl ClusterState {
         }
     }
 
-    /// The release to which the messages are being moved.
     pub fn migration(&self) -> Option<&Migration> {
         self.journal.migration.as_ref()
     }
@@ -243,23 +240,23 @@ impl ClusterState {
         names.pods.iter().cloned().chain(more).collect()
     }
 
-    /// The pods whose broker container runs, so that mqctl can ask the broker.
+    /// The pods whose broker container is running and can be queried.
     pub fn running(&self) -> impl Iterator<Item = &str> {
         self.pods.iter().filter(|pod| pod.is_running()).map(|pod| pod.name.as_str())
     }
 
-    /// The pods that serve clients.
+    /// The pods that are serving clients.
     pub(crate) fn ready(&self) -> impl Iterator<Item = &str> {
         self.pods.iter().filter(|pod| pod.state == PodState::Ready).map(|pod| pod.name.as_str())
     }
 
-    /// The names of the pods whose nodes do not answer.
+    /// The names of the pods on unreachable nodes.
     pub(crate) fn lost_pods(&self) -> Vec<&str> {
         let lost = self.pods.iter().filter(|pod| pod.state == PodState::NodeLost);
         lost.map(|pod| pod.name.as_str()).collect()
     }
 
-    /// The target without the [`Self::lost_pods`], whose logs kubectl would wait for.
+    /// The target minus the [`Self::lost_pods`], since kubectl would hang fetching their logs.
     pub(crate) fn reachable(&self, target: &Target) -> Target {
         let mut target = target.clone();
         for pod in self.lost_pods() {
@@ -278,8 +275,7 @@ impl ClusterState {
         self.pods.iter().filter(|pod| pod.restarts > 1).map(|pod| pod.name.as_str()).collect()
     }
 
-    /// The tag of the image that the volumes belong to; `None` if no broker can have written to
-    /// them.
+    /// The image tag that the volumes belong to. `None` if no broker could have written to them.
     pub fn volume_image(&self) -> Option<&str> {
         if let Some(booted) = &self.secret_annotations.booted {
             return Some(booted);
@@ -293,11 +289,11 @@ impl ClusterState {
             return Some(intended);
         }
 
-        // Without mqctl's notes, only the pods tell.
+        // Without mqctl's annotations, the pods are the only evidence.
         self.oldest_tag(|pod| pod.is_running() || pod.restarts > 0)
     }
 
-    /// During an upgrade the pods have two versions, and the older one counts.
+    /// During an upgrade the pods run two versions, and the older one counts.
     fn oldest_tag(&self, has_run: fn(&BrokerPod) -> bool) -> Option<&str> {
         self.pods
             .iter()
@@ -306,8 +302,8 @@ impl ClusterState {
             .min_by_key(|tag| Series::parse(tag))
     }
 
-    /// Whether no broker can have run yet: it is the first revision, its volumes are new, and its
-    /// image was never pulled.
+    /// Whether no broker could have run yet: this is the first revision, the volumes are new, and
+    /// the image was never pulled.
     fn never_ran(&self) -> bool {
         let Some(set) = &self.stateful_set else { return false };
 
@@ -322,12 +318,12 @@ impl ClusterState {
         is_first_revision && has_new_volumes && !self.pods.is_empty() && lacks_image
     }
 
-    /// Whether this image tag has another series of RabbitMQ than the volumes.
+    /// Whether this image tag is from a different RabbitMQ series than the volumes.
     pub(crate) fn is_other_series(&self, tag: &str) -> bool {
         self.volume_image().is_some_and(|existing| Series::parse(existing) != Series::parse(tag))
     }
 
-    /// The image tag that mqctl's Secret contains, or else the tag of the pods.
+    /// The image tag recorded on mqctl's Secret, falling back to the pods' tag.
     pub fn image_tag(&self) -> Option<&str> {
         self.secret_annotations.tag.as_deref().or_else(|| self.pods.iter().find_map(BrokerPod::tag))
     }

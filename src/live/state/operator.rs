@@ -1,4 +1,4 @@
-//! What the state of a release says about the RabbitMQ Cluster Operator.
+//! Release state that relates to the RabbitMQ Cluster Operator.
 
 use super::ClusterState;
 use crate::chart::VALUES_DIGEST;
@@ -32,8 +32,8 @@ impl ClusterState {
         self.has_rabbitmq_cluster() && self.release.is_missing()
     }
 
-    /// Whether the operator has stopped the brokers. It has then written a configuration with which
-    /// none boots.
+    /// Whether the operator stopped the brokers. If so, it also wrote a configuration that they
+    /// can't boot with.
     pub(crate) fn is_stopped_by_operator(&self) -> bool {
         self.rabbitmq_cluster.as_ref().is_some_and(|cluster| cluster.replicas() == 0)
             && self.stateful_set.is_some()
@@ -50,8 +50,7 @@ impl ClusterState {
         self.rabbitmq_cluster.as_ref().is_some_and(RabbitmqCluster::is_paused)
     }
 
-    /// Whether the StatefulSet has the replicas and the digest of the values that the
-    /// RabbitmqCluster has.
+    /// Whether the StatefulSet's replica count and values digest match the RabbitmqCluster's.
     pub(crate) fn is_reconciled(&self) -> bool {
         let (Some(cluster), Some(set)) = (&self.rabbitmq_cluster, &self.stateful_set) else {
             return false;
@@ -70,7 +69,7 @@ impl ClusterState {
     }
 }
 
-/// The error for a cluster that does not know the kind RabbitmqCluster.
+/// The error for a cluster without the RabbitmqCluster CRD.
 pub(crate) fn not_installed(profile: &Profile) -> Failure {
     let text = "the RabbitMQ Cluster Operator is not installed in this cluster";
     let install = mqctl!["install", profile.name, "--install-operator"];
@@ -79,7 +78,7 @@ pub(crate) fn not_installed(profile: &Profile) -> Failure {
         .code(ErrorCode::Operator)
 }
 
-/// The command that shows whether the operator runs.
+/// The command that shows whether the operator is running.
 pub(crate) fn show_pods(target: &Target) -> Command {
     target.kubectl(&["get", "pods", "--all-namespaces", "--selector", operator::SELECTOR])
 }

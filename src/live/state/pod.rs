@@ -9,8 +9,9 @@ use crate::kube::objects;
 use crate::kube::objects::pod::{self, ContainerState, ContainerStatus, PodStatus, StateDetails};
 use crate::rabbitmq::BootPhase;
 use crate::system::timestamp::Timestamp;
+use crate::system::units::count;
 
-/// The reasons for which a container waits if its image cannot be pulled.
+/// Container waiting reasons that mean the image can't be pulled.
 const IMAGE_ERRORS: [&str; 5] = [
     "ErrImagePull",
     "ImagePullBackOff",
@@ -18,37 +19,36 @@ const IMAGE_ERRORS: [&str; 5] = [
     "ErrImageNeverPull",
     "ImageInspectError",
 ];
-/// The reasons for which a container waits if the kubelet cannot create it.
+/// Container waiting reasons that mean the kubelet can't create the container.
 const CREATION_ERRORS: [&str; 2] = ["CreateContainerConfigError", "CreateContainerError"];
-/// The init container of the built-in chart that keeps a blank member out of its cluster.
+/// The built-in chart's init container that keeps a blank member from rejoining its cluster.
 pub(crate) const PEER_CHECK: &str = "peer-check";
-/// The file that says that this pod has already forced a boot. In the built-in chart `/tmp` is a
-/// volume, so a container that restarts in the same pod is not forced again. With other charts it
-/// is, until the force boot is switched off.
+/// Marks that this pod has already force-booted. In the built-in chart `/tmp` is a volume, so a
+/// container that restarts in the same pod isn't forced again. With other charts it is, until force
+/// boot is turned off.
 pub(crate) const FORCE_BOOT_MARKER: &str = "/tmp/mqctl-forced";
-/// The exit code with which it does so.
+/// The exit code of [`PEER_CHECK`] for a blank member.
 const BLANK_MEMBER: i64 = 75;
 
-/// The pod of a broker. [`pod::Pod`] is the plain object.
+/// A broker's pod. [`pod::Pod`] is the raw object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BrokerPod {
     pub name: String,
-    /// The id that distinguishes this pod from an earlier one with the same name.
+    /// Distinguishes this pod from an earlier one with the same name.
     pub uid: String,
     /// The revision of the pod template that it was created from.
     pub revision: Option<String>,
     /// The pod as Kubernetes returns it; empty if it does not exist.
     pub object: pod::Pod,
-    /// All fields of the pod, for the comparison with a template.
+    /// All of the pod's fields, for comparison with a template.
     pub manifest: Value,
     pub state: PodState,
     pub restarts: u64,
-    /// When the running broker container started, or else the last one; RFC 3339.
+    /// When the current or most recent broker container started, in RFC 3339 format.
     pub started: Option<String>,
-    /// Seconds from the start of the broker's container until the pod was ready; `None` if it is
-    /// not ready.
+    /// Seconds from broker container start to pod readiness. `None` if the pod isn't ready.
     pub boot: Option<u32>,
-    /// Whether mqctl has announced a full shutdown to this pod. Its preStop hook then does not wait
+    /// Whether mqctl has announced a full shutdown to this pod, so that its preStop hook won't wait
     /// for the other brokers.
     pub full_stop_announced: bool,
     /// The broker's image.
@@ -57,58 +57,57 @@ pub struct BrokerPod {
     pub node: Option<String>,
     /// The pod's address, if it has no IPv4 address.
     pub ipv6_only: Option<String>,
-    /// Only `doctor` and `recover` fetch it, and only for a pod that waits for it.
+    /// Only fetched by `doctor` and `recover`, and only if the pod is waiting for that node.
     pub volume_node: VolumeNode,
 }
 
-/// The node that the volume of a pod is local to.
+/// The node that holds a pod's local volume.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum VolumeNode {
     #[default]
     Unknown,
-    /// The volume is not local: a new node can attach it, for example in the same zone.
+    /// The volume isn't local, so another node can attach it, for example in the same zone.
     Several,
     Ready {
         name: String,
         is_cordoned: bool,
     },
-    /// The node with this name is deleted, or not ready.
+    /// The named node was deleted or isn't ready.
     Lost(String),
 }
 
-/// How far the start of a pod has come, as Kubernetes reports it. `Booting` contains the phase that
-/// the broker reports.
+/// A pod's startup progress, as reported by Kubernetes. `Booting` holds the phase that the broker
+/// reports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum PodState {
     /// Not created (yet).
     #[default]
     Missing,
-    /// Not created, because a quota or a policy of the cluster refuses it. Contains the API
-    /// server's message.
+    /// Not created, because a quota or policy rejected it. Contains the API server's message.
     Rejected(String),
     /// No Kubernetes node can run the pod. Contains the scheduler's message.
     Unschedulable(String),
-    /// Waits in the start gate, with which mqctl can hold single pods back.
+    /// Waiting at the start gate, which lets mqctl hold back individual pods.
     HeldBack,
     /// The image cannot be pulled. Contains the kubelet's reason and message.
     ImagePullFailed(String),
-    /// The broker's container does not run yet, because volumes, network or image are not ready.
-    /// Contains the message of the newest event.
+    /// The broker container is waiting for its volumes, network or image. Contains the latest
+    /// event's message.
     Creating(String),
     /// The kubelet cannot create a container, for example because a Secret or one of its keys is
     /// missing, or the chart refuses to start the broker. Contains the reason.
     Unstartable(String),
     Booting(BootPhase),
-    /// The container ended and waits for its next start.
+    /// The container exited and is waiting to restart.
     Crashed(String),
     Terminating,
-    /// The node does not answer. What Kubernetes reports of the containers is outdated.
+    /// The node is unreachable, so the container statuses are stale.
     NodeLost,
     Ready,
 }
 
 impl BrokerPod {
-    /// Reads a pod. `container` is the name of the broker's container.
+    /// `container` is the broker container's name.
     pub fn read(manifest: &Value, container: &str) -> Result<Self, Failure> {
         let object: pod::Pod = objects::read(manifest)?;
         let pod::Pod { metadata, spec, status } = &object;
@@ -147,7 +146,7 @@ impl BrokerPod {
         !matches!(self.state, PodState::Missing | PodState::Rejected(_))
     }
 
-    /// Whether the broker cannot start in this pod, also because of an init container.
+    /// Whether the broker can't start in this pod, including when an init container is failing.
     pub fn needs_recreation(&self) -> bool {
         match self.state {
             PodState::Creating(_) => {
@@ -176,15 +175,22 @@ impl BrokerPod {
         }
     }
 
-    /// Whether the broker is stuck, or boots again after a start that failed. Between two
-    /// back-offs, a broker that cannot start looks like one that boots.
+    /// The name and image of the first init container whose image can't be pulled.
+    pub(crate) fn failed_init_image(&self) -> Option<(&str, &str)> {
+        let (name, _) = self.object.status.failed_init_pull()?;
+        let container = self.object.spec.init_containers.iter().find(|init| init.name == name)?;
+        Some((name, container.image.as_deref()?))
+    }
+
+    /// Whether the broker is stuck, or is retrying after a failed start. Between back-offs, a
+    /// crash-looping broker looks like one that is booting.
     pub fn fails_to_start(&self) -> bool {
-        /// Seconds. A broker that waits for its peers gives up much later.
+        /// In seconds. A broker that is waiting for its peers takes much longer to give up.
         const SHORT_RUN: i64 = 120;
 
         let statuses = &self.object.status.container_statuses;
-        let mut ends = statuses.iter().filter_map(ContainerStatus::last_termination);
-        let has_ended_early = ends.any(|end| {
+        let mut exits = statuses.iter().filter_map(ContainerStatus::last_termination);
+        let has_ended_early = exits.any(|end| {
             let time = |text: &Option<String>| Timestamp::read(text.as_deref()?);
             let run = time(&end.started_at).zip(time(&end.finished_at));
             end.exit_code != 0 && run.is_some_and(|(start, end)| end.0 - start.0 < SHORT_RUN)
@@ -198,9 +204,9 @@ impl BrokerPod {
         self.object.status.is_blank_member()
     }
 
-    /// Whether the container that runs now was ready earlier.
+    /// Whether the current container was ready at some point but no longer is.
     pub fn is_no_longer_ready(&self) -> bool {
-        /// Seconds that a busy kubelet may need to report the end of the previous container.
+        /// How many seconds a busy kubelet may take to report that the previous container exited.
         const DELAY: i64 = 10;
 
         let unready = self.object.status.condition("Ready", "False");
@@ -209,14 +215,14 @@ impl BrokerPod {
         self.is_running() && started.is_some_and(|started| since > Some(started.plus(DELAY)))
     }
 
-    /// Whether the scheduler has passed over nodes because they cannot reach the pod's volume.
+    /// Whether the scheduler ruled out nodes because they can't reach the pod's volume.
     pub fn waits_for_volume_node(&self) -> bool {
         self.scheduler_reasons().any(is_about_volume)
     }
 
-    /// Whether the pod waits for the node of its local volume, and that node is deleted or does not
-    /// answer. If that node could not be read, the reasons of the scheduler decide: any other
-    /// reason may be that of this node, except for the taint of a control plane.
+    /// Whether the pod is waiting for its local volume's node, and that node is deleted or
+    /// unreachable. If the node couldn't be read, goes by the scheduler's reasons. Any unrelated
+    /// reason, other than a control plane taint, could mean that the node is still there.
     pub fn has_lost_its_node(&self) -> bool {
         if self.volume_node != VolumeNode::Unknown {
             return matches!(self.volume_node, VolumeNode::Lost(_));
@@ -248,7 +254,7 @@ impl BrokerPod {
         Some(image_parts(self.image.as_deref()?)?.1)
     }
 
-    /// Whether the broker's container runs, so that mqctl can ask the broker and read its log.
+    /// Whether the broker container is running, so mqctl can query it and read its log.
     pub fn is_running(&self) -> bool {
         matches!(self.state, PodState::Booting(_) | PodState::Ready)
     }
@@ -260,8 +266,8 @@ fn is_about_volume(scheduler_reason: &str) -> bool {
 }
 
 impl PodState {
-    /// Whether the pod does not run and will not start by itself, or only after a back-off. It may
-    /// start if it is recreated from another template.
+    /// Whether the pod isn't running and won't start on its own, at least not before a back-off.
+    /// Recreating it from another template may help.
     fn needs_recreation(&self) -> bool {
         matches!(
             self,
@@ -272,7 +278,7 @@ impl PodState {
         )
     }
 
-    /// How many tenths of the start are done, for the progress bar.
+    /// Startup progress out of 10, for the progress bar.
     pub fn tenths(&self) -> u64 {
         match self {
             Self::Missing | Self::Rejected(_) | Self::Unschedulable(_) | Self::NodeLost => 0,
@@ -293,13 +299,13 @@ impl fmt::Display for PodState {
             Self::Missing => formatter.write_str("not created yet"),
             Self::Unschedulable(message) => write!(formatter, "cannot be scheduled: {message}"),
             Self::HeldBack => formatter.write_str("at the start gate"),
-            Self::ImagePullFailed(message) => write!(formatter, "image: {message}"),
+            Self::ImagePullFailed(message) => write!(formatter, "cannot pull image: {message}"),
             Self::Unstartable(message) => write!(formatter, "cannot start: {message}"),
             Self::Creating(message) | Self::Rejected(message) => formatter.write_str(message),
             Self::Booting(phase) => write!(formatter, "{phase}"),
             Self::Crashed(message) => write!(formatter, "crashed: {message}"),
             Self::Terminating => formatter.write_str("stopping"),
-            Self::NodeLost => formatter.write_str("its node does not answer"),
+            Self::NodeLost => formatter.write_str("its node is unreachable"),
             Self::Ready => formatter.write_str("ready"),
         }
     }
@@ -314,15 +320,15 @@ pub(crate) fn image_parts(image: &str) -> Option<(&str, &str)> {
 }
 
 impl PodStatus {
-    /// The node controller changes only the condition `Ready` of a lost node's pods. The kubelet
-    /// would change `ContainersReady` with it, or give a message about a readiness gate.
+    /// When a node is lost, the node controller flips only its pods' `Ready` condition. The kubelet
+    /// would also flip `ContainersReady`, or add a message about a readiness gate.
     fn is_node_lost(&self) -> bool {
         let is_marked =
             self.condition("Ready", "False").is_some_and(|ready| ready.message.is_empty());
         is_marked && self.phase == "Running" && self.condition("ContainersReady", "True").is_some()
     }
 
-    /// The kubelet repeats the check, so its most recent result counts.
+    /// The kubelet retries the check, so use the most recent result.
     fn is_blank_member(&self) -> bool {
         let check = self.init_container_statuses.iter().find(|status| status.name == PEER_CHECK);
         let end = check.and_then(|check| {
@@ -362,14 +368,26 @@ impl PodStatus {
             return PodState::Unstartable(reason.to_owned());
         }
 
-        match broker {
+        let state = match broker {
             Some(broker) => broker.broker_state(),
             None => PodState::Creating("scheduled".to_owned()),
+        };
+        // A sidecar is an init container too, and can fail while the broker keeps running.
+        match (state, self.failed_init_pull()) {
+            (PodState::Creating(_), Some((_, error))) => PodState::ImagePullFailed(error),
+            (state, _) => state,
         }
     }
 
-    /// The duration of the boot in seconds. The time of the `Ready` condition also changes when a
-    /// pod becomes ready again later, so that more than an hour does not count as a boot.
+    /// The name and error of the first init container whose image can't be pulled.
+    fn failed_init_pull(&self) -> Option<(&str, String)> {
+        self.init_container_statuses.iter().find_map(|container| {
+            Some((container.name.as_str(), image_error(container.state.waiting.as_ref()?)?))
+        })
+    }
+
+    /// The `Ready` transition time also moves when a pod becomes ready again later, so anything
+    /// over an hour doesn't count as a boot.
     fn boot_seconds(&self, started: &str) -> Option<u32> {
         const LONGEST: u32 = 3600;
 
@@ -421,12 +439,13 @@ impl ContainerStatus {
 
     fn crash(&self) -> Option<String> {
         let ended = self.last_termination()?;
-        let reason = if ended.reason.is_empty() { "ended" } else { &ended.reason };
-        Some(format!("{reason}, exit code {}, restarts {}", ended.exit_code, self.restart_count))
+        let reason = if ended.reason.is_empty() { "exited" } else { &ended.reason };
+        let restarts = count(self.restart_count, "restart");
+        Some(format!("{reason}, exit code {}, {restarts}", ended.exit_code))
     }
 }
 
-/// The reason and the message if a container waits for an image that cannot be pulled.
+/// The reason and message, if the container is waiting on an image that can't be pulled.
 fn image_error(waiting: &StateDetails) -> Option<String> {
     let StateDetails { reason, message, .. } = waiting;
     if !IMAGE_ERRORS.contains(&reason.as_str()) {
@@ -467,7 +486,7 @@ mod tests {
             (json!({"conditions": [unscheduled]}), "cannot be scheduled: 0/3 nodes are available"),
             (
                 json!({"containerStatuses": [waits("ErrImagePull", "not found\nmore")]}),
-                "image: ErrImagePull: not found more",
+                "cannot pull image: ErrImagePull: not found more",
             ),
             (
                 json!({
@@ -504,7 +523,7 @@ mod tests {
         });
         assert_eq!(
             status(&json!({"containerStatuses": [broker]})).to_string(),
-            "crashed: OOMKilled, exit code 137, restarts 4"
+            "crashed: OOMKilled, exit code 137, 4 restarts"
         );
     }
 

@@ -1,12 +1,12 @@
-//! Finds out whether a pod has the content of a template that Helm rendered. The revision alone
-//! does not show this, because a new change may return to an earlier template.
+//! Checks whether a pod matches a template that Helm rendered. The revision alone doesn't show
+//! this, because a change may revert to an earlier template.
 
 use serde_json::Value;
 
 use super::BrokerPod;
 use crate::helm::manifest_diff::item_name;
 
-/// Lists to which Kubernetes adds items when it creates a pod.
+/// Lists that Kubernetes adds items to when it creates a pod.
 const EXTENDED: [&str; 3] = ["tolerations", "volumeMounts", "volumes"];
 
 impl BrokerPod {
@@ -15,7 +15,8 @@ impl BrokerPod {
     }
 }
 
-/// Whether `actual` contains everything in `wanted`. Kubernetes adds fields with their defaults.
+/// Whether `actual` contains everything in `wanted`. Kubernetes fills in defaults, so it may have
+/// more.
 fn contains(actual: &Value, wanted: &Value) -> bool {
     match wanted {
         Value::Null => true,
@@ -25,7 +26,7 @@ fn contains(actual: &Value, wanted: &Value) -> bool {
             (may_be_longer || items(actual).len() == items(wanted).len())
                 && contains(actual, wanted)
         }),
-        // Items with a name may be in another order.
+        // Named items may appear in any order.
         Value::Array(list) => {
             list.iter().enumerate().all(|(index, wanted)| match item_name(wanted) {
                 None => contains(&actual[index], wanted),

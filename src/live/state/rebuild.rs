@@ -12,7 +12,7 @@ impl ClusterState {
         self.journal.forget_volumes();
 
         self.secret_annotations.booted = None;
-        // New volumes take any version.
+        // New volumes work with any version.
         self.secret_annotations.tag.take_if(|old| old != tag);
         self.evidence = Existence::Missing;
         self.services.clear();

@@ -1,4 +1,4 @@
-//! A StatefulSet without pods because a user or a program scaled it to zero replicas.
+//! A StatefulSet that a user or a program scaled to zero.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::live::journal::Stop;
 
-/// The last change of `replicas` to zero, as far as mqctl or Kubernetes recorded it.
+/// What mqctl or Kubernetes recorded about the last scale to zero.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScaledToZero {
     /// The user, if `mqctl stop` did it.
@@ -16,7 +16,7 @@ pub struct ScaledToZero {
     change: Option<ReplicasChange>,
 }
 
-/// An entry of `managedFields` that has set `replicas`.
+/// A `managedFields` entry that set `replicas`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct ReplicasChange {
     /// The field manager, which is the program's name.
@@ -36,8 +36,8 @@ pub(crate) struct StoppedBy<'a> {
 }
 
 impl ScaledToZero {
-    /// Returns nothing if the StatefulSet should have pods. `managedFields` exist only if the query
-    /// asked for them.
+    /// Returns `None` unless the StatefulSet is scaled to zero. `managedFields` is only present if
+    /// the query asked for it.
     pub fn read(set: &Value, stop: Option<&Stop>) -> Option<Self> {
         if set.pointer("/spec/replicas").and_then(Value::as_u64) != Some(0) {
             return None;

@@ -1,4 +1,4 @@
-//! The notes that mqctl keeps on its own Secret. They remain after the release is deleted.
+//! The annotations on mqctl's own Secret, which outlive the release.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -9,12 +9,10 @@ use crate::kube::objects::SecretObject;
 use crate::system::secret::SecretKind;
 use crate::system::units::{is_dns_label, is_name_char};
 
-/// The annotation of mqctl's Secret with the image tag that the volumes were created for. It
-/// remains after the release is deleted.
+/// Records the image tag that the volumes were created for.
 pub const IMAGE_TAG: &str = "mqctl/image-tag";
 
-/// The annotation of mqctl's Secret with the other Secrets that had the password at a rotation,
-/// each as `SECRET/KEY`.
+/// Records which other Secrets held the password when it was rotated, each as `SECRET/KEY`.
 pub const COPIES_ANNOTATION: &str = "mqctl/password-copies";
 
 /// The metadata of mqctl's own Secret: everything except the secrets themselves.
@@ -22,30 +20,30 @@ pub const COPIES_ANNOTATION: &str = "mqctl/password-copies";
 pub struct SecretAnnotations {
     /// Whether the Secret exists.
     pub exists: bool,
-    /// It stays the same from the first installation until a purge.
+    /// Stable from the first install until a purge.
     pub uid: Option<String>,
-    /// The first user of the brokers.
+    /// The brokers' default user.
     pub username: Option<String>,
     /// The image tag that the volumes were created for.
     pub tag: Option<String>,
-    /// The image tag with which the brokers have booted.
+    /// The image tag that the brokers booted with.
     pub booted: Option<String>,
     /// The keys of its data.
     pub keys: Vec<String>,
-    /// The secret whose rotation is in progress. Profile, Secret and brokers may each have the old
-    /// or the new one.
+    /// The secret being rotated. The profile, the Secret and the brokers may each have the old or
+    /// the new value.
     pub rotation: Option<SecretKind>,
-    /// The keys of other Secrets that had the password at a rotation.
+    /// The keys in other Secrets that held the password when it was rotated.
     pub password_copies: Vec<String>,
     /// The Secrets that mqctl may have written for applications.
     pub bindings: Vec<String>,
-    /// The encoded profile of the last change.
+    /// The last applied profile, encoded.
     pub profile: Option<String>,
     /// Whether a profile with `protected: true` has been applied.
     pub is_protected: bool,
-    /// Is set if mqctl may have created a `CronJob` for backups.
+    /// Set if mqctl may have created a `CronJob` for backups.
     pub backup_schedule: Option<String>,
-    /// The namespace of production, if the release is a rehearsal.
+    /// The production namespace, if the release is a rehearsal.
     pub rehearsal_of: Option<String>,
 }
 
@@ -74,13 +72,13 @@ impl SecretAnnotations {
     }
 }
 
-/// A recovery appends the tag to the image repository, where a `/` would lead to another image.
+/// A recovery appends the tag to the image repository, so a `/` could select a different image.
 pub(crate) fn is_tag(text: &str) -> bool {
     text.chars().all(|c| is_name_char(c) || matches!(c, '@' | ':'))
 }
 
-/// If the new password is already the current one, the rotation is over, because the brokers get it
-/// at their next boot. The journal tells if pods still have the old password.
+/// Once the new password is the current one, the rotation is over, because the brokers pick it up
+/// on their next boot. The journal tracks whether any pods still have the old one.
 fn rotated_secret(secret: &SecretObject) -> Option<SecretKind> {
     SecretKind::BOTH.into_iter().find(|kind| {
         let next = secret.data.get(kind.next().secret_key());

@@ -11,24 +11,24 @@ use crate::kube::objects::stateful_set::{self, StatefulSetSpec};
 const SET_BY_API_SERVER: [&str; 5] =
     ["uid", "resourceVersion", "creationTimestamp", "generation", "managedFields"];
 
-/// What the planners need of the StatefulSet. [`stateful_set::StatefulSet`] is the plain object.
+/// The parts of the StatefulSet that planners need. [`stateful_set::StatefulSet`] is the raw
+/// object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokerSet {
     pub replicas: u32,
     pub ready: u32,
     /// When it was created, as RFC 3339 in UTC.
     pub created: String,
-    /// Whether every pod runs the newest template. It is false until the controller has seen that
-    /// template.
+    /// Whether every pod is on the latest template. False until the controller has observed it.
     pub settled: bool,
-    /// The digest of the chart and the values that mqctl installed last.
+    /// A digest of the chart and values that mqctl last installed.
     pub values_digest: Option<String>,
     /// The revision of the newest pod template. Each pod has its revision as a label.
     pub revision: Option<String>,
     pub spec: StatefulSetSpec,
-    /// Whether all pods are created at once, and not one by one when the previous pod is ready.
+    /// Whether pods are created in parallel, rather than each waiting for the previous one.
     pub parallel: bool,
-    /// The number that Kubernetes increases with each change of the `spec`.
+    /// Incremented by Kubernetes on every `spec` change.
     pub generation: u64,
     /// The manifest for recreating the StatefulSet, without the fields that the API server adds.
     pub manifest: Value,
@@ -58,7 +58,7 @@ impl BrokerSet {
         &self.spec.template.spec
     }
 
-    /// Whether every replica runs the newest template and is ready.
+    /// Whether every replica is on the latest template and ready.
     pub fn all_ready(&self) -> bool {
         self.settled && self.ready == self.replicas
     }
@@ -73,7 +73,7 @@ fn manifest(object: &Value) -> Value {
         metadata.retain(|key, _| !SET_BY_API_SERVER.contains(&key.as_str()));
     }
 
-    // A recreated StatefulSet must not have the configuration that kubectl applied last.
+    // Don't carry kubectl's last-applied configuration over to a recreated StatefulSet.
     if let Some(annotations) =
         manifest.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut)
     {

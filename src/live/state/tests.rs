@@ -19,7 +19,7 @@ fn rollout_is_complete_if_all_pods_have_the_newest_template() {
         .unwrap()
     };
     assert!(object(3, 3).all_ready());
-    assert!(!object(2, 3).all_ready(), "the controller has not looked yet");
+    assert!(!object(2, 3).all_ready(), "the controller hasn't observed it yet");
     assert!(!object(3, 1).all_ready(), "two pods run the old template");
 }
 
@@ -45,8 +45,8 @@ fn accepts_nulls_and_unquoted_numbers() {
     assert_eq!(set.pod_spec().container("q").unwrap().resources.limit("cpu"), Some("0.5"));
 }
 
-/// The state after a first installation whose image does not exist. The tag is noted, the volumes
-/// are as new as the StatefulSet, and no pod ever ran.
+/// The state after a fresh install with a nonexistent image. The tag is recorded, the volumes are
+/// as new as the StatefulSet, and no pod ever ran.
 fn without_image() -> ClusterState {
     let set = json!({"metadata": {"creationTimestamp": "2026-01-01T00:00:01Z"}});
     let claim = json!({"metadata": {"creationTimestamp": "2026-01-01T00:00:01Z"}});
@@ -73,7 +73,7 @@ fn finds_the_image_that_wrote_the_volumes() {
         change(&mut state);
         state.volume_image().map(str::to_owned)
     };
-    assert_eq!(image(|_| ()), None, "a mistyped tag has written nothing");
+    assert_eq!(image(|_| ()), None, "a mistyped tag never wrote any data");
 
     let bound = Some("4.0.55".to_owned());
     let upgraded = |state: &mut ClusterState| {
@@ -89,11 +89,15 @@ fn finds_the_image_that_wrote_the_volumes() {
     );
     assert_eq!(image(|state| state.pods[0].restarts = 1), bound);
     assert_eq!(image(|state| state.pods[0].state = PodState::Ready), bound);
-    assert_eq!(image(|state| state.pods.clear()), bound, "no pod tells after a delete");
+    assert_eq!(
+        image(|state| state.pods.clear()),
+        bound,
+        "there are no pods to check after a delete"
+    );
     assert_eq!(
         image(|state| state.secret_annotations.booted = Some("4.3.6".into())),
         Some("4.3.6".to_owned()),
-        "what has booted counts"
+        "the booted tag wins"
     );
 }
 
@@ -112,9 +116,10 @@ fn explains_why_a_namespace_is_still_terminating() {
         },
     ]);
     let status = json!({"phase": "Terminating", "conditions": conditions});
-    let ends = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:01Z"}, "status": status});
+    let terminating =
+        json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:01Z"}, "status": status});
     let blockers = |object: &Value| objects::read::<Namespace>(object).unwrap().deletion_blockers();
-    assert_eq!(blockers(&ends).unwrap(), "Some content has finalizers");
+    assert_eq!(blockers(&terminating).unwrap(), "Some content has finalizers");
     assert_eq!(blockers(&json!({"metadata": {}, "status": {"phase": "Active"}})), None);
 }
 

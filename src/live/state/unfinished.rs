@@ -1,4 +1,4 @@
-//! The operation that an earlier mqctl process has left half done, and the ways out.
+//! Detects an operation that an earlier mqctl process left unfinished, and how to resolve it.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -14,7 +14,7 @@ use crate::system::secret::SecretKind::{self};
 use crate::system::timestamp::Timestamp;
 use crate::text::{Command, Text, mqctl, text};
 
-/// An operation that is half done, and that no running process works on.
+/// An unfinished operation that no process is working on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Unfinished {
     #[serde(skip)]
@@ -27,12 +27,12 @@ pub struct Unfinished {
 }
 
 impl ClusterState {
-    /// The operation that is half done. `None` while a running process holds the Lease.
+    /// Returns `None` while a running process holds the Lease.
     pub fn unfinished(&self, profile: &Profile) -> Option<Unfinished> {
         self.unfinished_of(&profile.name, profile.release.as_str())
     }
 
-    /// The same, by the names of the profile and of its release.
+    /// Like [`Self::unfinished`], given the profile and release names.
     pub(crate) fn unfinished_of(&self, name: &str, release: &str) -> Option<Unfinished> {
         if self.lease.as_ref().is_some_and(|lease| !lease.is_expired) {
             return None;
@@ -40,8 +40,8 @@ impl ClusterState {
         Some(Unfinished::new(self.operation()?, self, name, release))
     }
 
-    /// The operation in progress, whether or not a process works on it. A recovery may run within
-    /// another operation, and has to end first.
+    /// The operation in progress, whether or not a process is working on it. A recovery can run
+    /// inside another operation, and must finish first.
     pub(crate) fn operation(&self) -> Option<OperationKind> {
         let recorded = self.journal.operation_kind();
         if self.journal.recovery.is_some() && recorded != Some(OperationKind::Restore) {
@@ -50,11 +50,12 @@ impl ClusterState {
         self.operation_around_recovery()
     }
 
-    /// The operation that is still unfinished after a recovery has ended.
+    /// The operation that will still be unfinished after a recovery.
     pub(crate) fn operation_around_recovery(&self) -> Option<OperationKind> {
         use OperationKind::{Backup, MoveVolumes, Rebuild, RecreateStatefulSet, Restore, Stop};
 
-        // The Secret has both secrets of a rotation, which must count even if the journal is lost.
+        // The Secret holds both values during a rotation, so it's detected even if the journal is
+        // lost.
         let recorded = self.journal.operation_kind();
         let rotation = self.secret_annotations.rotation.map(OperationKind::rotation_of);
         let is_half_stopped = self.journal.stop.is_some()
@@ -69,8 +70,8 @@ impl ClusterState {
         }
     }
 
-    /// Reads the journal's content, and drops what the objects show to be over. A process can be
-    /// killed between a change and its record, and other programs change the release too.
+    /// Loads the journal and drops anything the live objects show is over. A process can be killed
+    /// between making a change and recording it, and other programs change the release too.
     pub(super) fn reconcile_journal(&mut self) {
         let Some(mut journal) = self.stored_journal.content().cloned() else { return };
         let set = self.stateful_set.as_ref();
@@ -85,7 +86,7 @@ impl ClusterState {
         let secrets = &self.secret_annotations;
         journal.operation = match journal.operation {
             Some(Operation::Plain(OperationKind::Migrate)) if journal.migration.is_none() => None,
-            // Once the Secret has only one cookie, only the start can still be pending.
+            // Once the Secret is down to one cookie, all that can be left is to start the brokers.
             Some(Operation::Plain(
                 OperationKind::RotateCookie | OperationKind::StartWithNewCookie,
             )) if secrets.rotation.is_none() => {
@@ -99,7 +100,7 @@ impl ClusterState {
         self.journal = journal;
     }
 
-    /// Whether this command has done all its work, and was killed before it released its Lease.
+    /// Whether this command finished its work but was killed before releasing its Lease.
     pub(crate) fn was_killed_after(&self, command: &str) -> bool {
         let (Some(lease), Some(last)) = (&self.lease, self.journal.history.last()) else {
             return false;
@@ -123,12 +124,12 @@ impl ClusterState {
     }
 
     /// Without a profile, `migrate --retire` stops a release, and `delete` cannot finish that.
-    fn retires_by_a_stop(&self) -> bool {
+    fn retires_by_stopping(&self) -> bool {
         let is_stopped = self.journal.stop.is_some();
         self.migration().is_some() && (is_stopped || !self.secret_annotations.exists)
     }
 
-    /// The StatefulSet that an upgrade has saved and deleted, if Helm has not created the new one.
+    /// The StatefulSet that an upgrade saved and deleted, if Helm hasn't created the new one yet.
     pub(crate) fn awaits_stateful_set(&self) -> Option<Value> {
         if self.stateful_set.is_some() || !self.release.is_present() {
             return None;
@@ -157,16 +158,15 @@ impl Unfinished {
                 ("an installation", mqctl!["install", name, "--without-chart"])
             }
             OperationKind::Upgrade => ("an upgrade", mqctl!["upgrade", name]),
-            OperationKind::RecreateStatefulSet => (
-                "the recreation of the StatefulSet",
-                mqctl!["upgrade", name, "--recreate-statefulset"],
-            ),
-            OperationKind::Scale(brokers) => ("the scaling", mqctl!["scale", name, brokers]),
+            OperationKind::RecreateStatefulSet => {
+                ("the StatefulSet replacement", mqctl!["upgrade", name, "--recreate-statefulset"])
+            }
+            OperationKind::Scale(brokers) => ("scaling", mqctl!["scale", name, brokers]),
             OperationKind::Restart => ("a restart", mqctl!["restart", name]),
             OperationKind::Migrate => ("the migration", mqctl!["migrate", name]),
-            OperationKind::Stop => ("a stop", mqctl!["stop", name]),
-            OperationKind::Start => ("a start", mqctl!["start", name]),
-            OperationKind::Delete if state.retires_by_a_stop() => {
+            OperationKind::Stop => ("a shutdown", mqctl!["stop", name]),
+            OperationKind::Start => ("a startup", mqctl!["start", name]),
+            OperationKind::Delete if state.retires_by_stopping() => {
                 ("the retirement", mqctl!["migrate", name, "--retire"])
             }
             OperationKind::Delete => ("the deletion", mqctl!["delete", name]),
@@ -177,21 +177,28 @@ impl Unfinished {
                 Some(restore) => ("a restore", restore.backup.restore_command(name)),
                 None => ("a restore", mqctl!["backup", "restore", name]),
             },
-            OperationKind::MoveVolumes => ("the move of the volumes", mqctl!["upgrade", name]),
+            OperationKind::MoveVolumes => ("the volume move", mqctl!["upgrade", name]),
             OperationKind::Recover => (recovery.as_str(), mqctl!["recover", name]),
             OperationKind::RotatePassword => {
-                ("the rotation of the password", mqctl!["credentials", "rotate", name])
+                ("the password rotation", mqctl!["credentials", "rotate", name])
             }
-            OperationKind::RotateCookie => (
-                "the rotation of the Erlang cookie",
-                mqctl!["credentials", "rotate", name, "--cookie"],
-            ),
+            OperationKind::RotateCookie => {
+                ("the Erlang cookie rotation", mqctl!["credentials", "rotate", name, "--cookie"])
+            }
             OperationKind::StartWithNewCookie => {
-                ("the rotation of the Erlang cookie", mqctl!["start", name])
+                ("the Erlang cookie rotation", mqctl!["start", name])
             }
         };
 
-        let description = format!("{subject} of `{release}` was interrupted");
+        let preposition = match kind {
+            OperationKind::RecreateStatefulSet
+            | OperationKind::MoveVolumes
+            | OperationKind::RotatePassword
+            | OperationKind::RotateCookie
+            | OperationKind::StartWithNewCookie => "for",
+            _ => "of",
+        };
+        let description = format!("{subject} {preposition} `{release}` was interrupted");
         Self { kind, description, finish, abandon: mqctl!["abandon", name] }
     }
 
@@ -204,9 +211,9 @@ impl Unfinished {
             .hint(self.abandon.clone().comment("abandons it"))
     }
 
-    /// The description and both ways out, in one line.
+    /// The description and both commands, on one line.
     pub(crate) fn text(&self) -> Text {
         let (finish, abandon) = (self.finish.clone(), self.abandon.clone());
-        text![&self.description, "; finish it: ", finish, "; or abandon it: ", abandon]
+        text![&self.description, "; to finish it: ", finish, "; to abandon it: ", abandon]
     }
 }

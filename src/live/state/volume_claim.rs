@@ -1,36 +1,34 @@
-//! The volume claims of a release, and the Kubernetes nodes on which helper pods can mount the
-//! volumes.
+//! A release's volume claims, and the nodes where helper pods can mount them.
 
 use super::{ClusterState, VolumeClaim};
 use crate::chart::ResourceNames;
 use crate::kube::objects::labels_with_value;
 
-/// The names of the claims that any chart of RabbitMQ, or the operator, has labelled for this
-/// release.
+/// The names of the claims that any RabbitMQ chart, or the operator, labeled for this release.
 pub(crate) fn of_release(claims: &[VolumeClaim], release: &str) -> Vec<String> {
     claims
         .iter()
-        .filter(|claim| is_of_release(claim, release))
+        .filter(|claim| belongs_to_release(claim, release))
         .map(|claim| claim.metadata.name.clone())
         .collect()
 }
 
-fn is_of_release(claim: &VolumeClaim, release: &str) -> bool {
+fn belongs_to_release(claim: &VolumeClaim, release: &str) -> bool {
     let labels = &claim.metadata.labels;
     let is_for_rabbitmq = labels.values().any(|value| value.contains("rabbitmq"));
-    let is_of_operator = claim.metadata.label("app.kubernetes.io/part-of") == Some("rabbitmq");
+    let is_from_operator = claim.metadata.label("app.kubernetes.io/part-of") == Some("rabbitmq");
 
     let names_release = labels_with_value(labels, release).into_iter().any(|key| match key {
         "app.kubernetes.io/instance" | "release" => true,
-        "app.kubernetes.io/name" => is_of_operator,
+        "app.kubernetes.io/name" => is_from_operator,
         _ => false,
     });
     is_for_rabbitmq && names_release
 }
 
 impl ClusterState {
-    /// Keeps only the claims of broker pods. They were created from the chart's usual volume claim
-    /// template, or from another one of the StatefulSet.
+    /// Keeps only the broker pods' claims, whether they come from the chart's usual volume claim
+    /// template or another one on the StatefulSet.
     pub(super) fn retain_release_volumes(&mut self, names: &ResourceNames) {
         let mut templates = vec![names.claim_template()];
         if let Some(set) = &self.stateful_set {
@@ -42,8 +40,8 @@ impl ClusterState {
         });
     }
 
-    /// A message about the brokers that have no volume although others have one. mqctl cannot tell
-    /// a new broker from one whose volume was lost.
+    /// A message about the brokers that have no volume while others do. mqctl can't tell a new
+    /// broker from one whose volume was lost.
     pub(crate) fn without_volume(&self, names: &ResourceNames) -> Option<String> {
         if self.claims.is_empty() {
             return None;
@@ -58,18 +56,16 @@ impl ClusterState {
 
         let why = match brokers.len() {
             0 => return None,
-            1 => "starts without data: it is new, or its volume is lost",
-            _ => "start without data: they are new, or their volumes are lost",
+            1 => "will start empty: either it's new or its volume was lost",
+            _ => "will start empty: either they're new or their volumes were lost",
         };
         Some(format!("{} {why}", brokers.join(", ")))
     }
 
-    /// The Kubernetes node on which a helper pod can mount the volume of this pod; `None` if any
-    /// node will do.
+    /// The node where a helper pod can mount this pod's volume, or `None` if any node will do.
     ///
     /// # Errors
-    /// The volume is `ReadWriteOncePod` and belongs to a pod that has a node, so that no other pod
-    /// can mount it.
+    /// The volume is `ReadWriteOncePod` and its pod is scheduled, so no other pod can mount it.
     pub fn node_for_helper_pod(&self, pod: &str, claim: &str) -> Result<Option<&str>, String> {
         let node =
             self.pods.iter().find(|known| known.name == pod).and_then(|pod| pod.node.as_deref());
@@ -112,9 +108,9 @@ mod tests {
         assert_eq!(
             helper_node(&["ReadWriteOnce", "ReadWriteMany"], Some("m-2")),
             same_node,
-            "it may be attached so"
+            "it may be attached as ReadWriteOnce"
         );
-        assert_eq!(helper_node(&[], Some("m-2")), same_node, "the narrower is the safer guess");
+        assert_eq!(helper_node(&[], Some("m-2")), same_node, "assume the stricter mode");
         assert_eq!(helper_node(&["ReadWriteOnce"], None), Ok(None));
         assert_eq!(helper_node(&["ReadWriteMany"], Some("m-2")), Ok(None));
         assert_eq!(helper_node(&["ReadWriteOncePod"], None), Ok(None), "no node has it yet");

@@ -1,5 +1,5 @@
-//! The values of the built-in chart that cannot change once a release has data. The annotations of
-//! its volume claims record them.
+//! Built-in chart values that can't change once a release has data. They're recorded as annotations
+//! on its volume claims.
 
 use std::collections::BTreeMap;
 
@@ -13,10 +13,10 @@ const NODE_NAMES: &str = "nodeNames";
 type Annotations = BTreeMap<String, String>;
 
 impl ClusterState {
-    /// `None` if the release has neither a StatefulSet nor volumes, and gets none from a backup.
+    /// `None` if the release has no StatefulSet, no volumes, and no backup being restored.
     pub(crate) fn volume_annotations(&self) -> Option<Annotations> {
         let mut annotations = match (&self.stateful_set, self.claims.first()) {
-            (Some(set), _) => of_claim_template(&set.manifest),
+            (Some(set), _) => claim_template_annotations(&set.manifest),
             (None, Some(claim)) => claim.metadata.annotations.clone(),
             (None, None) => self.restored_annotations.clone()?,
         };
@@ -30,11 +30,11 @@ impl ClusterState {
         if let Some(annotations) = self.volume_annotations() {
             return Some(queue_type(&annotations));
         }
-        let of_old_volumes = self.journal.rebuild()?.queue_type.clone()?;
-        ["classic", "quorum"].into_iter().find(|kind| *kind == of_old_volumes)
+        let old_type = self.journal.rebuild()?.queue_type.clone()?;
+        ["classic", "quorum"].into_iter().find(|kind| *kind == old_type)
     }
 
-    /// The keys and the values that the data of the release needs.
+    /// The chart values that the release's data requires.
     pub(crate) fn volume_settings(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
         let queue_type = self.initial_queue_type().map(|kind| (INITIAL_QUEUE_TYPE, kind));
         let node_names = self.volume_annotations().map(|all| (NODE_NAMES, node_names(&all)));
@@ -42,13 +42,13 @@ impl ClusterState {
     }
 }
 
-/// The keys and the values that a StatefulSet records on its volumes.
+/// The chart values that a StatefulSet records on its volumes.
 pub(crate) fn of_stateful_set(set: &Value) -> [(&'static str, &'static str); 2] {
-    let annotations = of_claim_template(set);
+    let annotations = claim_template_annotations(set);
     [(INITIAL_QUEUE_TYPE, queue_type(&annotations)), (NODE_NAMES, node_names(&annotations))]
 }
 
-fn of_claim_template(set: &Value) -> Annotations {
+fn claim_template_annotations(set: &Value) -> Annotations {
     let annotations = &set["spec"]["volumeClaimTemplates"][0]["metadata"]["annotations"];
     serde_json::from_value(annotations.clone()).unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! Moves the archive of one broker between a pod and the repository, and checks it on the way.
+//! Streams a broker's archive between a pod and the repository, validating it along the way.
 
 use std::io::{self, BufReader, Read, Write};
 use std::path::Path;
@@ -11,7 +11,7 @@ use super::delays::Holds;
 use super::repository::Backup;
 use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
-use crate::engine::{Step, Task};
+use crate::engine::{Step, Task, Verb};
 use crate::kube::kubectl;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -25,11 +25,11 @@ use crate::ui::output::format_bytes;
 pub(super) const ASSUMED_RATE: u64 = 30 << 20;
 /// An archive ends with two empty blocks of this size.
 const BLOCK: u64 = 512;
-/// The largest read, and how many of them may wait to be hashed. Together they limit the memory.
+/// The read size, and how many chunks can be queued for hashing. Together they bound memory use.
 const CHUNK: usize = 256 << 10;
 const WAITING_CHUNKS: usize = 64;
 
-/// A container that has mounted a broker's volume.
+/// A container with a broker's volume mounted.
 #[derive(Clone, Debug)]
 pub(crate) struct Mount {
     pub(crate) pod: String,
@@ -42,18 +42,18 @@ impl Mount {
         kubectl::call(target, &[&["exec"], flags, &place, words].concat())
     }
 
-    /// Prints the archive. Compressing it in the pod would take seven times as long.
+    /// Writes the archive to stdout. Compressing it in the pod would take seven times as long.
     pub(super) fn pack(&self, target: &Target, copy: &BrokerCopy) -> CommandSpec {
-        // `.vhost` may be the marker of a held virtual host. RabbitMQ writes the file at each boot.
-        let mut tar = vec!["tar", "--exclude=.vhost", "-C", "/", "-cf", "-", &copy.folder[1..]];
-        if !Path::new(&copy.flags_file).starts_with(&copy.folder) {
+        // `.vhost` may be the marker for a held virtual host. RabbitMQ rewrites it on every boot.
+        let mut tar = vec!["tar", "--exclude=.vhost", "-C", "/", "-cf", "-", &copy.dir[1..]];
+        if !Path::new(&copy.flags_file).starts_with(&copy.dir) {
             tar.push(&copy.flags_file[1..]);
         }
         self.exec(target, &[], &tar)
     }
 }
 
-/// Passes on all that is read through it.
+/// Forwards everything it reads to a writer and to the hashing thread.
 struct Tee<'a> {
     run: &'a Execution<'a>,
     from: &'a mut dyn Read,
@@ -74,10 +74,11 @@ impl Read for Tee<'_> {
     }
 }
 
-/// Copies an archive with a progress bar. Returns its size and its SHA-256.
+/// Copies an archive with a progress bar, and returns its size and SHA-256.
 ///
 /// # Errors
-/// It is cut off, which `kubectl exec` does not always report, or has more than the broker's files.
+/// Fails if the archive is truncated, which `kubectl exec` doesn't always report, or contains
+/// anything other than the broker's files.
 pub(super) fn transfer(
     run: &Execution<'_>,
     copy: &BrokerCopy,
@@ -86,18 +87,18 @@ pub(super) fn transfer(
 ) -> Result<(u64, String)> {
     let from = &mut run.progress.reading(from, copy.bytes);
 
-    // Without SHA instructions in the CPU, hashing is the slowest part, and the copy must not wait
-    // for it after every read.
+    // On CPUs without SHA instructions, hashing is the bottleneck. A separate thread keeps it from
+    // blocking every read.
     let (to_hash, chunks) = mpsc::sync_channel(WAITING_CHUNKS);
     let hashing = thread::spawn(move || digest::checksum(chunks));
 
     let mut tee = Tee { run, from, to, to_hash, bytes: 0 };
     let checked = check_entries(copy, BufReader::with_capacity(CHUNK, &mut tee));
     run.context.stop_if_interrupted()?;
-    checked.context("the archive cannot be read to its end")?;
+    checked.context("could not read the whole archive")?;
 
     drop(tee.to_hash);
-    let sha256 = hashing.join().map_err(|_| anyhow!("the checksum could not be computed"))?;
+    let sha256 = hashing.join().map_err(|_| anyhow!("could not compute the checksum"))?;
     Ok((tee.bytes, sha256))
 }
 
@@ -108,33 +109,33 @@ fn check_entries(copy: &BrokerCopy, archive: impl Read) -> Result<()> {
         let path = Path::new("/").join(entry.path()?);
         let kind = entry.header().entry_type();
 
-        // Ra merges segments, and leaves links to their neighbours.
+        // When Ra merges segments, it leaves links to neighboring segments behind.
         let link = entry.link_name()?.map(|link| match path.parent() {
-            Some(folder) if kind.is_symlink() => folder.join(link),
+            Some(dir) if kind.is_symlink() => dir.join(link),
             _ => Path::new("/").join(link),
         });
         let is_plain = kind.is_file() || kind.is_dir() || link.is_some_and(|to| copy.contains(&to));
         ensure!(
             is_plain && copy.contains(&path),
-            "`{}` is no file of the broker",
+            "`{}` is not one of the broker's files",
             one_line(&path.to_string_lossy())
         );
     }
 
-    ensure!(io::copy(&mut archive.into_inner(), &mut io::sink())? >= BLOCK, "it is cut off");
+    ensure!(io::copy(&mut archive.into_inner(), &mut io::sink())? >= BLOCK, "it is truncated");
     Ok(())
 }
 
-/// Reads an archive from the repository, and compares it with the manifest.
+/// Reads an archive from the repository and checks it against the manifest.
 fn read(run: &Execution<'_>, backup: &Backup, copy: &BrokerCopy, to: &mut dyn Write) -> Result<()> {
     backup.repository.get(&backup.entry, &copy.archive(), &mut |archive| {
         let (_, sha256) = transfer(run, copy, archive, to)?;
-        ensure!(sha256 == copy.sha256, "the archive is damaged: it has another checksum");
+        ensure!(sha256 == copy.sha256, "the archive is damaged: its checksum does not match");
         Ok(())
     })
 }
 
-/// Reads all archives, and changes nothing.
+/// Reads every archive to verify its checksum.
 #[derive(Debug)]
 pub(crate) struct CheckArchives(pub(crate) Arc<Backup>);
 
@@ -149,7 +150,7 @@ impl Task for CheckArchives {
     }
 }
 
-/// Replaces the data on a volume with one copy of the backup.
+/// Replaces the data on a volume with one broker's copy from the backup.
 #[derive(Debug)]
 pub(crate) struct Unpack {
     pub(crate) backup: Arc<Backup>,
@@ -158,11 +159,10 @@ pub(crate) struct Unpack {
 }
 
 impl Unpack {
-    /// The step without its actions.
+    /// The step for this task. The caller adds the actions.
     pub(crate) fn step(&self) -> Step {
         let BrokerCopy { pod, bytes, .. } = self.copy();
-        Step::changes(format!("fill the volume of {pod}"), format_bytes(*bytes))
-            .done(format!("volume of {pod} filled"))
+        Step::changes(Verb::RESTORE, format!("{pod}'s data"), format_bytes(*bytes))
     }
 
     fn copy(&self) -> &BrokerCopy {
@@ -171,14 +171,15 @@ impl Unpack {
 
     fn command(&self, target: &Target) -> CommandSpec {
         let copy = self.copy();
-        // Its peers ran when this broker stopped, so Mnesia would wait for their older tables.
+        // Its peers were running when this broker stopped, so Mnesia would wait for their tables,
+        // even though those copies are older.
         let force_load =
             (self.ordinal == 0 && !copy.khepri && !self.backup.manifest.is_cold).to_string();
-        let held = Holds::new(&self.backup.manifest).folders(self.ordinal).join(" ");
+        let held = Holds::new(&self.backup.manifest).dirs(self.ordinal).join(" ");
 
         let mut words = vec!["sh", "-c", include_str!("unpack.sh"), "unpack.sh"];
-        words.extend([&copy.sha256, &copy.folder, &force_load, &held].map(String::as_str));
-        words.extend(copy.stale_folders.iter().map(String::as_str));
+        words.extend([&copy.sha256, &copy.dir, &force_load, &held].map(String::as_str));
+        words.extend(copy.stale_dirs.iter().map(String::as_str));
         self.mount.exec(target, &["--stdin"], &words)
     }
 }

@@ -1,7 +1,7 @@
-//! Accounts for the messages that a backup has counted and a restored cluster doesn't have.
+//! Accounts for messages that were counted in a backup but aren't in the restored cluster.
 //!
-//! A message is excused only by evidence about its own queue, or by the growth of the queues that
-//! its dead-letter route leads to. The totals of the brokers only limit such an excuse.
+//! A missing message can only be explained by evidence about its own queue, or by growth in the
+//! queues it dead-letters to. Broker-wide totals only put a cap on such explanations.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -11,15 +11,15 @@ use serde::Serialize;
 
 use super::counts::STOPPING_SECONDS;
 use super::manifest::Manifest;
-use crate::rabbitmq::message_counts::{Census, CountedQueue, Route};
+use crate::rabbitmq::message_counts::{CountedQueue, MessageCounts, Route};
 use crate::rabbitmq::queues::{QueueName, QueueType};
 
 /// In milliseconds, like all times here.
 const STOPPING: u64 = 1000 * STOPPING_SECONDS;
 /// No real chain of dead-letter queues is longer, but one in a forged backup could be.
-const MOST_HOPS: usize = 32;
+const MAX_HOPS: usize = 32;
 
-/// Where the messages of one queue are after a restore.
+/// What happened to a queue's messages between the backup and the restore.
 #[derive(Debug, Default, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Balance {
@@ -29,7 +29,7 @@ pub(super) struct Balance {
     /// `None` if the queue does not exist.
     pub(super) restored: Option<u64>,
     pub(super) transient: u64,
-    /// Deleted by a setting of the queue or the message: a TTL, a length limit or retention.
+    /// Deleted because of a TTL, a length limit or stream retention.
     pub(super) expired: u64,
     pub(super) consumed: u64,
     pub(super) dead_lettered: u64,
@@ -37,14 +37,14 @@ pub(super) struct Balance {
     pub(super) is_lost: bool,
 }
 
-/// Returns the balance of each queue of the backup.
-pub(super) fn draw_up(manifest: &Manifest, now: &Census) -> Vec<Balance> {
-    let mut books = Books::open(manifest, now);
+/// Returns a balance for each queue in the backup.
+pub(super) fn reconcile(manifest: &Manifest, now: &MessageCounts) -> Vec<Balance> {
+    let mut books = Ledger::open(manifest, now);
     let mut balances: Vec<Balance> =
         (0..books.accounts.len()).map(|queue| books.explain_locally(queue)).collect();
     books.discarded = books.discarded.saturating_sub(books.discarded_by_inference);
 
-    // A route that leaves no doubt has the first claim on the growth of its targets.
+    // Unambiguous routes get first claim on their targets' growth.
     let mut sources: Vec<usize> = (0..balances.len()).collect();
     sources.sort_by_key(|source| !books.accounts[*source].is_route_certain());
 
@@ -60,46 +60,46 @@ pub(super) fn draw_up(manifest: &Manifest, now: &Census) -> Vec<Balance> {
     balances
 }
 
-/// One queue, and what it can still explain.
+/// A queue, and how many missing messages it can still account for.
 struct Account<'a> {
     saved: CountedQueue,
     present: Option<&'a CountedQueue>,
     /// `None` unless dead letters reach a queue.
     route: Option<&'a Route>,
     growth: u64,
-    /// The most that its consumers can have finished before the stop, and after the restore.
+    /// Upper bounds on what its consumers processed before the stop, and after the restore.
     in_flight: u64,
     delivered: u64,
-    /// What retention has removed from a stream.
+    /// Messages removed from a stream by retention.
     trimmed: u64,
-    /// The messages from uncertain routes that this queue was assumed to have received, by source.
+    /// Messages that this queue is assumed to have received over ambiguous routes, by source.
     guesses: Vec<(usize, u64)>,
 }
 
-struct Books<'a> {
-    now: &'a Census,
+struct Ledger<'a> {
+    now: &'a MessageCounts,
     accounts: Vec<Account<'a>>,
     positions: BTreeMap<(&'a str, &'a str), usize>,
-    /// The deliveries that the restored brokers have counted, but not for a particular queue.
+    /// Deliveries that the restored brokers counted but didn't attribute to a queue.
     anonymous_deliveries: u64,
-    /// The messages that the restored brokers have expired without dead-lettering them.
+    /// Messages that expired on the restored brokers without being dead-lettered.
     discarded: u64,
-    /// Those that were excused without a look at that counter, which probably includes them.
+    /// Expirations inferred without consulting `discarded`, which probably includes them.
     discarded_by_inference: u64,
 }
 
 /// The state of one search for dead letters.
 #[derive(Default)]
 struct Search {
-    /// The queues on the current path, and those behind which nothing is left to find.
+    /// The queues on the current path, plus known dead ends.
     closed: BTreeSet<usize>,
     hops: usize,
     /// The messages may have left their queue while the backup was running.
     may_precede_stop: bool,
 }
 
-impl<'a> Books<'a> {
-    fn open(manifest: &'a Manifest, now: &'a Census) -> Self {
+impl<'a> Ledger<'a> {
+    fn open(manifest: &'a Manifest, now: &'a MessageCounts) -> Self {
         let present = now.by_name();
         let ids = manifest.queues.iter().map(|queue| (&*queue.id.vhost, &*queue.id.name));
         let attributed = now.queues.iter().map(|queue| queue.delivered);
@@ -117,7 +117,7 @@ impl<'a> Books<'a> {
         }
     }
 
-    /// Leaves in `missing` what only a dead-letter route could explain.
+    /// Whatever is left in `missing` can only be explained by dead-lettering.
     fn explain_locally(&mut self, queue: usize) -> Balance {
         let account = &self.accounts[queue];
         let saved = &account.saved;
@@ -132,9 +132,9 @@ impl<'a> Books<'a> {
         };
 
         let mut gone = saved.messages.saturating_sub(restored.unwrap_or(0));
-        balance.transient = settle(&mut gone, &mut (saved.messages - saved.lasting()));
+        balance.transient = settle(&mut gone, &mut (saved.messages - saved.persistent()));
 
-        // Messages that have fallen due leave before their queue expires.
+        // Expired messages are dead-lettered before the queue itself expires.
         let has_sent_on = account.route.is_some() && saved.is_due_at(self.now.time);
         if has_expired_itself && !has_sent_on {
             balance.expired = mem::take(&mut gone);
@@ -148,7 +148,8 @@ impl<'a> Books<'a> {
         Balance { missing: gone, ..balance }
     }
 
-    /// Takes from `gone` what the settings of this queue can have deleted, and returns that.
+    /// Deducts from `gone` the messages that this queue's settings could have deleted, and returns
+    /// their count.
     fn discard(&mut self, queue: usize, gone: &mut u64) -> u64 {
         let account = &mut self.accounts[queue];
         if account.route.is_some() {
@@ -162,13 +163,14 @@ impl<'a> Books<'a> {
         }
     }
 
-    /// Takes from `gone` what the consumers of this queue can have finished since the restore, and
-    /// returns that.
+    /// Deducts from `gone` the messages that this queue's consumers could have processed since the
+    /// restore, and returns their count.
     fn consume(&mut self, queue: usize, gone: &mut u64) -> u64 {
         let account = &mut self.accounts[queue];
         let mut consumed = settle(gone, &mut account.delivered);
 
-        // RabbitMQ counts for each queue only with statistics, and not for every protocol.
+        // RabbitMQ only keeps per-queue counts if statistics are enabled, and not for every
+        // protocol.
         if account.has_consumers() {
             consumed += settle(gone, &mut self.anonymous_deliveries);
         }
@@ -180,7 +182,7 @@ impl<'a> Books<'a> {
         let account = &self.accounts[source];
         let route = account.route.filter(|_| account.can_dead_letter(self.now.time));
         let Some(route) = route else { return 0 };
-        if messages == 0 || search.hops == MOST_HOPS || !search.closed.insert(source) {
+        if messages == 0 || search.hops == MAX_HOPS || !search.closed.insert(source) {
             return 0;
         }
 
@@ -202,7 +204,7 @@ impl<'a> Books<'a> {
         found
     }
 
-    /// Each of these messages has gone to one of the targets, but only the message knew which.
+    /// Each message went to one of the targets, but there's no way to tell which.
     fn distribute(
         &mut self,
         source: usize,
@@ -221,7 +223,7 @@ impl<'a> Books<'a> {
         found
     }
 
-    /// Returns how many of these dead letters the queue still has, or has demonstrably passed on.
+    /// Returns how many of these dead letters the queue still holds or is known to have passed on.
     fn receive(&mut self, queue: usize, messages: u64, search: &mut Search) -> u64 {
         let mut gone = messages;
         settle(&mut gone, &mut self.accounts[queue].growth);
@@ -232,7 +234,7 @@ impl<'a> Books<'a> {
         self.discard(queue, &mut gone);
         gone -= self.follow(queue, gone, search);
 
-        // An earlier guess may have claimed growth that these messages have caused.
+        // An earlier guess may have claimed growth that was really caused by these messages.
         for (source, guessed) in mem::take(&mut self.accounts[queue].guesses) {
             let elsewhere = self.follow(source, guessed.min(gone), search);
             gone -= elsewhere;
@@ -247,7 +249,7 @@ impl<'a> Account<'a> {
         saved: &CountedQueue,
         present: Option<&'a CountedQueue>,
         manifest: &'a Manifest,
-        now: &'a Census,
+        now: &'a MessageCounts,
     ) -> Self {
         let saved = match present {
             Some(present) if saved.counted_at == 0 => with_evidence(saved, present, manifest),
@@ -263,7 +265,7 @@ impl<'a> Account<'a> {
         Self {
             present,
             route: route.filter(|route| !route.targets.is_empty()),
-            growth: restored.saturating_sub(saved.lasting()),
+            growth: restored.saturating_sub(saved.persistent()),
             in_flight: saved.in_flight,
             delivered: if saved.kind == QueueType::Stream { 0 } else { delivered },
             trimmed: if saved.has_retention { trimmed } else { 0 },
@@ -290,24 +292,25 @@ impl<'a> Account<'a> {
         self.saved.is_due_at(self.saved.counted_at.saturating_add(STOPPING))
     }
 
-    /// What consumers have rejected is among their deliveries, so it needs no route.
+    /// Rejected messages already count as deliveries, so there's no need to follow them.
     fn can_dead_letter(&self, time: u64) -> bool {
         self.saved.is_due_at(time) || self.is_full()
     }
 
-    /// Whether RabbitMQ can have deleted the queue because of its `expires`.
-    fn has_expired_itself(&self, now: &Census) -> bool {
+    /// Whether RabbitMQ could have deleted the queue because of its `expires` setting.
+    fn has_expired_itself(&self, now: &MessageCounts) -> bool {
         let Some(expires) = self.saved.expires else { return false };
         if self.saved.kind == QueueType::Classic {
             return self.present.is_none() && expires <= now.uptime;
         }
 
-        // A client may have declared it again since.
+        // A client may have redeclared it since.
         self.saved.last_use.unwrap_or(self.saved.counted_at).saturating_add(expires) <= now.time
     }
 
-    /// How many messages can have expired for good, whatever the restored brokers have counted.
-    /// Their counter lacks what expired between the count and the stop, and what found no target.
+    /// How many messages could have expired and been dropped, regardless of the restored brokers'
+    /// counter. That counter misses unroutable dead letters, and messages that expired between the
+    /// count and the stop.
     fn inferred_expiries(&self, time: u64) -> u64 {
         let saved = &self.saved;
         if self.route.is_some() || !saved.is_due_at(time) {
@@ -318,14 +321,14 @@ impl<'a> Account<'a> {
             _ if saved.route.is_some() => u64::MAX,
             Some(ttl) if saved.counted_at.saturating_add(ttl) <= time => u64::MAX,
             _ if !self.was_due_at_stop() => 0,
-            Some(ttl) => saved.lasting().saturating_mul(STOPPING).div_ceil(ttl.max(1)),
+            Some(ttl) => saved.persistent().saturating_mul(STOPPING).div_ceil(ttl.max(1)),
             None => u64::MAX,
         }
     }
 }
 
-/// Backups from earlier versions of mqctl have only counts, so the restored queue has to tell its
-/// settings. Their `in_flight` came from the delivery rate of the whole cluster.
+/// Backups from earlier versions of mqctl only contain counts, so take the settings from the
+/// restored queue. Their `in_flight` was based on the cluster-wide delivery rate.
 fn with_evidence(
     saved: &CountedQueue,
     present: &CountedQueue,
@@ -344,7 +347,7 @@ fn with_evidence(
     }
 }
 
-/// Takes as much from both numbers as the smaller one has, and returns that.
+/// Subtracts the smaller of the two numbers from both, and returns it.
 fn settle(gone: &mut u64, explanation: &mut u64) -> u64 {
     let explained = (*gone).min(*explanation);
     *gone -= explained;
@@ -362,7 +365,8 @@ mod tests {
     const MINUTE: u64 = 60_000;
     const HOUR: u64 = 60 * MINUTE;
 
-    /// A queue with its messages at the backup and after the restore, and further fields for both.
+    /// A queue name, its message counts at backup time and after the restore, and extra fields for
+    /// both.
     type Row = (&'static str, u64, Option<u64>, Value);
 
     fn plain(name: &'static str, before: u64, after: u64) -> Row {
@@ -374,10 +378,10 @@ mod tests {
         (name, before, Some(after), json!({"firstExpiry": BACKUP + MINUTE, "route": route}))
     }
 
-    /// What is missing after a restore one hour after the backup, whose brokers have these totals.
+    /// What's missing after restoring an hour-old backup, given the restored brokers' totals.
     fn missing(rows: &[Row], totals: Value) -> Vec<(String, u64)> {
         let mut manifest = Manifest::default();
-        let mut now: Census = serde_json::from_value(totals).unwrap();
+        let mut now: MessageCounts = serde_json::from_value(totals).unwrap();
         (now.time, now.uptime) = (BACKUP + HOUR, MINUTE);
 
         for (name, before, after, fields) in rows {
@@ -398,13 +402,13 @@ mod tests {
             manifest.queues.push(queue);
         }
 
-        let lost = draw_up(&manifest, &now).into_iter().filter(|balance| balance.is_lost);
+        let lost = reconcile(&manifest, &now).into_iter().filter(|balance| balance.is_lost);
         lost.map(|balance| (balance.id.name, balance.missing)).collect()
     }
 
     #[track_caller]
     fn assert_missing(rows: &[Row], expected: &[(&str, u64)]) {
-        // Totals this large must not excuse anything by themselves.
+        // Even totals this large must not explain anything on their own.
         let found = missing(rows, json!({"delivered": 9999, "discarded": 9999}));
         let found: Vec<_> = found.iter().map(|(name, count)| (name.as_str(), *count)).collect();
         assert_eq!(found, expected);

@@ -1,4 +1,5 @@
-//! Counts the messages of each queue for a backup, and compares a restored cluster with that.
+//! Counts the messages in each queue for a backup, and checks a restored cluster against those
+//! counts.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -15,40 +16,40 @@ use super::repository::Backup;
 use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
 use crate::engine::report::{ReportSection, Section, TaskOutput};
-use crate::engine::{Step, Task, wait};
+use crate::engine::{Step, Task, Verb, wait};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
-use crate::rabbitmq::message_counts::{self, Census};
+use crate::rabbitmq::message_counts::{self, MessageCounts};
 use crate::system::units::{count, format_number, named};
 use crate::text::Text;
 use crate::ui::page::{Page, Table};
 
-/// The time that queues get to answer after a start, and to apply their logs.
+/// How long queues get to respond and apply their logs after startup.
 const SETTLING: Duration = Duration::from_secs(30);
-/// The page lists this many queues. JSON has all.
-const MOST_ROWS: usize = 20;
+/// The table is limited to this many queues. JSON output includes all of them.
+const MAX_ROWS: usize = 20;
 
-/// The longest usual time from a count until the broker has stopped.
+/// The longest it normally takes a broker to stop after a count.
 pub(super) const STOPPING_SECONDS: u64 = 30;
 
-/// Counts the messages, and asks again until all queues answer.
-pub(super) fn fetch(run: &Execution<'_>, pod: &str) -> Result<Census> {
+/// Counts the messages, retrying until every queue responds.
+pub(super) fn fetch(run: &Execution<'_>, pod: &str) -> Result<MessageCounts> {
     let mut answer = Err(String::new());
     wait::poll(run, SETTLING.min(run.plan.timeout), || {
         answer = message_counts::count_messages().ask(&run.context.tools, &run.plan.target, pod)?;
         Ok(Some(answer.is_ok()))
     })?;
-    answer.map_err(|reason| anyhow!("`{pod}` cannot count the messages: {reason}"))
+    answer.map_err(|reason| anyhow!("could not count the messages on `{pod}`: {reason}"))
 }
 
-/// The balance of each queue of a backup, the losses first.
+/// Message counts for each queue in the backup. Queues with losses come first.
 #[derive(Default, Serialize, JsonSchema)]
 #[serde(rename = "RestoredQueues")]
 pub(crate) struct CountComparison(Vec<Balance>);
 
 impl CountComparison {
-    fn new(manifest: &Manifest, now: &Census) -> Self {
-        let mut balances = balance::draw_up(manifest, now);
+    fn new(manifest: &Manifest, now: &MessageCounts) -> Self {
+        let mut balances = balance::reconcile(manifest, now);
         balances.sort_by_key(|balance| Reverse((balance.is_lost, balance.counted)));
         Self(balances)
     }
@@ -65,7 +66,7 @@ impl CountComparison {
             "missing",
         ];
         let mut rows = vec![headings.map(str::to_owned).to_vec()];
-        for balance in self.0.iter().take(MOST_ROWS) {
+        for balance in self.0.iter().take(MAX_ROWS) {
             let Balance { transient, expired, consumed, dead_lettered, missing, .. } = balance;
             let mut row = vec![balance.id.to_string(), format_number(balance.counted)];
             row.push(balance.restored.map_or("no queue".to_owned(), format_number));
@@ -74,8 +75,11 @@ impl CountComparison {
         }
 
         let mut page = Page::from(Table::new(rows).align_right(1..8).indent(2).gap(2));
-        if self.0.len() > MOST_ROWS {
-            page.line(format!("  {} more; -o json has all", self.0.len() - MOST_ROWS));
+        if self.0.len() > MAX_ROWS {
+            page.line(format!(
+                "  and {} more (use -o json to see them all)",
+                self.0.len() - MAX_ROWS
+            ));
         }
         page
     }
@@ -101,7 +105,7 @@ impl TaskOutput for CountComparison {
             return Vec::new();
         }
         vec![format!(
-            "messages that the backup counted are missing from {}: {}",
+            "messages counted in the backup are missing from {}: {}",
             count(names.len(), "queue"),
             named(&names)
         )]
@@ -117,8 +121,8 @@ struct CompareCounts(Arc<Backup>);
 
 pub(crate) fn compare(backup: &Arc<Backup>) -> Step {
     let warnings = delays::warnings(&backup.manifest).into_iter().map(Text::from).collect();
-    let step = Step::reads("count the messages", "of each queue, and compare them with the backup");
-    Step { warnings, ..step }.action(CompareCounts(Arc::clone(backup))).done("messages counted")
+    let step = Step::reads(Verb::COUNT, "the messages", "and compare each queue with the backup");
+    Step { warnings, ..step }.action(CompareCounts(Arc::clone(backup))).listed()
 }
 
 impl Task for CompareCounts {

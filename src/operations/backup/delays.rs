@@ -1,15 +1,15 @@
-//! Protects the messages that move by themselves: those that expire into another queue.
+//! Protects messages that expire from one queue into another.
 //!
-//! They fall due while the brokers are stopped, or while the backup sits on the shelf, and leave
-//! their queue the moment it starts. So their virtual hosts are held back while the brokers boot,
-//! and then start with the targets first: see `mqctl_holds.erl`.
+//! They come due while the brokers are stopped or the backup sits on the shelf, and leave their
+//! queue the moment it starts. To avoid losing them, their virtual hosts are held back while the
+//! brokers boot, and the target queues are started first. See `mqctl_holds.erl`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::archive::ASSUMED_RATE;
 use super::manifest::Manifest;
-use crate::engine::Step;
+use crate::engine::{Step, Verb};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::rabbitmq::backup::{self, HeldVhost, StartOrder, StartStage};
@@ -18,8 +18,8 @@ use crate::rabbitmq::message_counts::CountedQueue;
 use crate::rabbitmq::queues::{QueueName, QueueType};
 use crate::system::units::named;
 
-/// The least time that a backup is assumed to take, in seconds.
-const SHORTEST_BACKUP: u64 = 3600;
+/// A backup is assumed to take at least this many seconds.
+const MIN_BACKUP: u64 = 3600;
 
 /// A queue with messages that expire, and one of the queues that receive them.
 #[derive(Clone, Copy)]
@@ -28,7 +28,7 @@ pub(super) struct DelayFlow<'a> {
     pub(super) target: &'a CountedQueue,
 }
 
-/// What can be started on its own. All classic queues of a broker start together.
+/// Something that can be started on its own. All classic queues on a broker start together.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Unit<'a> {
     QuorumQueue(&'a str),
@@ -77,12 +77,12 @@ fn flows(manifest: &Manifest) -> Vec<DelayFlow<'_>> {
     flows
 }
 
-/// The flows that would run during a rolling backup, between queues that it copies at different
-/// moments. A message that moves in between would be in both copies, or in neither.
+/// The flows that would be active during a rolling backup, between queues that are copied at
+/// different times. A message that moves in between would end up in both copies or in neither.
 pub(super) fn between_copies(manifest: &Manifest) -> Vec<DelayFlow<'_>> {
-    let duration = 1000 * (SHORTEST_BACKUP + manifest.bytes() / ASSUMED_RATE);
+    let duration = 1000 * (MIN_BACKUP + manifest.bytes() / ASSUMED_RATE);
 
-    // In a queue with consumers, a TTL is a safety net and not a delay.
+    // In a queue with consumers, a TTL is a safety net rather than a delay.
     let mut flows = flows(manifest);
     flows.retain(|DelayFlow { source, target }| {
         source.consumers == 0
@@ -92,7 +92,7 @@ pub(super) fn between_copies(manifest: &Manifest) -> Vec<DelayFlow<'_>> {
     flows
 }
 
-/// What a restore of this backup can't prevent.
+/// Losses that can't be prevented when restoring this backup.
 pub(super) fn warnings(manifest: &Manifest) -> Vec<String> {
     let mut warnings = Vec::new();
 
@@ -107,8 +107,8 @@ pub(super) fn warnings(manifest: &Manifest) -> Vec<String> {
             "mqctl starts the targets first, which may not be enough if the routes form a cycle"
         };
         warnings.push(format!(
-            "overdue messages are dropped at a restore if their dead-letter target isn't running \
-             yet, because these queues dead-letter at most once: {}. {limit}",
+            "these queues use at-most-once dead-lettering, so a restore drops their expired \
+             messages if the target queue isn't running yet: {}. {limit}",
             named(&names)
         ));
     }
@@ -119,15 +119,15 @@ pub(super) fn warnings(manifest: &Manifest) -> Vec<String> {
     let names: Vec<String> = expiring.map(|queue| queue.id.to_string()).collect();
     if !names.is_empty() {
         warnings.push(format!(
-            "these quorum queues are deleted with their messages if their `expires` runs out \
-             between the backup and its restore: {}",
+            "these quorum queues and their messages will be deleted if `expires` runs out \
+             between the backup and the restore: {}",
             named(&names)
         ));
     }
     warnings
 }
 
-/// The virtual hosts in which the order of the start decides whether dead letters arrive.
+/// The virtual hosts where startup order determines whether dead letters arrive.
 pub(crate) struct Holds<'a> {
     manifest: &'a Manifest,
     vhosts: BTreeMap<&'a String, Vec<DelayFlow<'a>>>,
@@ -142,7 +142,7 @@ impl<'a> Holds<'a> {
 
         vhosts.retain(|vhost, flows| {
             flows.iter().any(DelayFlow::can_drop)
-                && manifest.copies.iter().all(|copy| copy.vhost_folders.contains_key(*vhost))
+                && manifest.copies.iter().all(|copy| copy.vhost_dirs.contains_key(*vhost))
         });
         Self { manifest, vhosts }
     }
@@ -151,10 +151,10 @@ impl<'a> Holds<'a> {
         self.vhosts.is_empty()
     }
 
-    /// Their folders in the message store of this broker.
-    pub(super) fn folders(&self, ordinal: usize) -> Vec<&'a str> {
-        let folders = &self.manifest.copies[ordinal].vhost_folders;
-        self.vhosts.keys().map(|vhost| folders[*vhost].as_str()).collect()
+    /// The held virtual hosts' directories in this broker's message store.
+    pub(super) fn dirs(&self, ordinal: usize) -> Vec<&'a str> {
+        let dirs = &self.manifest.copies[ordinal].vhost_dirs;
+        self.vhosts.keys().map(|vhost| dirs[*vhost].as_str()).collect()
     }
 
     /// Stops the sources before their targets, and holds the virtual hosts at the next boot.
@@ -166,8 +166,8 @@ impl<'a> Holds<'a> {
         self.op(backup::release_vhosts, target)
     }
 
-    /// For restored brokers. It keeps clients out, so that new messages can't hide lost ones.
-    /// The count lets them in again, with [`Self::admit_clients`].
+    /// Releases the holds on restored brokers. Clients are kept out so that new messages can't mask
+    /// lost ones, until the counting step calls [`Self::admit_clients`].
     pub(crate) fn release_step(&self, target: &Target) -> Option<Step> {
         let release = self.release(target)?;
 
@@ -197,12 +197,11 @@ impl<'a> Holds<'a> {
 
 /// The step for [`Holds::release`], without its actions.
 pub(super) fn start_step() -> Step {
-    Step::changes("start the delay queues", "after their dead-letter targets")
-        .done("delay queues started")
+    Step::changes(Verb::START, "the delay queues", "after their dead-letter targets")
 }
 
-/// Starts whatever an interrupted backup has left held. Nothing records the right order by then,
-/// so the quorum queues start first.
+/// Starts anything an interrupted backup left on hold. The correct order is no longer known, so
+/// quorum queues start first.
 pub(super) fn release_any(target: &Target, pod: &str) -> Op {
     backup::release_vhosts(&StartOrder::default()).op(target, pod)
 }

@@ -1,4 +1,4 @@
-//! `manifest.json`: all that a restore must know besides the archives. It contains no secret.
+//! `manifest.json` describes a backup's archives and how to restore them. It contains no secrets.
 //!
 //! Anyone who can write to the repository can forge it, so `Manifest::parse` validates every field
 //! that ends up in a path, a command or a pod.
@@ -21,14 +21,14 @@ use crate::system::units::{count, is_dns_label, is_dns_name, is_name_char, parse
 use crate::text::printable::is_harmless;
 use crate::ui::output::format_bytes;
 
-/// It changes only if an older mqctl would misread a backup.
+/// Bump this only if an older mqctl would misread new backups.
 pub(crate) const FORMAT: u32 = 1;
 
-/// No broker has this many bytes, and no queue this many messages. Below it, no sum overflows.
-const LARGEST_NUMBER: u64 = 1 << 44;
+/// Larger than any real byte or message count, but small enough that sums can't overflow.
+const MAX_NUMBER: u64 = 1 << 44;
 
-/// The home folder in the pods of `verify`. Erlang runs a file that it finds there.
-pub(crate) const SCRATCH_FOLDER: &str = "/tmp";
+/// The home directory in `verify` pods. Erlang runs a startup file if it finds one there.
+pub(crate) const SCRATCH_DIR: &str = "/tmp";
 
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -39,30 +39,30 @@ pub struct Manifest {
     pub(crate) is_cold: bool,
     pub(crate) image: String,
     pub(crate) pull_secrets: Vec<String>,
-    /// The id of the user that the brokers run as; `None` if the platform assigns it.
+    /// The UID that the brokers run as, or `None` if the platform assigns it.
     pub(crate) user: Option<u32>,
-    /// CPU and memory of a broker, as in its container. Use `Self::resources()` for a pod.
+    /// The broker container's CPU and memory. Use `Self::resources()` when building a pod.
     pub(crate) resources: Value,
     /// Where the brokers mount their volumes.
     pub(crate) mount: String,
-    /// Those of mqctl, which decide node names and the default queue type.
+    /// mqctl's annotations, which determine node names and the default queue type.
     pub(crate) claim_annotations: BTreeMap<String, String>,
-    /// Empty for a release that mqctl has not installed.
+    /// Empty if mqctl didn't install the release.
     pub(crate) profile: String,
     /// The checksum of the file with the Secrets, ConfigMaps and files that the profile refers to.
     #[serde(default)]
     pub(crate) attachments_sha256: Option<String>,
-    /// The namespace of production, if this is a backup of a rehearsal.
+    /// The production namespace, if this is a backup of a rehearsal.
     #[serde(default)]
     pub(crate) rehearsal_of: Option<String>,
     pub(crate) username: String,
     pub(crate) password_fingerprint: Option<String>,
     #[serde(default)]
     pub(crate) lineage: Lineage,
-    /// By ordinal, which is from the newest copy to the oldest. It is never empty.
+    /// Indexed by ordinal, so the newest copy comes first. Never empty.
     pub(crate) copies: Vec<BrokerCopy>,
     pub(crate) queues: Vec<CountedQueue>,
-    /// The dead-letter routes of the queues, by id.
+    /// The queues' dead-letter routes, by ID.
     #[serde(default)]
     pub(crate) routes: BTreeMap<String, Route>,
 }
@@ -72,47 +72,47 @@ impl BrokerCopy {
         format!("{}.tar", self.pod)
     }
 
-    /// Whether the absolute path belongs to the data of this broker.
+    /// Whether the absolute path is part of this broker's data.
     pub(crate) fn contains(&self, path: &Path) -> bool {
-        let is_inside = path.starts_with(&self.folder) || path == Path::new(&self.flags_file);
+        let is_inside = path.starts_with(&self.dir) || path == Path::new(&self.flags_file);
         is_inside && path.components().all(|part| part != Component::ParentDir)
     }
 
-    /// The least size of a volume. A broker needs room to work, and raises an alarm near the end.
+    /// The minimum volume size. A broker needs headroom, and raises an alarm when space runs low.
     pub(crate) fn needed_bytes(&self) -> u64 {
         self.bytes.saturating_add(self.bytes / 4)
     }
 
     pub(crate) fn invalid_field(&self, mount: &str) -> Option<&'static str> {
         let is_on_volume = |path: &str| is_plain_path(path) && Path::new(path).starts_with(mount);
-        let is_in_folder =
+        let is_in_dir =
             |path: &String| self.contains(Path::new(path)) && path.chars().all(is_harmless);
 
         first_invalid([
             ("pod", is_dns_name(&self.pod)),
             ("node", is_broker_name(&self.node) && is_word(&self.node, "@")),
             ("version", is_word(&self.version, "+~")),
-            ("folder", is_on_volume(&self.folder)),
+            ("dir", is_on_volume(&self.dir)),
             (
                 "flagsFile",
                 is_on_volume(&self.flags_file) && self.flags_file.ends_with("feature_flags"),
             ),
-            ("staleFolders", self.stale_folders.iter().all(is_in_folder)),
-            ("vhostFolders", self.vhost_folders.values().all(|name| is_word(name, ""))),
-            ("bytes", self.bytes < LARGEST_NUMBER),
+            ("staleDirs", self.stale_dirs.iter().all(is_in_dir)),
+            ("vhostDirs", self.vhost_dirs.values().all(|name| is_word(name, ""))),
+            ("bytes", self.bytes < MAX_NUMBER),
             ("sha256", self.sha256.chars().all(|c| c.is_ascii_hexdigit())),
         ])
     }
 }
 
-/// Whether the text is a single word that can't be taken for a flag.
+/// Whether `text` is a single word that can't be mistaken for a flag.
 fn is_word(text: &str, punctuation: &str) -> bool {
     text.starts_with(|c: char| c.is_ascii_alphanumeric())
         && text.chars().all(|c| is_name_char(c) || punctuation.contains(c))
 }
 
-/// An absolute path below the root, in which neither a shell nor Kubernetes would expand anything.
-/// tar gets it without the leading `/`.
+/// Whether this is an absolute path other than `/`, with nothing that a shell or Kubernetes would
+/// expand. It's passed to tar without the leading `/`, so it must not look like a flag either.
 fn is_plain_path(path: &str) -> bool {
     let mut parts = Path::new(path).components();
     parts.next() == Some(Component::RootDir)
@@ -128,10 +128,14 @@ fn first_invalid<const N: usize>(checks: [(&'static str, bool); N]) -> Option<&'
 
 impl Manifest {
     /// # Errors
-    /// The text is damaged, or comes from a newer mqctl.
+    /// Fails if the manifest is damaged or was written by a newer mqctl.
     pub fn parse(text: &str) -> Result<Self> {
         let manifest: Self = serde_json::from_str(text).context("the file is damaged")?;
-        ensure!(manifest.format == FORMAT, "format {} needs a newer mqctl", manifest.format);
+        ensure!(
+            manifest.format == FORMAT,
+            "format {} requires a newer version of mqctl",
+            manifest.format
+        );
 
         let of_copies = || manifest.copies.iter().find_map(|it| it.invalid_field(&manifest.mount));
         if let Some(field) = manifest.invalid_field().or_else(of_copies) {
@@ -143,7 +147,7 @@ impl Manifest {
     fn invalid_field(&self) -> Option<&'static str> {
         let brokers = self.copies.len();
         let pods: BTreeSet<&String> = self.copies.iter().map(|copy| &copy.pod).collect();
-        let is_scratch_folder = Path::new(&self.mount) == Path::new(SCRATCH_FOLDER);
+        let is_scratch_dir = Path::new(&self.mount) == Path::new(SCRATCH_DIR);
 
         first_invalid([
             ("copies", (1..=MAX_BROKERS as usize).contains(&brokers) && pods.len() == brokers),
@@ -152,9 +156,9 @@ impl Manifest {
             ("rehearsalOf", self.rehearsal_of.as_deref().is_none_or(is_dns_label)),
             ("lineage", self.lineage.is_valid()),
             ("user", self.user != Some(0)),
-            ("mount", is_plain_path(&self.mount) && !is_scratch_folder),
+            ("mount", is_plain_path(&self.mount) && !is_scratch_dir),
             ("username", self.username.chars().all(is_harmless)),
-            ("queues", self.queues.iter().all(|queue| queue.messages < LARGEST_NUMBER)),
+            ("queues", self.queues.iter().all(|queue| queue.messages < MAX_NUMBER)),
         ])
     }
 
@@ -184,8 +188,9 @@ impl Manifest {
         self.copies.iter().map(|copy| copy.bytes).sum()
     }
 
-    /// The ordinal of the copy whose moment this queue has after the restore of a rolling backup.
-    /// That is its newest copy, except that any majority of a stream's members may choose its writer.
+    /// The ordinal of the copy that determines this queue's state after a rolling backup is
+    /// restored. That's the newest copy, except for streams, where any majority of members can
+    /// elect the writer.
     pub(crate) fn deciding_copy(&self, queue: &CountedQueue) -> Option<usize> {
         let is_member = |copy: &BrokerCopy| queue.members.contains(&copy.node);
         match queue.kind {
@@ -194,9 +199,9 @@ impl Manifest {
         }
     }
 
-    /// Without the transient ones.
+    /// Excludes transient messages.
     pub(crate) fn messages(&self) -> u64 {
-        self.queues.iter().map(CountedQueue::lasting).sum()
+        self.queues.iter().map(CountedQueue::persistent).sum()
     }
 
     /// `3 brokers · 1.2Gi · 208,557 messages`
@@ -209,11 +214,12 @@ impl Manifest {
         )
     }
 
-    /// The numbers of running brokers through which a restore goes.
+    /// How many brokers are running at each stage of a restore.
     ///
-    /// Started together, the older copies would be a majority, and each Raft cluster would elect its
-    /// own moment. So one broker joins at a time, and each first majority contains the newest
-    /// member. Khepri boots only with a majority, so these brokers start together.
+    /// If all brokers started together, the older copies would form a majority, and each Raft
+    /// cluster could end up at a different point in time. Adding one broker at a time ensures that
+    /// every first majority includes the newest member. Khepri needs a majority to boot, so that
+    /// many brokers start together.
     pub(crate) fn start_sequence(&self) -> impl Iterator<Item = usize> + use<> {
         let all = self.copies.len();
         let first = match (self.is_cold, self.newest().khepri) {

@@ -1,4 +1,4 @@
-//! Offers a backup or a restore in the plans of other commands.
+//! Suggests a backup or a restore in other commands' plans.
 
 use crate::live::state::backup::create_command;
 use crate::live::state::lineage::{self, DataLoss, RECOMMENDED_FOR};
@@ -7,15 +7,19 @@ use crate::profile::{Profile, Release};
 use crate::system::units::count;
 use crate::text::{Text, text};
 
-/// `None` unless all brokers run, which a backup needs.
+/// Returns `None` unless all brokers are running, which a backup requires.
 pub(crate) fn backup_first(release: &Release, state: &ClusterState) -> Option<Text> {
     state.stateful_set.as_ref().filter(|set| set.replicas > 0 && BrokerSet::all_ready(set))?;
 
-    Some(text!["only a backup can undo this; make one first: ", create_command(&release.profile)])
+    Some(text![
+        "this can't be undone without a backup, so create one first: ",
+        create_command(&release.profile)
+    ])
 }
 
-/// For a plan that loses data: a backup if one is possible, and else the last one. After an earlier
-/// loss, a new backup would only save what is left, so the one from before that loss is offered too.
+/// For a plan that loses data, suggests a new backup if possible, or otherwise restoring the last
+/// one. After an earlier loss, a new backup would only save what's left, so the backup from before
+/// that loss is offered too.
 pub(crate) fn before_loss(release: &Release, state: &ClusterState) -> Vec<Text> {
     match backup_first(release, state) {
         Some(backup) => [backup].into_iter().chain(undo_earlier_loss(release, state)).collect(),
@@ -23,11 +27,11 @@ pub(crate) fn before_loss(release: &Release, state: &ClusterState) -> Vec<Text> 
     }
 }
 
-/// Offers the last backup from before a loss of data, and the last one of all.
+/// Offers the latest backup, and the last one from before any data loss.
 pub(crate) fn restore_instead(release: &Release, state: &ClusterState) -> Vec<Text> {
     let Some(last) = &state.journal.last_backup else { return Vec::new() };
     let offer = format!(
-        "a restore may lose less: it brings back {} from {}, and loses all that came later: ",
+        "a restore may lose less. It brings back {} from {}, but discards everything since: ",
         count(last.messages, "message"),
         last.time
     );
@@ -35,7 +39,7 @@ pub(crate) fn restore_instead(release: &Release, state: &ClusterState) -> Vec<Te
     undo_earlier_loss(release, state).into_iter().chain([offer]).collect()
 }
 
-/// `None` unless the last backup was made soon after a loss of data.
+/// Returns `None` unless the last backup was made soon after data was lost.
 fn undo_earlier_loss(release: &Release, state: &ClusterState) -> Option<Text> {
     let last = state.journal.last_backup.as_ref()?;
     let loss = lineage::best_to_restore(&last.lineage.losses, RECOMMENDED_FOR, last.time)?;
@@ -45,7 +49,7 @@ fn undo_earlier_loss(release: &Release, state: &ClusterState) -> Option<Text> {
 pub(super) fn undo_loss(profile: &Profile, loss: &DataLoss) -> Text {
     let DataLoss { backup, cause, .. } = loss;
     let offer = format!(
-        "{cause}; to go back to the last backup before that, with {} from {}: ",
+        "{cause}. To restore the last backup before that ({} from {}), run ",
         count(backup.messages, "message"),
         backup.time
     );

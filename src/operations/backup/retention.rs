@@ -1,4 +1,4 @@
-//! Decides which backups a new one replaces, and which ones stay whatever `keep` says.
+//! Decides which backups a new one replaces, and which are kept regardless of `keep`.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -18,7 +18,7 @@ pub(crate) enum Protection {
 }
 
 impl Protection {
-    /// `all` are the backups of the release, the newest first.
+    /// `all` lists the release's backups, newest first.
     pub(crate) fn find(entry: &Entry, all: &[Entry], losses: &[DataLoss]) -> Option<Self> {
         if let Some(loss) = losses.iter().find(|loss| loss.backup.id == entry.id) {
             return Some(Self::BeforeLoss(loss.cause));
@@ -48,7 +48,7 @@ pub(crate) struct Retention {
 }
 
 impl Retention {
-    /// `entries` are the earlier backups of this installation, the newest first.
+    /// `entries` lists this installation's earlier backups, newest first.
     pub(super) fn new(
         repository: &Repository,
         entries: Vec<Entry>,
@@ -60,10 +60,10 @@ impl Retention {
         let mut retention = Self { deleted: incomplete, ..Self::default() };
         let Some(keep) = keep else { return retention };
 
-        // A damaged backup must not take the place of a sound one.
+        // A damaged backup must not take the place of a good one.
         complete.retain(|entry| repository.read(entry).is_ok());
 
-        // The new backup is one of those that are kept.
+        // The new backup counts toward `keep`.
         for entry in complete.iter().skip(keep as usize - 1) {
             match Protection::find(entry, &complete, losses) {
                 Some(protection) => retention.protected.push((entry.id.clone(), protection)),
@@ -74,8 +74,8 @@ impl Retention {
     }
 }
 
-/// The newest readable backup of this installation. Before its first one, that's the last backup of
-/// the installation that it has replaced, as after a purge.
+/// This installation's newest readable backup. If there isn't one yet, falls back to the
+/// installation it replaced, for example after a purge.
 pub(super) fn previous_backup(
     repository: &Repository,
     entries: &[Entry],
@@ -126,5 +126,5 @@ pub(super) fn find_losses(
 fn were_queues_deleted(previous: &Manifest, new: &Manifest) -> bool {
     let remaining: BTreeSet<_> = new.queues.iter().map(|it| &it.id).collect();
     let deleted = previous.queues.iter().filter(|queue| !remaining.contains(&queue.id));
-    deleted.map(CountedQueue::lasting).sum::<u64>() > previous.messages() / 2
+    deleted.map(CountedQueue::persistent).sum::<u64>() > previous.messages() / 2
 }

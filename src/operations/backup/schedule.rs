@@ -1,4 +1,5 @@
-//! The `CronJob` of `backup.schedule`. It lies outside the Helm release, so it works with any chart.
+//! The `CronJob` for `backup.schedule`. It's not part of the Helm release, so it works with any
+//! chart.
 
 use std::sync::Arc;
 
@@ -11,9 +12,9 @@ use super::archive::ASSUMED_RATE;
 use super::attachments::{self, files};
 use super::create::planner::RESTART;
 use super::repository::PASSWORD_VARIABLES;
-use super::volumes::{LONGEST_COPY, RESTART_OF_POD, Volumes};
+use super::volumes::{MAX_COPY_SECONDS, POD_RESTART_SECONDS, Volumes};
 use crate::context::Context;
-use crate::engine::{Guard, Step};
+use crate::engine::{Guard, Step, Verb};
 use crate::error::exit_code::ExitCode;
 use crate::kube::kubectl;
 use crate::kube::objects::rabbitmq_cluster::rendered_stateful_set;
@@ -30,10 +31,11 @@ use crate::ui::output::format_age;
 
 const KINDS: [Kind; 4] = [Kind::CronJob, Kind::RoleBinding, Kind::Role, Kind::ServiceAccount];
 
-/// In bytes. Kubernetes allows 1 MiB for the data of a Secret.
-const LARGEST_FILES: usize = 1_000_000;
+/// In bytes. Kubernetes limits a Secret's data to 1 MiB.
+const MAX_FILES_SIZE: usize = 1_000_000;
 
-/// The step that makes the cluster follow the profile. `rendered` are the objects of the chart.
+/// The step that brings the schedule in line with the profile. `rendered` holds the chart's
+/// objects.
 pub(crate) fn apply(release: &Release, state: &ClusterState, rendered: &[Value]) -> Option<Step> {
     let Release { profile, target, names } = release;
     let Some(schedule) = &profile.backup.schedule else { return delete(release, state) };
@@ -55,13 +57,17 @@ pub(crate) fn apply(release: &Release, state: &ClusterState, rendered: &[Value])
 
     let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
     let title = format!("CronJob {}", BackupJob::name(&target.release));
-    let files_secret = vec![StdinPart::hidden("files of the profile", files_secret.to_string())];
-    let mut step = Step::changes(&title, format!("makes a backup at `{schedule}` (UTC)"))
-        .effects(effects(&title, &volumes))
-        .run(kubectl::annotate_secret(target, &names.secret, SCHEDULE, &digest))
-        .run(kubectl::apply(target, &[files::secret(target)], files_secret))
-        .run(kubectl::apply(target, &object_names(target), vec![StdinPart::Text(list.to_string())]))
-        .done(format!("{title} written"));
+    let files_secret = vec![StdinPart::hidden("profile files", files_secret.to_string())];
+    let mut step =
+        Step::changes(Verb::APPLY, &title, format!("backs up on the schedule `{schedule}` (UTC)"))
+            .effects(effects(&title, &volumes))
+            .run(kubectl::annotate_secret(target, &names.secret, SCHEDULE, &digest))
+            .run(kubectl::apply(target, &[files::secret(target)], files_secret))
+            .run(kubectl::apply(
+                target,
+                &object_names(target),
+                vec![StdinPart::Text(list.to_string())],
+            ));
     step.warnings.extend(warning.map(Text::from));
 
     // A restore may create the Secret in an earlier step.
@@ -84,14 +90,14 @@ fn files_secret(release: &Release) -> (Value, Option<String>) {
 
     let reason = match files::pack(&release.profile) {
         Ok(None) => return (secret, None),
-        Ok(Some(archive)) if archive.len() <= LARGEST_FILES => {
+        Ok(Some(archive)) if archive.len() <= MAX_FILES_SIZE => {
             secret["data"] = json!({files::KEY: STANDARD.encode(archive)});
             return (secret, None);
         }
         Ok(Some(_)) => "they are too large for a Secret".to_owned(),
         Err(error) => format!("{error:#}"),
     };
-    (secret, Some(format!("scheduled backups will lack the files of the profile: {reason}")))
+    (secret, Some(format!("scheduled backups won't include the profile's files: {reason}")))
 }
 
 /// Warns if the job won't find its password. That's no reason to refuse the plan: the Secret can be
@@ -109,7 +115,9 @@ impl Guard for JobSecret {
         let get = kubectl::get(target, &[format!("secret/{name}")]);
         let reply = context.tools.run(&get)?;
         if !reply.success() {
-            return Ok(vec![format!("can't check that the backup Secret `{name}` exists").into()]);
+            return Ok(vec![
+                format!("could not check that the backup Secret `{name}` exists").into(),
+            ]);
         }
 
         let has_password =
@@ -140,11 +148,10 @@ pub(crate) fn delete(release: &Release, state: &ClusterState) -> Option<Step> {
     state.secret_annotations.backup_schedule.as_ref()?;
 
     let name = BackupJob::name(&target.release);
-    let step = Step::changes(format!("delete CronJob {name}"), "its backups stay")
+    let step = Step::changes(Verb::DELETE, format!("CronJob {name}"), "existing backups are kept")
         .run(kubectl::delete(target, &object_names(target)))
         .run(kubectl::delete(target, &[files::secret(target)]))
-        .run(kubectl::remove_annotation(target, &names.secret, SCHEDULE))
-        .done(format!("CronJob {name} deleted"));
+        .run(kubectl::remove_annotation(target, &names.secret, SCHEDULE));
     Some(step)
 }
 
@@ -159,15 +166,16 @@ fn effects(title: &str, volumes: &Volumes<'_>) -> Vec<String> {
     let secret = settings.secret.as_deref().unwrap_or_default();
 
     let mut effects = vec![
-        format!("{title} runs the image `{image}` with Secret `{secret}`"),
+        format!("{title} will run the image `{image}` with Secret `{secret}`"),
         downtime(volumes),
-        "its service account may read the password, the Erlang cookie and the Secrets that the profile \
-         refers to, run commands in the brokers, create ConfigMaps, and write the release's journal"
+        "Its service account can read the password, the Erlang cookie and the Secrets that \
+         the profile refers to, run commands in the brokers, create ConfigMaps, and write the \
+         release's journal"
             .to_owned(),
     ];
     if volumes.needs_helper_pods() {
-        let further = "it may also replace the StatefulSet and its pods, and create helper pods and run \
-                       commands in them; such a pod could mount any Secret in the namespace";
+        let further = "It can also replace the StatefulSet and its pods, and create and run commands \
+             in helper pods, which could mount any Secret in the namespace";
         effects.push(further.to_owned());
     }
     effects
@@ -175,19 +183,19 @@ fn effects(title: &str, volumes: &Volumes<'_>) -> Vec<String> {
 
 fn downtime(volumes: &Volumes<'_>) -> String {
     let Release { profile, names, .. } = volumes.release;
-    let restart = if volumes.needs_helper_pods() { RESTART_OF_POD } else { RESTART };
+    let restart = if volumes.needs_helper_pods() { POD_RESTART_SECONDS } else { RESTART };
     let per_gibibyte = format_age((1 << 30) / ASSUMED_RATE);
 
     if profile.backup.cold || names.pods.len() < 3 {
         let restart = format_age(restart * names.pods.len() as u64);
         return format!(
-            "every backup stops all brokers, so all queues are unavailable for about {restart} plus \
-             {per_gibibyte} per GiB of data"
+            "Every backup will stop all brokers, making all queues unavailable for about \
+             {restart} plus {per_gibibyte} per GiB of data"
         );
     }
     format!(
-        "every backup stops each broker for about {} plus {per_gibibyte} per GiB of data: one at a \
-         time where that is safe, otherwise all together",
+        "Every backup will stop each broker for about {} plus {per_gibibyte} per GiB of data \
+         (one at a time if that's safe, otherwise all together)",
         format_age(restart)
     )
 }
@@ -199,14 +207,14 @@ fn objects(volumes: &Volumes<'_>) -> [Value; 4] {
     let name = BackupJob::name(&target.release);
     let metadata = json!({"name": name, "labels": target.own_labels()});
 
-    // A second attempt starts the broker that a killed one has left stopped. It is pointless when
-    // the backup is written and an application is missing: it would only restart the brokers again.
+    // If the job is killed, a retry starts the broker it left stopped. But if the backup succeeded
+    // and an application didn't reconnect, a retry would only restart the brokers again.
     let applications_missing =
         json!({"operator": "In", "values": [ExitCode::ApplicationsMissing.code()]});
     let job = json!({
         "backoffLimit": 1,
         "podFailurePolicy": {"rules": [{"action": "FailJob", "onExitCodes": applications_missing}]},
-        "activeDeadlineSeconds": LONGEST_COPY,
+        "activeDeadlineSeconds": MAX_COPY_SECONDS,
         "template": pod(volumes),
     });
 
@@ -228,7 +236,7 @@ fn objects(volumes: &Volumes<'_>) -> [Value; 4] {
                 "schedule": profile.backup.schedule,
                 "timeZone": "Etc/UTC",
                 "concurrencyPolicy": "Forbid",
-                // A missed backup must not stop brokers at another time of day.
+                // A missed backup must not stop brokers at an unexpected time of day.
                 "startingDeadlineSeconds": 3600,
                 "successfulJobsHistoryLimit": 1,
                 "jobTemplate": {"spec": job},
@@ -300,7 +308,7 @@ fn attached_objects(volumes: &Volumes<'_>) -> Vec<ObjectName> {
     objects
 }
 
-/// The job finds the release in the cluster, and needs neither profile nor chart.
+/// The job discovers the release in the cluster, so it doesn't need a profile or a chart.
 fn pod(volumes: &Volumes<'_>) -> Value {
     let Release { profile, target, .. } = volumes.release;
     let settings = &profile.backup;
@@ -325,7 +333,7 @@ fn pod(volumes: &Volumes<'_>) -> Value {
         "spec": {
             "serviceAccountName": BackupJob::name(&target.release),
             "restartPolicy": "Never",
-            // After SIGTERM, mqctl starts the stopped broker.
+            // Gives mqctl time to start the stopped broker after SIGTERM.
             "terminationGracePeriodSeconds": 180,
             "enableServiceLinks": false,
             "imagePullSecrets": pull_secrets.cloned().unwrap_or_default(),

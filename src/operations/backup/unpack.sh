@@ -1,6 +1,6 @@
 # shellcheck shell=sh
-# unpack.sh SHA256 FOLDER FORCE_LOAD HELD_VHOSTS [STALE_FOLDER...]
-# Replaces the data of a broker with the archive on standard input, whose paths start at the root.
+# Usage: unpack.sh SHA256 DIRECTORY FORCE_LOAD HELD_VHOSTS [STALE_DIRECTORY...]
+# Replaces a broker's data with the archive on stdin. Paths in the archive are relative to /.
 set -eu
 expected=$1 folder=$2 force_load=$3 held_vhosts=$4
 shift 4
@@ -8,17 +8,17 @@ shift 4
 mkdir -p "$folder"
 find "$folder" -mindepth 1 -maxdepth 1 ! -name lost+found -exec rm -rf {} +
 
-# tar takes an input that ends between two files for complete, and leaves the padding at the end unread.
+# tar doesn't notice input that's truncated between two files, and it leaves the trailing padding unread.
 actual=$({ { tee /dev/fd/3 | sha256sum >&4; } 3>&1 | { tar -C / -xf - && cat >/dev/null; }; } 4>&1)
 if [ "${actual%% *}" != "$expected" ]; then
-  echo 'the archive has arrived with another checksum' >&2
+  echo 'the archive was damaged in transit: its checksum does not match' >&2
   exit 1
 fi
 
 rm -rf "$@"
 if [ "$force_load" = true ]; then touch "$folder/force_load"; fi
 
-# With this marker, a virtual host doesn't start until mqctl releases it: see mqctl_holds.erl.
+# This marker keeps a virtual host from starting until mqctl releases it. See mqctl_holds.erl.
 for vhost in $held_vhosts; do
   marker=$folder/msg_stores/vhosts/$vhost/.vhost
   rm -rf "$marker"

@@ -1,4 +1,4 @@
-//! The helper pods through which a backup reaches the volumes of brokers that are offline.
+//! Helper pods that give a backup access to offline brokers' volumes.
 
 use serde_json::{Value, json};
 
@@ -10,19 +10,19 @@ use crate::kube::objects;
 use crate::kube::objects::Kind;
 use crate::kube::objects::container::Probe;
 use crate::live::state::ClusterState;
-use crate::operations::brokers::offline::PodFate;
+use crate::operations::brokers::offline::PodHandling;
 use crate::profile::Release;
 use crate::system::process::StdinPart;
 
-/// The longest life of a helper pod, in seconds.
-pub(super) const LONGEST_COPY: u32 = 12 * 3600;
-/// Seconds for the replacement of a broker's pod, for estimates.
-pub(super) const RESTART_OF_POD: u64 = 60;
+/// A helper pod's maximum lifetime, in seconds.
+pub(super) const MAX_COPY_SECONDS: u32 = 12 * 3600;
+/// Estimated time to replace a broker's pod, in seconds.
+pub(super) const POD_RESTART_SECONDS: u64 = 60;
 
 pub(crate) struct Volumes<'a> {
     pub(crate) release: &'a Release,
     pub(crate) state: &'a ClusterState,
-    /// The manifest of the StatefulSet.
+    /// The StatefulSet manifest.
     pub(crate) set: &'a Value,
 }
 
@@ -34,7 +34,8 @@ pub(crate) fn container<'a>(set: &'a Value, name: &str) -> &'a Value {
 }
 
 impl Volumes<'_> {
-    /// Whether Kubernetes would restart a container in which only the Erlang VM runs.
+    /// Whether Kubernetes would restart a container where the Erlang VM is up but RabbitMQ is
+    /// stopped.
     pub(super) fn needs_helper_pods(&self) -> bool {
         let probe = &container(self.set, &self.release.names.container)["livenessProbe"];
         !probe.is_null() && !objects::parse::<Probe>(probe).is_ok_and(|it| it.only_looks_for_vm())
@@ -47,11 +48,11 @@ impl Volumes<'_> {
         probes.contains("virtual") || probes.contains("aliveness")
     }
 
-    pub(super) fn pod_fate(&self) -> PodFate {
-        if self.needs_helper_pods() { PodFate::Deleted } else { PodFate::Stays }
+    pub(super) fn pod_handling(&self) -> PodHandling {
+        if self.needs_helper_pods() { PodHandling::Deleted } else { PodHandling::Stays }
     }
 
-    /// The manifest of a pod that mounts the volume as the broker does, and waits for commands.
+    /// The manifest for a pod that mounts the volume just like the broker, then waits for commands.
     pub(crate) fn helper_pod(&self, ordinal: usize, writes: bool) -> Value {
         let Release { target, names, .. } = self.release;
         let mut pod = HelperPod {
@@ -64,9 +65,9 @@ impl Volumes<'_> {
             set: self.set,
             image: "",
             user: (!self.state.assigns_users).then_some(names.user),
-            script: format!("sleep {LONGEST_COPY}"),
+            script: format!("sleep {MAX_COPY_SECONDS}"),
             writes,
-            seconds: LONGEST_COPY,
+            seconds: MAX_COPY_SECONDS,
         }
         .manifest();
 

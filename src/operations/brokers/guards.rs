@@ -1,4 +1,4 @@
-//! The checks that keep the data when pods go away, and make sure that new ones can start.
+//! Checks that data survives when pods are deleted, and that their replacements can start.
 
 use std::fmt;
 use std::sync::Arc;
@@ -27,8 +27,8 @@ use crate::text::{Text, mqctl};
 pub(super) const WHEN_SCALED: &str = "whenScaled";
 pub(super) const WHEN_DELETED: &str = "whenDeleted";
 
-/// Refuses an operation during which Kubernetes would delete the volumes. `events` are the fields
-/// of the retention policy that the operation triggers.
+/// Refuses an operation that would make Kubernetes delete the volumes. `events` are the retention
+/// policy fields that the operation triggers.
 pub(super) fn require_retained_volumes(live: &Live, events: &[&str]) -> Result<(), Failure> {
     let Some(message) =
         live.stateful_set_spec().and_then(|spec| deletion(live.target(), spec, events))
@@ -45,29 +45,28 @@ pub(super) fn require_retained_volumes(live: &Live, events: &[&str]) -> Result<(
     Err(refusal(ErrorCode::Retention, &message).hint(hint))
 }
 
-/// Says that Kubernetes deletes the volumes at one of these events, if it does.
+/// Returns an error message if any of these events makes Kubernetes delete the volumes.
 pub(super) fn deletion(target: &Target, spec: &StatefulSetSpec, events: &[&str]) -> Option<String> {
     let event = events.iter().find(|event| spec.deletes_claims(event))?;
     Some(format!(
-        "Kubernetes deletes the volumes of `{}` when its brokers stop (`{event}: Delete`)",
+        "Kubernetes would delete the volumes of `{}` when its brokers stop (`{event}: Delete`)",
         target.release
     ))
 }
 
 /// Refuses to delete pods if the brokers would come back without their data. `action` is the
 /// subject of a sentence, such as "a stop".
-pub(super) fn require_lasting_data(live: &Live, action: &str) -> Result<(), Failure> {
+pub(super) fn require_persistent_data(live: &Live, action: &str) -> Result<(), Failure> {
     refuse(DataInPods::find(live, live.release()), live, action)
 }
 
-/// Like [`require_lasting_data`], for an operation that keeps the pods. It accepts a deleted claim,
+/// Like [`require_persistent_data`], for an operation that keeps the pods. It accepts a deleted claim,
 /// because a backup is the way to save its data.
 pub(super) fn require_volumes(live: &Live, action: &str) -> Result<(), Failure> {
     refuse(DataInPods::by_template(live, live.release()), live, action)
 }
 
-/// Refuses a pod template with which the brokers would no longer find their data, and would start
-/// empty.
+/// Refuses a pod template that would separate the brokers from their data and start them empty.
 pub(super) fn require_same_data(live: &Live, next: &StatefulSetSpec) -> Result<(), Failure> {
     let current = live.manifest().and_then(|set| objects::read::<StatefulSet>(&set).ok());
     let before = current.and_then(|set| DataLocation::of(live, &set.spec));
@@ -83,11 +82,11 @@ pub(super) fn require_same_data(live: &Live, next: &StatefulSetSpec) -> Result<(
     );
     let backup = mqctl!["backup", "create", live.release().profile.name];
     Err(refusal(ErrorCode::Volumes, &message)
-        .hint("take that change out of the profile")
+        .hint("revert that change in the profile")
         .hint(backup.comment("or move the data with a backup and a restore")))
 }
 
-/// Where a pod template keeps the data folder.
+/// Where a pod template puts the data directory.
 #[derive(PartialEq, Eq)]
 enum DataLocation {
     Pod,
@@ -95,7 +94,7 @@ enum DataLocation {
 }
 
 impl DataLocation {
-    /// Returns `None` if nothing is mounted at or above the data folder.
+    /// Returns `None` if nothing is mounted at or above the data directory.
     fn of(live: &Live, set: &StatefulSetSpec) -> Option<Self> {
         let pod = &set.template.spec;
         let mounts = pod.container(&live.names().container)?.volume_mounts.iter();
@@ -119,7 +118,9 @@ impl fmt::Display for DataLocation {
         match self {
             Self::Pod => f.write_str("a volume that is deleted with its pod"),
             Self::Volume { name, sub_path } if sub_path.is_empty() => write!(f, "volume `{name}`"),
-            Self::Volume { name, sub_path } => write!(f, "folder `{sub_path}` of volume `{name}`"),
+            Self::Volume { name, sub_path } => {
+                write!(f, "directory `{sub_path}` on volume `{name}`")
+            }
         }
     }
 }
@@ -132,7 +133,7 @@ pub(super) fn announce_lost_data(live: &Live, mut step: Step) -> Step {
     };
 
     let effect = Text::from(format!(
-        "`{}` {reason}, so each pod that is deleted loses its messages, queues and users",
+        "`{}` {reason}, so each deleted pod will lose its messages, queues and users",
         live.target().release
     ));
     if !step.effects.contains(&effect) {
@@ -144,12 +145,13 @@ pub(super) fn announce_lost_data(live: &Live, mut step: Step) -> Step {
 
 fn refuse(problem: Option<DataInPods>, live: &Live, action: &str) -> Result<(), Failure> {
     let Some(DataInPods { code, reason, fix }) = problem else { return Ok(()) };
-    let message = format!("`{}` {reason}, and {action} deletes them", live.target().release);
+    let message =
+        format!("`{}` {reason}, and {action} would delete the pods", live.target().release);
     Err(refusal(code, &message).hint(fix))
 }
 
-/// Refuses to delete pods whose successors couldn't start, because a Secret or another object that
-/// they refer to is gone.
+/// Refuses to delete pods whose replacements couldn't start because they refer to a Secret or other
+/// object that no longer exists.
 #[derive(Debug)]
 pub(super) struct ReferenceGuard {
     release: Release,
@@ -185,8 +187,8 @@ impl Guard for ReferenceGuard {
     }
 }
 
-/// The lint warnings for the StatefulSet as it is now.
+/// The lint warnings for the live StatefulSet.
 pub(super) fn forecast(live: &Live) -> Vec<Finding> {
     let manifest = Vec::from_iter(live.manifest());
-    lint::beside(lint::of_profile(live.release(), &manifest), live, live.release())
+    lint::for_live_cluster(lint::of_profile(live.release(), &manifest), live, live.release())
 }

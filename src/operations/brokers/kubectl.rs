@@ -13,8 +13,8 @@ use crate::kube::target::Target;
 pub(super) enum Grace {
     /// The pod's own grace period.
     Full,
-    /// For brokers that serve no clients. A container that has just started ignores SIGTERM, and
-    /// would use up the full period. If the pod is already terminating, its own period still counts.
+    /// For brokers that aren't serving clients. A container that just started ignores SIGTERM and
+    /// would use up the full period. A pod that is already terminating keeps its original period.
     Short,
     /// Doesn't wait for the kubelet, so the containers may keep running.
     Forced,
@@ -27,13 +27,13 @@ pub(super) fn scale(target: &Target, replicas: u32) -> Op {
     Op::new(call(target, &args), needs, effect).stopping_from(target, replicas)
 }
 
-/// Deletes pods, and waits up to 10 minutes until they are gone.
+/// Deletes pods and waits up to 10 minutes for them to disappear.
 pub(super) fn delete_pods(target: &Target, pods: &[impl AsRef<str>], grace: Grace) -> Op {
     delete_pods_with(target, pods, grace, &["--wait=true", "--timeout", "10m"])
         .with_timeout(Duration::from_secs(620))
 }
 
-/// Deletes pods without waiting until they are gone.
+/// Deletes pods without waiting for them to disappear.
 pub(super) fn begin_deletion(target: &Target, pods: &[impl AsRef<str>], grace: Grace) -> Op {
     delete_pods_with(target, pods, grace, &["--wait=false"])
 }
@@ -52,8 +52,7 @@ fn delete_pods_with(target: &Target, pods: &[impl AsRef<str>], grace: Grace, wai
     Op::on_objects(call(target, &args), &["delete"], &[Kind::Pod]).deleting(objects).stopping(pods)
 }
 
-/// Deletes the StatefulSet, but leaves its pods and volume claims, whatever its retention policy
-/// says.
+/// Deletes the StatefulSet but keeps its pods and PVCs, regardless of its retention policy.
 pub(super) fn orphan_pods(target: &Target) -> Op {
     let set = &target.stateful_set;
     let args = ["delete", "statefulset", set, "--cascade=orphan", "--ignore-not-found"];
@@ -64,7 +63,7 @@ pub(super) fn orphan_pods(target: &Target) -> Op {
     Op::new(call(target, &args), Needs::Permissions(needs), Effect::ChangesStatefulSet)
 }
 
-/// Deletes the StatefulSet with everything that it owns.
+/// Deletes the StatefulSet and everything it owns.
 #[expect(clippy::disallowed_methods, reason = "the operations guard this call")]
 pub(super) fn delete_stateful_set(target: &Target) -> Op {
     kubectl::delete_any(target, &[Kind::StatefulSet.named(&target.stateful_set)])

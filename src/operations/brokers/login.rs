@@ -1,27 +1,28 @@
-//! The last step of most plans, which proves that the brokers serve clients.
+//! The last step of most plans, which confirms that the brokers are serving clients.
 
 use crate::engine::health::{self, VerifyHealth};
-use crate::engine::{ExpectedHealth, Step};
+use crate::engine::{ExpectedHealth, Step, Verb};
 use crate::profile::Release;
-use crate::text::{Text, mqctl, text};
+use crate::text::{Text, text};
 
 /// The step that checks every broker and logs in.
 pub(crate) fn log_in(release: &Release) -> Step {
     let expected = ExpectedHealth::of(release);
-    let title = format!("login as {}", expected.username);
-    let cluster = if release.profile.replicas == 1 { "1 broker" } else { "one cluster" };
+    let cluster = if release.profile.replicas == 1 { "The broker" } else { "The cluster" };
 
     let step = if expected.any_password {
-        Step::reads("check the health", "members, alarms and queues of each broker")
-            .done(format!("{cluster}, no alarm"))
+        Step::reads(Verb::CHECK, "cluster health", "membership, alarms and queues on each broker")
+            .done(format!("{cluster} is healthy"))
     } else {
-        Step::reads(title, "also checks members, alarms and Erlang cookie of each broker")
-            .done(format!("{cluster}, no alarm, logged in as {}", expected.username))
+        let detail =
+            format!("as {}; also checks membership, alarms and Erlang cookies", expected.username);
+        Step::reads(Verb::TEST, "the login", detail)
+            .done(format!("{cluster} is healthy, and `{}` can log in", expected.username))
     };
     step.id(health::STEP).action(VerifyHealth(expected))
 }
 
 /// The first line after a plan that leaves all brokers running.
 pub(crate) fn ready_line(release: &Release) -> Text {
-    text![&release.target.release, " is ready.   ", mqctl!["status", release.profile.name]]
+    text![&release.target.release, " is ready."]
 }

@@ -17,7 +17,7 @@ use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::Live;
 use crate::live::queues::fetch_queues;
-use crate::live::refusals::{refusal, unread_queues};
+use crate::live::refusals::{refusal, unreadable_queues};
 use crate::live::state::BrokerSet;
 use crate::profile::Release;
 use crate::rabbitmq::queues::{self, ClusterQueues, QueueType};
@@ -25,10 +25,10 @@ use crate::rabbitmq::{membership, pod_of};
 use crate::system::units::{count, named};
 use crate::text::{Text, mqctl, text};
 
-/// The time limit for members that catch up.
+/// How long to wait for members to catch up.
 const LIMIT: Duration = Duration::from_secs(120);
 
-/// What to do about queues that have too few members to ever do without a broker.
+/// What to do about queues with too few members to ever spare a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SmallQueues {
     Refuse,
@@ -36,7 +36,7 @@ pub(super) enum SmallQueues {
     Pause,
 }
 
-/// Refuses to stop these brokers one at a time unless the cluster is whole.
+/// Refuses to stop these brokers one at a time unless the cluster is intact.
 #[derive(Debug)]
 pub(super) struct MajorityGuard {
     release: Release,
@@ -75,27 +75,27 @@ impl MajorityGuard {
     fn require_majorities(&self, cluster: &ClusterQueues) -> Result<(), Failure> {
         let profile = &self.release.profile;
         let name = &profile.name;
-        let is_whole = self.are_all_ready
+        let is_complete = self.are_all_ready
             && cluster.running.len() == profile.replicas as usize
             && cluster.running == cluster.brokers;
 
         let obstacle = self.pods.iter().find_map(|pod| obstacle(cluster, pod, self.small_queues));
         let message = match obstacle {
             Some(obstacle) => obstacle,
-            None if is_whole => return Ok(()),
-            None => "the brokers are not all ready in one cluster".to_owned(),
+            None if is_complete => return Ok(()),
+            None => "not all brokers are ready and in the same cluster".to_owned(),
         };
         let failure = refusal(ErrorCode::NotWhole, &message);
 
         let lacks_members =
             cluster.queues.iter().any(|queue| queue.online.len() != queue.members.len());
-        if !is_whole || lacks_members {
+        if !is_complete || lacks_members {
             return Err(failure.hint(mqctl!["doctor", name]));
         }
 
         // Nothing is broken: a queue has too few members.
         let scale = mqctl!["scale", name, profile.replicas]
-            .comment("gives each queue a member on each broker");
+            .comment("gives every queue a member on every broker");
         let stop_and_start = text![mqctl!["stop", name], " && ", mqctl!["start", name]]
             .comment("restarts all brokers, with downtime");
         Err(failure.hint(scale).hint(stop_and_start))
@@ -109,13 +109,13 @@ impl Guard for MajorityGuard {
         }
 
         let cluster = fetch_queues(context, &self.release, self.ready_pod.as_deref())?
-            .map_err(|reason| unread_queues(&self.release.profile, &reason))?;
+            .map_err(|reason| unreadable_queues(&self.release.profile, &reason))?;
         self.require_majorities(&cluster)?;
         Ok(if self.warns { interruptions(&cluster) } else { Vec::new() })
     }
 }
 
-/// What clients notice of a rolling restart.
+/// How a rolling restart affects clients.
 fn interruptions(cluster: &ClusterQueues) -> Vec<Text> {
     let mut warnings = Vec::new();
     if cluster.brokers.len() < 3 {
@@ -129,8 +129,8 @@ fn interruptions(cluster: &ClusterQueues) -> Vec<Text> {
     let classic: Vec<String> = classic.map(|queue| format!("`{queue}`")).collect();
     if !classic.is_empty() {
         warnings.push(text![
-            "classic queues are unavailable while their broker restarts, \
-             and lose transient messages: ",
+            "classic queues will be unavailable while their broker restarts, and will lose \
+             transient messages: ",
             named(&classic),
         ]);
     }
@@ -139,8 +139,8 @@ fn interruptions(cluster: &ClusterQueues) -> Vec<Text> {
     warnings
 }
 
-/// Adds the waits until a cluster of `size` brokers can do without the one in this pod.
-pub(super) fn wait_until_spare(
+/// Makes the step wait until a cluster of `size` brokers can spare the one in this pod.
+pub(super) fn wait_until_safe_to_stop(
     mut step: Step,
     guard: &Arc<MajorityGuard>,
     pod: &str,
@@ -148,18 +148,18 @@ pub(super) fn wait_until_spare(
 ) -> Step {
     step.guards.push(guard.clone());
 
-    // This may wait for an answer, so it comes before the checks that have to be fresh.
+    // This may prompt the user, so it comes before the checks whose results must be fresh.
     step = step.action(CheckApplications);
 
     // The first wait covers the metadata store and the stream coordinator, which are not queues.
-    step.repeat(membership::await_dispensable(size).op(&guard.release.target, pod))
+    step.repeat(membership::await_safe_to_stop(size).op(&guard.release.target, pod))
         .action(WaitForMajorities { pod: pod.to_owned(), small_queues: guard.small_queues })
 }
 
-/// Waits until all brokers run, and every queue has a majority without the broker in this pod.
-/// Members of a broker that has just restarted need a moment.
+/// Waits until all brokers are running and every queue has a majority without the broker in this
+/// pod. Members on a broker that just restarted need a moment to catch up.
 ///
-/// It fails if a queue still needs the broker at the time limit, or if the queues are unknown.
+/// Fails if it times out while a queue still needs the broker or the queues can't be listed.
 #[derive(Debug)]
 struct WaitForMajorities {
     pod: String,
@@ -179,7 +179,7 @@ impl Task for WaitForMajorities {
         wait::poll(run, LIMIT.min(run.plan.timeout), || {
             last_obstacle = match queues::read(&run.run(&list_queues)?) {
                 Ok(cluster) => obstacle(&cluster, pod, self.small_queues),
-                Err(reason) => Some(format!("`{pod}` did not report the queues: {reason}")),
+                Err(reason) => Some(format!("could not list the queues on `{pod}`: {reason}")),
             };
             Ok(Some(last_obstacle.is_none()))
         })?;
@@ -191,9 +191,9 @@ impl Task for WaitForMajorities {
     }
 }
 
-/// Why the broker in this pod must not stop now. `None` if it may.
+/// Why the broker in this pod can't safely stop now, or `None` if it can.
 fn obstacle(cluster: &ClusterQueues, pod: &str, small_queues: SmallQueues) -> Option<String> {
-    // A queue that needs the broker although all its members run will always need it.
+    // If a queue needs the broker even with all its members online, waiting won't help.
     let dependent: Vec<String> = cluster
         .queues
         .iter()
@@ -216,5 +216,8 @@ fn obstacle(cluster: &ClusterQueues, pod: &str, small_queues: SmallQueues) -> Op
     }
 
     let missing = cluster.brokers.iter().find(|broker| !cluster.running.contains(broker))?;
-    Some(format!("`{}` does not run, and a restart needs all brokers", pod_of(missing)))
+    Some(format!(
+        "`{}` is not running, and a restart requires all brokers to be up",
+        pod_of(missing)
+    ))
 }

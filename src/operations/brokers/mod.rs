@@ -6,7 +6,7 @@
 //! | hazard | guard |
 //! |---|---|
 //! | Kubernetes would delete volumes | `guards::require_retained_volumes` |
-//! | a new pod would start without the data | `guards::require_lasting_data`, or the step becomes destructive |
+//! | a new pod would start without the data | `guards::require_persistent_data`, or the step becomes destructive |
 //! | a new pod refers to a missing object | `guards::ReferenceGuard` |
 //! | a queue would lose its majority | `majorities`, before the plan is shown and before each stop |
 //! | applications don't come back | the engine's roll call, between two stops and at the end |

@@ -20,11 +20,11 @@ use crate::live::Live;
 use crate::live::refusals::require_running_set;
 use crate::rabbitmq::backup;
 
-/// What happens to the pod of a broker that is offline.
+/// What happens to a broker's pod while the broker is offline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum PodFate {
+pub(crate) enum PodHandling {
     Stays,
-    /// The volume is free for a helper pod meanwhile.
+    /// Frees the volume for a helper pod.
     Deleted,
 }
 
@@ -32,7 +32,7 @@ pub(crate) enum PodFate {
 pub(crate) struct Offline<'a> {
     live: &'a Live,
     manifest: &'a Value,
-    fate: PodFate,
+    fate: PodHandling,
     guard: Arc<MajorityGuard>,
     references: Arc<ReferenceGuard>,
 }
@@ -41,12 +41,12 @@ impl<'a> Offline<'a> {
     /// `action` is the subject of a sentence, such as "a backup".
     ///
     /// # Errors
-    /// The release doesn't run, or its data is not on volumes: exit 78.
-    pub(crate) fn new(live: &'a Live, fate: PodFate, action: &str) -> Result<Self, Failure> {
+    /// The release isn't running, or its data isn't on volumes (exit code 78).
+    pub(crate) fn new(live: &'a Live, fate: PodHandling, action: &str) -> Result<Self, Failure> {
         let manifest = &require_running_set(live.release(), live)?.manifest;
         match fate {
-            PodFate::Stays => guards::require_volumes(live, action)?,
-            PodFate::Deleted => guards::require_lasting_data(live, action)?,
+            PodHandling::Stays => guards::require_volumes(live, action)?,
+            PodHandling::Deleted => guards::require_persistent_data(live, action)?,
         }
 
         let pods: Vec<&str> = live.names().pods.iter().map(String::as_str).collect();
@@ -54,11 +54,12 @@ impl<'a> Offline<'a> {
         Ok(Self { live, manifest, fate, guard, references: ReferenceGuard::new(live) })
     }
 
-    /// Adds the actions that take one broker offline as soon as no queue needs it. `last_look` runs
-    /// right before it stops.
-    pub(crate) fn take_one(&self, step: Step, pod: &str, last_look: Option<Action>) -> Step {
-        let mut step = majorities::wait_until_spare(step, &self.guard, pod, self.live.size());
-        step.actions.extend(last_look);
+    /// Adds the actions that take one broker offline as soon as no queue needs it. `final_check`
+    /// runs right before it stops.
+    pub(crate) fn take_one(&self, step: Step, pod: &str, final_check: Option<Action>) -> Step {
+        let mut step =
+            majorities::wait_until_safe_to_stop(step, &self.guard, pod, self.live.size());
+        step.actions.extend(final_check);
         self.stop(step, &[pod.to_owned()])
     }
 
@@ -75,7 +76,7 @@ impl<'a> Offline<'a> {
     /// The first pod stops last, so that it has the newest metadata.
     fn stop(&self, mut step: Step, pods: &[String]) -> Step {
         let target = self.live.target();
-        if self.fate == PodFate::Deleted {
+        if self.fate == PodHandling::Deleted {
             step.guards.push(self.references.clone());
             step = statefulset::save_and_remove(self.live, step, self.manifest);
         }
@@ -83,8 +84,8 @@ impl<'a> Offline<'a> {
         for pod in pods.iter().rev() {
             step = step.run(backup::stop_broker().op(target, pod).stopping(&[pod]));
 
-            // The broker has stopped already, so its preStop hook has nothing to wait for.
-            if self.fate == PodFate::Deleted {
+            // The broker is already stopped, so its preStop hook has nothing to wait for.
+            if self.fate == PodHandling::Deleted {
                 step = step.run(kubectl::delete_pods(target, &[pod], Grace::Short));
             }
         }
@@ -94,17 +95,17 @@ impl<'a> Offline<'a> {
     /// Adds the actions that bring these brokers back, and waits until they are ready.
     pub(crate) fn bring_back(&self, step: Step, pods: &[String]) -> Step {
         match self.fate {
-            PodFate::Stays => start_in_pods(self.live, step, pods),
-            PodFate::Deleted => {
+            PodHandling::Stays => start_in_pods(self.live, step, pods),
+            PodHandling::Deleted => {
                 recreate_pods(self.live, step, self.manifest).wait(Condition::Ready(pods.to_vec()))
             }
         }
     }
 }
 
-/// Adds the actions that bring all brokers back after an interruption, however far it had come.
-pub(crate) fn bring_all_back(live: &Live, mut step: Step, fate: PodFate) -> Step {
-    if fate == PodFate::Deleted
+/// Adds the actions that bring all brokers back, no matter how far the interrupted run got.
+pub(crate) fn bring_all_back(live: &Live, mut step: Step, fate: PodHandling) -> Step {
+    if fate == PodHandling::Deleted
         && let Some(manifest) = live.manifest()
     {
         step = recreate_pods(live, step, &manifest);
@@ -118,11 +119,11 @@ fn recreate_pods(live: &Live, step: Step, manifest: &Value) -> Step {
     statefulset::restore(live, step.run(helpers), manifest)
 }
 
-/// Starts those of the brokers that are stopped within their pods, and waits for all of them.
+/// Starts any of these brokers that are stopped inside their pods, and waits for all of them.
 fn start_in_pods(live: &Live, mut step: Step, pods: &[String]) -> Step {
     let start = |pod, wait| backup::start_broker(wait).op(live.target(), pod);
 
-    // Each may need the others to boot.
+    // Start the others without waiting, because each broker may need its peers in order to boot.
     for pod in pods.iter().skip(1) {
         step = step.try_run(start(pod, Duration::ZERO));
     }

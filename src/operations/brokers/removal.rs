@@ -5,7 +5,7 @@ use super::kubectl::{self, Grace};
 use super::shutdown::{self, Shutdown};
 use super::volumes::{BrokerVolume, SetAside};
 use super::{roll, statefulset};
-use crate::engine::{Action, Loss, Step};
+use crate::engine::{Action, Loss, Step, Verb};
 use crate::error::Failure;
 use crate::helm;
 use crate::kube::annotations::BOOTED_TAG;
@@ -18,10 +18,10 @@ use crate::live::state::{BrokerSet, VolumeClaim};
 use crate::profile::Release;
 use crate::system::units::count;
 
-/// Adds `helm uninstall` for a release whose volumes must stay.
+/// Adds `helm uninstall` for a release whose volumes must be kept.
 ///
 /// # Errors
-/// Kubernetes would delete the volumes with the StatefulSet: exit 78.
+/// Kubernetes would delete the volumes along with the StatefulSet (exit code 78).
 pub(crate) fn uninstall(live: &Live, step: Step) -> Result<Step, Failure> {
     guards::require_retained_volumes(live, &[WHEN_DELETED])?;
     Ok(guards::announce_lost_data(live, run_uninstall(live, step)))
@@ -40,11 +40,10 @@ pub(crate) fn purge(live: &Live, step: Step) -> Vec<Step> {
 #[expect(clippy::disallowed_methods, reason = "the operations guard this call")]
 fn run_uninstall(live: &Live, mut step: Step) -> Step {
     step.actions.insert(0, Action::Do(helm::uninstall(live.target())));
-    step.done("release uninstalled")
+    step
 }
 
-/// Adds the rollback of an interrupted upgrade, which replaces the pods that it has already
-/// changed.
+/// Rolls back an interrupted upgrade. This replaces any pods that the upgrade already changed.
 #[expect(clippy::disallowed_methods, reason = "the operations guard this call")]
 pub(crate) fn roll_back(live: &Live, step: Step) -> Step {
     roll::by_controller(
@@ -53,7 +52,7 @@ pub(crate) fn roll_back(live: &Live, step: Step) -> Step {
     )
 }
 
-/// Adds the rollback to a revision of a release that [`replace`] has uninstalled.
+/// Rolls a release that [`replace`] uninstalled back to one of its revisions.
 #[expect(clippy::disallowed_methods, reason = "the operations guard this call")]
 pub(crate) fn reinstate(live: &Live, step: Step, revision: u64) -> Step {
     step.run(helm::rollback(live.target(), Some(revision)))
@@ -84,7 +83,7 @@ pub(crate) fn replace(live: &Live, kept: &Kept) -> Vec<Step> {
     });
     let mut steps = Vec::from_iter(set_aside(live, &doomed));
 
-    // Brokers that have stopped in order start again without a recovery.
+    // After an orderly shutdown, the brokers can start again without a recovery.
     let is_ready = live.stateful_set.as_ref().is_some_and(BrokerSet::all_ready);
     match shutdown::shut_down(live, &Shutdown::Uninstall) {
         Ok(in_order) if is_ready && !kept.volumes.is_empty() => steps.extend(in_order),
@@ -101,14 +100,18 @@ pub(crate) fn replace(live: &Live, kept: &Kept) -> Vec<Step> {
 
     let notes = [&names.start_gate, &names.evidence].map(|name| Kind::ConfigMap.named(name));
     steps.push(
-        Step::changes("reset mqctl's notes", "on the version and the recovery of the old volumes")
-            .run(delete(target, &notes))
-            .run(remove_annotation(target, &names.secret, BOOTED_TAG))
-            .record(target, |journal| {
-                journal.forget_volumes();
-                journal.size_before_shutdown = None;
-            })
-            .done("notes reset"),
+        Step::changes(
+            Verb::CLEAR,
+            "mqctl's records",
+            "version and recovery state of the old volumes",
+        )
+        .run(delete(target, &notes))
+        .run(remove_annotation(target, &names.secret, BOOTED_TAG))
+        .record(target, |journal| {
+            journal.forget_volumes();
+            journal.size_before_shutdown = None;
+        })
+        .internal(),
     );
     steps
 }
@@ -120,47 +123,52 @@ fn set_aside(live: &Live, volumes: &[BrokerVolume]) -> Option<Step> {
 
     // A helper pod would keep its claim from being deleted.
     let number = count(volumes.len(), "volume");
-    let mut step = Step::changes(format!("set {number} aside"), "their claims get other names")
+    let mut step = Step::changes(Verb::SET_ASIDE, number, "under new PVC names")
         .loses([Loss::Everything])
         .run(helper_pod::delete(live.target(), &live.names().volume_readers));
     for volume in volumes {
         step = step.action(SetAside(volume.clone()));
     }
-    Some(step.done(format!("{number} set aside")))
+    Some(step)
 }
 
 #[expect(clippy::disallowed_methods, reason = "the operations guard this call")]
 fn uninstall_keeping(live: &Live, kept: &Kept) -> Option<Step> {
     let release = live.release.get()?;
-    let step = Step::changes("helm uninstall", "keeps the Erlang cookie and the password");
+    let step = Step::changes(
+        Verb::UNINSTALL,
+        "the Helm release",
+        "keeps the Erlang cookie and the password",
+    );
     if !kept.helm_history {
         return Some(run_uninstall(live, step));
     }
 
     // Helm refuses to uninstall a release twice.
     let step = step.run(helm::uninstall_keeping_history(live.target()));
-    (release.status != "uninstalled").then(|| step.done("release uninstalled"))
+    (release.status != "uninstalled").then_some(step)
 }
 
-/// Deletes all pods at once. A StatefulSet with `OrderedReady` would not scale down while a pod is
-/// not ready, and preStop hooks would wait for a quorum during their whole grace period.
+/// Deletes all pods together. An `OrderedReady` StatefulSet won't scale down while a pod is
+/// unready, and preStop hooks would spend their whole grace period waiting for a quorum.
 fn delete_brokers(live: &Live) -> Option<Step> {
     let Release { target, names, .. } = live.release();
     if live.stateful_set.is_none() && live.pods.is_empty() {
         return None;
     }
 
-    // A helper pod that a killed recovery has left would block the deletion of its volume.
+    // A helper pod left behind by a killed recovery would keep its volume from being deleted.
     let mut pods = [names.pods.clone(), names.volume_readers.clone()].concat();
     let existing = live.pods.iter().map(|pod| &pod.name).chain(&live.helper_pods);
     let others: Vec<String> = existing.filter(|pod| !pods.contains(pod)).cloned().collect();
     pods.extend(others);
 
-    let step = Step::destroys("delete the brokers", "all at once; disconnects all clients")
-        .loses([Loss::Everything]);
+    let step =
+        Step::destroys(Verb::DELETE, "all brokers", "disconnects all clients at the same time")
+            .loses([Loss::Everything]);
     let helpers: Vec<_> = names.volume_readers.iter().map(|pod| Kind::Pod.named(pod)).collect();
     let delete = kubectl::delete_pods(target, &pods, Grace::Short).affecting(target, &helpers);
-    Some(statefulset::remove(live, step).run(delete).done("brokers deleted"))
+    Some(statefulset::remove(live, step).run(delete))
 }
 
 /// Deletes the volumes, and the ConfigMap with the evidence that was saved from them.
@@ -175,12 +183,15 @@ fn delete_volumes(live: &Live, claims: &[VolumeClaim]) -> Option<Step> {
         .collect();
     objects.push(Kind::ConfigMap.named(&live.names().evidence));
 
-    let title = format!("{} ({})", count(claims.len(), "volume"), total_size(claims));
-    let step = Step::destroys(&title, "with all messages, queues, users and definitions")
-        .loses([Loss::Everything])
-        .run(delete(live.target(), &objects))
-        .record(live.target(), Journal::forget_volumes)
-        .done(format!("{title} deleted"));
+    let object = format!("{} ({})", count(claims.len(), "volume"), total_size(claims));
+    let step = Step::destroys(
+        Verb::DELETE,
+        object,
+        "including all messages, queues, users and definitions",
+    )
+    .loses([Loss::Everything])
+    .run(delete(live.target(), &objects))
+    .record(live.target(), Journal::forget_volumes);
     Some(step)
 }
 

@@ -1,11 +1,11 @@
-//! Replaces the pods of brokers: serving ones one at a time, and stuck ones together.
+//! Replaces broker pods: one at a time if they're serving clients, or together if they're stuck.
 
 use std::sync::Arc;
 
 use super::guards::{self, ReferenceGuard};
 use super::kubectl::{self, Grace};
 use super::majorities::{self, MajorityGuard, SmallQueues};
-use crate::engine::{Condition, Step};
+use crate::engine::{Condition, Step, Verb};
 use crate::error::Failure;
 use crate::kube::objects::stateful_set::StatefulSetSpec;
 use crate::live::Live;
@@ -16,7 +16,7 @@ use crate::live::state::PodState;
 pub(crate) enum RollReason {
     /// `mqctl restart`. After an interruption, the broker that restarted last may still be booting.
     Request { is_resumed: bool },
-    /// A deploy has changed files that the brokers read only at boot, and leaves this many brokers.
+    /// A deploy changed files that the brokers only read at boot. `brokers` is the size after it.
     NewConfiguration { brokers: u32 },
 }
 
@@ -26,20 +26,20 @@ pub(crate) struct Roll<'a> {
     /// The number of brokers during the restart.
     size: u32,
     guard: Arc<MajorityGuard>,
-    /// A deploy has checked the references of its own, new template.
+    /// `None` for a deploy, which checks the references in its new template itself.
     references: Option<Arc<ReferenceGuard>>,
 }
 
 impl<'a> Roll<'a> {
-    /// `pods` are all that will restart.
+    /// `pods` lists every pod that will restart.
     ///
     /// # Errors
-    /// The brokers would come back without their data: exit 78. A deploy needs the release name
-    /// instead, because it may be the cure.
+    /// The brokers would come back without their data (exit code 78). A deploy asks the user to
+    /// type the release name instead, because it may be the fix.
     pub(crate) fn new(live: &'a Live, reason: RollReason, pods: &[&str]) -> Result<Self, Failure> {
         let (size, references) = match reason {
             RollReason::Request { .. } => {
-                guards::require_lasting_data(live, "a restart")?;
+                guards::require_persistent_data(live, "a restart")?;
                 (live.size(), Some(ReferenceGuard::new(live)))
             }
             RollReason::NewConfiguration { brokers } => (brokers, None),
@@ -59,21 +59,20 @@ impl<'a> Roll<'a> {
 
     /// Plans to restart one broker as soon as no queue needs it, and to wait for `until`.
     pub(crate) fn restart(&self, pod: &str, detail: &str, until: Condition) -> Step {
-        let mut step = Step::changes(format!("restart {pod}"), detail);
+        let mut step = Step::changes(Verb::RESTART, pod, detail);
         if let Some(references) = &self.references {
             step.guards.push(references.clone());
         }
 
-        let step = majorities::wait_until_spare(step, &self.guard, pod, self.size)
-            .run(kubectl::delete_pods(self.live.target(), &[pod], Grace::Full))
-            .wait(until)
-            .done(format!("{pod} restarted"));
+        let step = majorities::wait_until_safe_to_stop(step, &self.guard, pod, self.size)
+            .run(kubectl::delete_pods(self.live.target(), &[pod], Grace::Full).restarting(&[pod]))
+            .wait(until);
         guards::announce_lost_data(self.live, step)
     }
 }
 
-/// Marks a step that changes the pod template, so that Kubernetes replaces all pods. It needs the
-/// release name if their data doesn't survive that.
+/// Marks a step that changes the pod template, which makes Kubernetes replace all pods. If their
+/// data won't survive, the user has to confirm with the release name.
 pub(crate) fn by_controller(live: &Live, step: Step) -> Step {
     guards::announce_lost_data(live, step)
 }
@@ -81,7 +80,7 @@ pub(crate) fn by_controller(live: &Live, step: Step) -> Step {
 /// Like [`by_controller`], for a step that rolls out this StatefulSet.
 ///
 /// # Errors
-/// The new pods wouldn't find the data of the old ones: exit 78.
+/// The new pods wouldn't find the data of the old ones (exit code 78).
 pub(crate) fn to_template(
     live: &Live,
     step: Step,
@@ -93,8 +92,8 @@ pub(crate) fn to_template(
     Ok(by_controller(live, step))
 }
 
-/// Adds the deletion of pods whose brokers are stuck or are given up, and waits until they are
-/// gone. Their volumes stay. No queue can count on such a broker, so nothing waits for majorities.
+/// Deletes the pods of stuck or abandoned brokers and waits until they're gone, keeping their
+/// volumes. No queue can count on such a broker, so there's no need to wait for majorities.
 pub(crate) fn delete_stuck_pods(live: &Live, step: Step, pods: &[String]) -> Step {
     if pods.is_empty() {
         return step;
@@ -105,8 +104,8 @@ pub(crate) fn delete_stuck_pods(live: &Live, step: Step, pods: &[String]) -> Ste
     )
 }
 
-/// Like [`delete_stuck_pods`], for a broker that is given up. If its node doesn't answer, the pod
-/// is deleted by force, and the node must stay off.
+/// Like [`delete_stuck_pods`], for an abandoned broker. If its node isn't responding, the pod is
+/// force-deleted, and the node must stay off.
 pub(crate) fn give_up_pod(live: &Live, step: Step, pod: &str) -> Step {
     let is_lost = live.pods.iter().any(|it| it.name == pod && it.state == PodState::NodeLost);
     let grace = if is_lost { Grace::Forced } else { Grace::Short };

@@ -1,12 +1,12 @@
-//! Stops brokers by scaling the StatefulSet down, the highest ordinal first. Pod 0 stops last, so
-//! it has the newest metadata, and on Mnesia it can boot without the others.
+//! Stops brokers by scaling the StatefulSet down, highest ordinal first. Pod 0 stops last, so it
+//! has the newest metadata, and on Mnesia it can boot without the others.
 
 use std::cmp::Reverse;
 
 use super::guards::{self, ReferenceGuard, WHEN_DELETED, WHEN_SCALED};
 use super::kubectl::{self, Grace};
 use crate::diagnosis::lint;
-use crate::engine::{Condition, Step};
+use crate::engine::{Condition, Step, Verb};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::kube::kubectl::{announce_full_stop, exec};
@@ -22,31 +22,31 @@ use crate::rabbitmq::versions::{LAST_WITH_MNESIA, Series};
 use crate::system::timestamp::Timestamp;
 use crate::text::{Text, mqctl, text};
 
-/// Why all brokers stop. That decides what must survive.
+/// The reason for a full shutdown, which determines what must survive it.
 pub(crate) enum Shutdown {
     /// `mqctl stop`. The user and the time are recorded in the journal.
     Stop { user: String, now: Timestamp },
-    /// The same plan starts the brokers again with another Erlang cookie.
+    /// The same plan starts the brokers again with a new Erlang cookie.
     NewCookie,
-    /// The StatefulSet is deleted too, and Helm then creates it with a change that running brokers
-    /// can't take.
+    /// The StatefulSet is deleted too, and Helm recreates it with a change that can't be rolled out
+    /// to running brokers.
     Redeploy,
-    /// Helm then uninstalls the release, and the volumes stay.
+    /// Helm then uninstalls the release, keeping the volumes.
     Uninstall,
     /// Helm then uninstalls the release, and the plan deletes the volumes.
     Purge,
 }
 
-/// Plans to stop all brokers, or those that an interrupted shutdown has left.
+/// Plans to stop all brokers, or the ones still running after an interrupted shutdown.
 ///
 /// # Errors
-/// The data would not survive: exit 78.
+/// The data would not survive (exit code 78).
 pub(crate) fn shut_down(live: &Live, reason: &Shutdown) -> Result<Vec<Step>, Failure> {
     let running = live.stateful_set.as_ref().filter(|set| set.replicas > 0);
     match reason {
         Shutdown::Stop { .. } | Shutdown::NewCookie if running.is_none() => {}
-        Shutdown::Stop { .. } => require_data_survives(live, "a stop")?,
-        Shutdown::NewCookie => require_data_survives(live, "a new Erlang cookie")?,
+        Shutdown::Stop { .. } => require_data_survives(live, "stopping it")?,
+        Shutdown::NewCookie => require_data_survives(live, "changing the Erlang cookie")?,
         Shutdown::Redeploy | Shutdown::Uninstall => {
             guards::require_retained_volumes(live, &[WHEN_SCALED, WHEN_DELETED])?;
         }
@@ -74,23 +74,23 @@ pub(crate) fn shut_down(live: &Live, reason: &Shutdown) -> Result<Vec<Step>, Fai
 
 fn require_data_survives(live: &Live, action: &str) -> Result<(), Failure> {
     guards::require_retained_volumes(live, &[WHEN_SCALED])?;
-    guards::require_lasting_data(live, action)
+    guards::require_persistent_data(live, action)
 }
 
 /// Plans to stop the broker with the highest ordinal for good, after it has left the cluster.
 ///
 /// # Errors
-/// Kubernetes would delete its volume: exit 78.
+/// Kubernetes would delete its volume (exit code 78).
 pub(crate) fn stop_removed(live: &Live, ordinal: u32) -> Result<Step, Failure> {
     guards::require_retained_volumes(live, &[WHEN_SCALED])?;
     Ok(Step { detail: "keeps its volume".to_owned(), ..stop_one(live, ordinal) })
 }
 
-/// Adds the removal of the pods that an earlier step of the plan has just created, so that their
-/// empty volumes can be filled. `spec` is that of their StatefulSet.
+/// Removes the pods that an earlier step just created, so that their empty volumes can be filled.
+/// `spec` describes their StatefulSet.
 ///
 /// # Errors
-/// Kubernetes would delete the new volumes with their pods: exit 78.
+/// Kubernetes would delete the new volumes along with their pods (exit code 78).
 pub(crate) fn stop_new_brokers(
     release: &Release,
     spec: &StatefulSetSpec,
@@ -135,25 +135,24 @@ fn stop_all(live: &Live, set: &BrokerSet, reason: &Shutdown) -> Vec<Step> {
 }
 
 fn record_stop(target: &Target, stop: Stop) -> Step {
-    Step::changes("record the stop", "user, time and number of brokers, in the journal")
+    Step::changes(Verb::RECORD, "the stop", "saves the user, time and broker count in the journal")
         .record(target, move |journal| journal.stop = Some(stop.clone()))
-        .done("stop recorded in the journal")
+        .internal()
 }
 
 fn announce() -> Step {
-    Step::changes("announce the shutdown", "so that no broker waits for a quorum")
-        .done("shutdown announced")
+    Step::changes(Verb::ANNOUNCE, "the shutdown", "so that no broker waits for a quorum").internal()
 }
 
 fn stop_one(live: &Live, ordinal: u32) -> Step {
     let target = live.target();
     let pod = format!("{}-{ordinal}", target.stateful_set);
-    let detail = if ordinal == 0 { "last, so that it has the newest metadata" } else { "" };
-    let mut step =
-        Step::changes(format!("stop {pod}"), detail).run(kubectl::scale(target, ordinal));
+    let is_last_of_several = ordinal == 0 && live.size() > 1;
+    let detail = if is_last_of_several { "last, so that it has the newest metadata" } else { "" };
+    let mut step = Step::changes(Verb::STOP, &pod, detail).run(kubectl::scale(target, ordinal));
 
-    // The container ends with its broker, and the hook with the container. The pod must be
-    // terminating by then: otherwise the kubelet would restart the container.
+    // Stopping the broker makes the container exit, which also kills the hook. The pod must already
+    // be terminating, or the kubelet would restart the container.
     if live.pod_spec().is_some_and(|spec| waits_for_quorum(target, spec)) {
         step = step.run(kubectl::begin_deletion(target, &[&pod], Grace::Full)).try_run(exec(
             target,
@@ -162,7 +161,7 @@ fn stop_one(live: &Live, ordinal: u32) -> Step {
         ));
     }
 
-    step.done(format!("{pod} stopped")).wait(Condition::Deleted(vec![pod]))
+    step.wait(Condition::Deleted(vec![pod]))
 }
 
 /// Stops pods whose StatefulSet is gone. Helm would leave them running.
@@ -177,14 +176,14 @@ fn stop_orphans(live: &Live) -> Vec<Step> {
 
     let mut steps = vec![announce().try_run(announce_full_stop(target))];
     for BrokerPod { name, object, .. } in pods {
-        let mut step = Step::changes(format!("stop {name}"), "its StatefulSet is gone")
+        let mut step = Step::changes(Verb::STOP, name, "its StatefulSet is gone")
             .run(kubectl::begin_deletion(target, &[name], Grace::Full));
         if waits_for_quorum(target, &object.spec) {
             step = step.try_run(exec(target, name, &["rabbitmqctl", "stop"]));
         }
 
         let step = step.wait(Condition::Deleted(vec![name.clone()]));
-        steps.push(guards::announce_lost_data(live, step).done(format!("{name} stopped")));
+        steps.push(guards::announce_lost_data(live, step));
     }
     steps
 }
@@ -196,25 +195,27 @@ fn wait_for_last_pods(live: &Live) -> Option<Step> {
     }
 
     let pods: Vec<String> = live.pods.iter().map(|pod| pod.name.clone()).collect();
-    let step = Step::reads("the last brokers stop", pods.join(", "))
+    let step = Step::reads(Verb::WAIT_FOR, "the last brokers to stop", pods.join(", "))
         .wait(Condition::Deleted(pods))
-        .done("all brokers stopped");
+        .done("All brokers are stopped");
     Some(step)
 }
 
 fn check_permission(target: &Target) -> Step {
-    Step::reads("check the permission", "to delete the StatefulSet, before any broker stops")
+    Step::reads(Verb::CHECK, "permissions", "to delete the StatefulSet, before any broker stops")
         .run(kubectl::dry_run_delete_stateful_set(target))
-        .done("permission checked")
 }
 
-/// Helm 4 refuses to change the replicas that kubectl has set, and scaling up first would start
-/// pods with the old template. So Helm has to create the StatefulSet again.
+/// Helm 4 refuses to change a replica count set by kubectl, and scaling up first would start pods
+/// with the old template, so Helm has to recreate the StatefulSet.
 fn delete_empty_set(live: &Live) -> Step {
-    Step::changes("delete the StatefulSet", "keeps volumes and Services; Helm creates it again")
-        .wait(Condition::Deleted(live.names().pods.clone()))
-        .run(kubectl::delete_stateful_set(live.target()))
-        .done("StatefulSet deleted")
+    Step::changes(
+        Verb::DELETE,
+        "the StatefulSet",
+        "Helm recreates it; volumes and Services are kept",
+    )
+    .wait(Condition::Deleted(live.names().pods.clone()))
+    .run(kubectl::delete_stateful_set(live.target()))
 }
 
 /// Whether the broker's preStop hook may wait for a quorum. The hooks of external charts wait until
@@ -230,8 +231,8 @@ fn waits_for_quorum(target: &Target, pod_spec: &PodSpec) -> bool {
 fn warnings(live: &Live, reason: &Shutdown) -> Vec<Text> {
     let mut warnings = Vec::new();
 
-    // On Mnesia the broker that stopped last boots alone. Khepri needs a majority, also after an
-    // ordered stop. This matters if the same StatefulSet starts the brokers again.
+    // On Mnesia, the broker that stopped last can boot alone. Khepri needs a majority even after an
+    // orderly shutdown. This matters if the same StatefulSet starts the brokers again.
     if matches!(reason, Shutdown::Stop { .. } | Shutdown::NewCookie) {
         let forecast = guards::forecast(live).into_iter();
         let deadlocks = forecast.filter(|warning| warning.code == ErrorCode::KhepriLeader);
@@ -244,8 +245,7 @@ fn warnings(live: &Live, reason: &Shutdown) -> Vec<Text> {
     warnings
 }
 
-/// Warns if broker 0 cannot stop last because it is down already. Only Mnesia depends on that
-/// order.
+/// Warns if broker 0 can't stop last because it's already down. The order only matters on Mnesia.
 fn stop_order_warning(live: &Live) -> Option<Text> {
     let has_peers = live.stateful_set.as_ref()?.replicas > 1;
     let has_khepri =
@@ -256,8 +256,8 @@ fn stop_order_warning(live: &Live) -> Option<Text> {
     }
 
     let risk = format!(
-        "`{first}` is down and may have old metadata: \
-         the next start may hang, or lose the queues that it does not know"
+        "`{first}` is down and may have stale metadata, so the next start could hang or lose \
+         queues that it doesn't know about"
     );
     let recover = mqctl!["recover", live.release().profile.name];
     Some(text![risk, "; to prevent that, first run: ", recover])

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::guards::{self, WHEN_SCALED};
 use super::kubectl::scale;
 use crate::chart::ResourceNames;
-use crate::engine::Step;
+use crate::engine::{Step, Verb};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::kube::kubectl;
@@ -17,25 +17,29 @@ use crate::system::units::{count, format_duration};
 use crate::text::{Text, mqctl, text};
 
 /// Plans to start as many brokers as the release had before it was shut down. If they start in
-/// order, pod 0 is the first. It has stopped last, so on Mnesia it boots without the others.
+/// order, pod 0 goes first. It stopped last, so on Mnesia it can boot without the others.
 ///
 /// # Errors
-/// The release is not installed, or all brokers would start empty: exit 78.
+/// The release is not installed, or all brokers would start empty (exit code 78).
 pub(crate) fn start(live: &Live) -> Result<Step, Failure> {
     let Release { target, names, .. } = live.release();
     let set = require_installed(live.release(), live)?;
     let size = live.size();
 
     let brokers = count(size, "broker");
-    let order = if set.parallel || size == 1 { "all at once" } else { "one after the other" };
-    let mut step = Step::changes(format!("start {brokers}"), order)
+    let order = match size {
+        1 => "",
+        _ if set.parallel => "all at once",
+        _ => "one at a time",
+    };
+    let mut step = Step::changes(Verb::START, &brokers, order)
         .run(scale(target, size))
-        .done(format!("StatefulSet scaled to {brokers}"));
+        .done(format!("Scaled the StatefulSet to {brokers}"));
 
     if set.replicas == 0 {
         if !set.spec.volume_claim_templates.is_empty() && live.claims.is_empty() {
             let message = format!(
-                "all volumes of `{}` are missing: the brokers would start empty",
+                "all volumes of `{}` are missing, so the brokers would start empty",
                 target.release
             );
             return Err(needs_reinstall(live.release(), &message));
@@ -43,26 +47,26 @@ pub(crate) fn start(live: &Live) -> Result<Step, Failure> {
         step.warnings.extend(live.without_volume(names).map(Text::from));
     }
 
-    // From now on the StatefulSet has the number of brokers again.
+    // From here on, the StatefulSet is once again the source of truth for the broker count.
     Ok(step.record(target, |journal| {
         journal.stop = None;
         journal.size_before_shutdown = None;
     }))
 }
 
-/// The refusal for a stopped release that has lost objects which only an installation creates.
+/// The error for a stopped release that is missing objects only an install can create.
 pub(crate) fn needs_reinstall(release: &Release, message: &str) -> Failure {
     let name = &release.profile.name;
     let hint = text![mqctl!["delete", name], " && ", mqctl!["install", name]]
-        .comment("keeps existing volumes, and writes the Secret from the secrets file");
+        .comment("keeps existing volumes and recreates the Secret from the secrets file");
     refusal(ErrorCode::Volumes, message).hint(hint)
 }
 
-/// Adds the action that gives the StatefulSet the size that a deploy asks for. Surplus brokers
-/// must have left the cluster and stopped in earlier steps.
+/// Scales the StatefulSet to the size that a deploy asks for. Earlier steps must have removed any
+/// surplus brokers from the cluster and stopped them.
 ///
 /// # Errors
-/// Kubernetes would delete the volumes of surplus brokers: exit 78.
+/// Kubernetes would delete the volumes of surplus brokers (exit code 78).
 pub(crate) fn resize(live: &Live, step: Step, replicas: u32) -> Result<Step, Failure> {
     if live.stateful_set.as_ref().is_some_and(|set| set.replicas > replicas) {
         guards::require_retained_volumes(live, &[WHEN_SCALED])?;
@@ -76,22 +80,24 @@ pub(crate) fn start_first(live: &Live, step: Step, brokers: usize) -> Step {
     step.run(scale(live.target(), u32::try_from(brokers).unwrap_or(u32::MAX)))
 }
 
-/// Withdraws the announcement of a full shutdown, which an interrupted stop has left on running
-/// pods.
+/// Clears the shutdown notice that an interrupted stop left on running pods.
 pub(crate) fn withdraw_announcement(live: &Live) -> Option<Step> {
     let mut staying = live.pods.iter().filter(|pod| pod.state != PodState::Terminating);
     if !staying.any(|pod| pod.full_stop_announced) {
         return None;
     }
 
-    let step =
-        Step::changes("withdraw the shutdown notice", "an interrupted stop left it on the pods")
-            .run(kubectl::withdraw_full_stop(live.target()))
-            .done("shutdown notice withdrawn");
+    let step = Step::changes(
+        Verb::CLEAR,
+        "the shutdown notice",
+        "left on the pods by an interrupted stop",
+    )
+    .run(kubectl::withdraw_full_stop(live.target()))
+    .internal();
     Some(step)
 }
 
-/// The title and the detail of the wait if brokers boot and none restarts.
+/// The object and detail of the [`Verb::WAIT_FOR`] step when brokers start and none restart.
 pub(crate) fn describe_boot(
     booting: &[&str],
     names: &ResourceNames,
@@ -99,14 +105,19 @@ pub(crate) fn describe_boot(
 ) -> (String, String) {
     let limit = format!("up to {}", format_duration(timeout));
     if booting.is_empty() || booting.len() == names.pods.len() {
-        return (format!("{} booted", count(names.pods.len(), "broker")), limit);
+        return (format!("{} to start", count(names.pods.len(), "broker")), limit);
     }
 
-    let title = format!("{} booted", count(booting.len(), "broker"));
-    (title, format!("{}; {limit}", booting.join(", ")))
+    let object = format!("{} to start", count(booting.len(), "broker"));
+    (object, format!("{}; {limit}", booting.join(", ")))
 }
 
-/// The pods that are missing or not ready, the highest ordinal first.
+/// The result of a step that waits for all brokers, such as "3 brokers are ready".
+pub(crate) fn brokers_ready(size: u32) -> String {
+    format!("{} {} ready", count(size, "broker"), if size == 1 { "is" } else { "are" })
+}
+
+/// The pods that are missing or not ready, highest ordinal first.
 pub(crate) fn unready<'a>(state: &ClusterState, names: &'a ResourceNames) -> Vec<&'a str> {
     let pods = names.pods.iter().rev().map(String::as_str);
     pods.filter(|pod| state.ready().all(|ready| ready != *pod)).collect()

@@ -1,5 +1,5 @@
-//! Recreates the StatefulSet while its pods keep running and its volumes stay. That changes its
-//! immutable fields, and a missing StatefulSet also keeps deleted pods from coming back.
+//! Recreates the StatefulSet without touching its pods or volumes. This is how immutable fields are
+//! changed. While the StatefulSet is missing, deleted pods also don't come back.
 
 use serde_json::{Value, json};
 
@@ -47,8 +47,8 @@ pub(crate) fn recreate(live: &Live, step: Step, stuck: &[String], manifest: &Val
 pub(crate) fn apply(live: &Live, step: Step, manifest: &Value) -> Step {
     let mut manifest = manifest.clone();
 
-    // To Kubernetes, a StatefulSet that leaves brokers out has been scaled down. Their volumes
-    // must stay until the manifest with all brokers brings the original policy back.
+    // To Kubernetes, a StatefulSet that leaves brokers out has been scaled down. Retain their
+    // volumes until the full manifest restores the original policy.
     let spec = &mut manifest["spec"];
     let current = live.stateful_set.as_ref();
     let size = live.size().max(current.map_or(0, |set| set.replicas));
@@ -62,8 +62,8 @@ pub(crate) fn apply(live: &Live, step: Step, manifest: &Value) -> Step {
     step.run(reclaim_fields(live.target(), manifest.to_string()))
 }
 
-/// Adds the deletion of all pods at once, after [`apply`] has left the StatefulSet without
-/// replicas. This is for brokers that can't stop in order because they have no metadata.
+/// Deletes all pods together, after [`apply`] has scaled the StatefulSet to zero. This is for
+/// brokers that can't shut down cleanly because they have no metadata.
 pub(crate) fn clear_pods(live: &Live, step: Step) -> Step {
     let pods = &live.names().pods;
     let step = step

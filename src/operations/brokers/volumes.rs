@@ -22,7 +22,7 @@ use crate::live::state::VolumeClaim;
 use crate::system::digest;
 use crate::system::process::StdinPart;
 
-/// The label of the claims that have been set aside. They lack the labels of the release, so even a
+/// Labels the claims that have been set aside. They don't carry the release's labels, so even a
 /// purge leaves them alone.
 const OLD_VOLUME_OF: &str = "mqctl/old-volume-of";
 /// The labels and annotations that a claim gets when it's put in place, as JSON.
@@ -42,8 +42,8 @@ pub(crate) fn fetch_old_claims(context: &Context, target: &Target) -> Result<Vec
     Ok(objects::read_all(&reply)?)
 }
 
-/// A dry run that fails unless the user may rename the claims of these `PersistentVolumes`. That
-/// permission is cluster-wide, so the usual check doesn't cover it.
+/// A dry run that fails unless the user is allowed to rename the claims of these
+/// `PersistentVolumes`. That permission is cluster-wide, so the usual check doesn't cover it.
 pub(crate) fn check_permission(target: &Target, volumes: &[&str]) -> Op {
     let args = [&["patch", "persistentvolume", "--dry-run=server", "--patch={}"], volumes].concat();
     Op::unchecked(kubectl::call(target, &args))
@@ -66,7 +66,7 @@ impl BrokerVolume {
         Self { claim: name.strip_suffix(&suffix(&volume)).unwrap_or(name).to_owned(), volume }
     }
 
-    /// The name of the claim while the volume is set aside.
+    /// The claim's name while the volume is set aside.
     pub(crate) fn old_claim(&self) -> String {
         format!("{}{}", self.claim, suffix(&self.volume))
     }
@@ -103,8 +103,8 @@ impl Task for BringBack {
     }
 }
 
-/// Takes a volume that was about to be brought back out of the way again. Otherwise Kubernetes would
-/// bind it to the next claim with the broker's name.
+/// Undoes an unfinished attempt to bring a volume back. Otherwise, Kubernetes would bind it to the
+/// next claim with the broker's claim name.
 #[derive(Debug)]
 pub(crate) struct KeepAside(pub(crate) BrokerVolume);
 
@@ -134,12 +134,12 @@ impl Task for KeepAside {
 fn require_claim(run: &Execution<'_>, name: &str, volume: &str) -> Result<Value> {
     let claim = fetch(run, "persistentvolumeclaim", name)?;
     let claim = claim.filter(|claim| volume_of(claim) == volume);
-    claim.with_context(|| format!("claim `{name}` no longer has volume `{volume}`"))
+    claim.with_context(|| format!("PVC `{name}` is no longer bound to volume `{volume}`"))
 }
 
 /// The value of [`FINAL_METADATA`] for a claim that will take the place of this one.
 pub(crate) fn final_metadata(claim: &VolumeClaim) -> String {
-    // Kubernetes' own annotations describe the present binding.
+    // Kubernetes' own annotations describe the current binding.
     let mut annotations = claim.metadata.annotations.clone();
     annotations.retain(|key, _| !key.contains("kubernetes.io/"));
     annotations.insert(DATA_SINCE.to_owned(), claim.data_since().to_owned());
@@ -158,12 +158,12 @@ pub(crate) fn set_aside(run: &Execution<'_>, manifest: &Value) -> Result<()> {
     rename(run, manifest, &metadata)
 }
 
-/// Gives the name of a broker's claim to a claim that has [`FINAL_METADATA`].
+/// Renames a claim annotated with [`FINAL_METADATA`] so that a broker mounts it.
 pub(crate) fn put_in_place(run: &Execution<'_>, claim: &Value, name: &str) -> Result<()> {
     let saved = objects::annotation(claim, FINAL_METADATA)
-        .with_context(|| format!("claim `{}` is not mqctl's", objects::name(claim)))?;
+        .with_context(|| format!("PVC `{}` was not created by mqctl", objects::name(claim)))?;
 
-    // Anyone who may create a claim may have written that annotation.
+    // Anyone who can create a claim could have written this annotation.
     let saved: Value = serde_json::from_str(saved)?;
     let metadata =
         json!({"name": name, "labels": saved["labels"], "annotations": saved["annotations"]});
@@ -175,20 +175,20 @@ fn rename(run: &Execution<'_>, former: &Value, metadata: &Value) -> Result<()> {
     let name = metadata["name"].as_str().unwrap_or_default();
     let volume = volume_of(former);
 
-    // A claim can name any volume in the cluster, even one that it can't bind to.
+    // A claim can refer to any volume in the cluster, even one it can't bind to.
     let manifest = fetch(run, "persistentvolume", volume)?.unwrap_or_default();
     let holder = &manifest["spec"]["claimRef"];
     ensure!(
         holder["namespace"] == target.namespace.as_str()
             && (holder["name"] == objects::name(former) || holder["name"] == name),
-        "claim `{}` names a volume that belongs to another claim",
+        "PVC `{}` refers to a volume that belongs to another claim",
         objects::name(former)
     );
 
     if let Some(existing) = fetch(run, "persistentvolumeclaim", name)? {
-        // An interrupted rename has left this claim. If that was in the other direction, the claim
-        // has lost its volume, and Kubernetes binds it again only by its UID.
-        ensure!(volume_of(&existing) == volume, "claim `{name}` already has another volume");
+        // This claim is left over from an interrupted rename. If that rename went the other way,
+        // the claim has lost its volume, and Kubernetes will only rebind it by UID.
+        ensure!(volume_of(&existing) == volume, "PVC `{name}` is already bound to another volume");
         run.require(reserve(target, volume, name, &existing["metadata"]["uid"]).command())?;
     } else {
         let claim = vec![StdinPart::Text(claim(metadata, &former["spec"]).to_string())];
@@ -201,10 +201,10 @@ fn rename(run: &Execution<'_>, former: &Value, metadata: &Value) -> Result<()> {
         Ok(Some(renamed["status"]["phase"] == "Bound" && volume_of(&renamed) == volume))
     })?;
     if !is_bound {
-        return Err(timed_out(format!("claim `{name}` was not bound to volume `{volume}`")).into());
+        return Err(timed_out(format!("PVC `{name}` was not bound to volume `{volume}`")).into());
     }
 
-    // A claim that has been deleted already goes away with its pod.
+    // A claim that was already deleted disappears with its pod.
     if former["metadata"]["deletionTimestamp"].is_null() {
         run.require(delete(target, objects::name(former)).command())?;
     }
@@ -238,7 +238,7 @@ pub(crate) fn delete(target: &Target, claim: &str) -> Op {
 /// Returns `None` if the object doesn't exist.
 pub(crate) fn fetch(run: &Execution<'_>, kind: &str, name: &str) -> Result<Option<Value>> {
     let reply = run.require(&kubectl::get(&run.plan.target, &[format!("{kind}/{name}")]))?;
-    ensure!(kubectl::is_whole(&reply), "`kubectl get`: the answer is incomplete or damaged");
+    ensure!(kubectl::is_complete(&reply), "`kubectl get` returned incomplete or malformed output");
     Ok(kubectl::items(&reply).pop())
 }
 

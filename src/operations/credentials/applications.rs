@@ -1,7 +1,7 @@
-//! Tells the user which applications a new password affects, and how they get it.
+//! Tells the user which applications a new password affects, and how to update them.
 //!
-//! RabbitMQ checks a password only when a client connects. An application with the old one keeps
-//! working for days, and is locked out at the next restart of a broker.
+//! RabbitMQ only checks the password when a client connects. An application with the old one can
+//! keep working for days, only to be locked out the next time a broker restarts.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -35,12 +35,12 @@ pub(crate) fn announce(
         others.remove(workload);
         let name = one_line(&workload.to_string());
         let need = if workload.is_job() {
-            "its next run gets the new password"
+            "will pick up the new password on its next run"
         } else {
-            plan.next_steps.push(restart(live, workload, &format!("restart {name}")));
-            "it has to be restarted to get the new password"
+            plan.next_steps.push(restart(live, workload, &format!("Restart {name}")));
+            "needs a restart to pick up the new password"
         };
-        plan.warnings.push(format!("{name} reads Secret `{}`; {need}", one_line(secret)).into());
+        plan.warnings.push(format!("{name} reads Secret `{}` and {need}", one_line(secret)).into());
     }
 
     for workload in &others {
@@ -50,13 +50,15 @@ pub(crate) fn announce(
              when it reconnects"
         );
         plan.warnings.push(warning.into());
-        let task = format!("give {name} the new password, and restart it");
+        let task = format!("Give {name} the new password and restart it");
         plan.next_steps.push(restart(live, workload, &task));
     }
 
     if has_unknown_clients {
-        let warning =
-            format!("clients without a known pod log in as `{user}`, and need the new password");
+        let warning = format!(
+            "clients that can't be traced to a pod log in as `{user}` and will need the \
+                 new password"
+        );
         plan.warnings.push(warning.into());
     }
     Ok(())
@@ -69,8 +71,8 @@ fn restart(live: &Live, workload: &Workload, task: &str) -> Text {
     }
 }
 
-/// Returns the workloads, and whether there are other clients too. It finds none if the brokers
-/// don't answer, which must not prevent a rotation.
+/// Returns the workloads connected as `user`, and whether there are other clients too. Unresponsive
+/// brokers must not block a rotation, so they count as having no clients.
 fn connected_as(context: &Context, live: &Live, user: &str) -> (BTreeSet<Workload>, bool) {
     let query = TrafficQuery {
         window: Duration::ZERO,
@@ -82,14 +84,14 @@ fn connected_as(context: &Context, live: &Live, user: &str) -> (BTreeSet<Workloa
         .map(|applications| applications.traffic.clients)
         .unwrap_or_default();
 
-    let of_user: Vec<_> = clients.keys().filter(|client| client.user == user).collect();
-    if of_user.is_empty() {
+    let user_clients: Vec<_> = clients.keys().filter(|client| client.user == user).collect();
+    if user_clients.is_empty() {
         return (BTreeSet::new(), false);
     }
 
     let addresses = Addresses::fetch(context, live.target());
     let (mut workloads, mut has_others) = (BTreeSet::new(), false);
-    for client in of_user {
+    for client in user_clients {
         match addresses.source(&client.address) {
             Source::Pod { workload, .. } => workloads.extend([workload.clone()]),
             _ => has_others = true,

@@ -1,8 +1,8 @@
-//! Other Secrets of the namespace that contain the password of the release. Applications may read
-//! it there: in the Secret that the release used before mqctl took it over, or in a copy.
+//! Other Secrets in the namespace that contain the release's password. Applications may read it
+//! from the Secret that the release used before mqctl took it over, or from a copy.
 //!
-//! A rotation finds them by the old password, and notes them on mqctl's Secret. `credentials
-//! verify` reads that note, because it no longer knows the old password.
+//! A rotation finds them by searching for the old password, and records them on mqctl's Secret.
+//! `credentials verify` relies on that record, because the old password is gone by then.
 
 use anyhow::Result;
 
@@ -15,12 +15,12 @@ use crate::system::secret::references::reference;
 use crate::system::secret::{KEYS, Secret, SecretKind};
 use crate::text::{Text, text};
 
-/// One key of a Secret that has, or had, the password.
+/// A Secret key that contains the password, or used to.
 pub struct PasswordCopy {
     pub secret: String,
     pub key: String,
     pub content: Secret,
-    /// Whether Helm has created the Secret for this release.
+    /// Whether Helm created the Secret for this release.
     pub is_from_chart: bool,
 }
 
@@ -35,7 +35,7 @@ impl PasswordCopy {
             || (!password.is_short() && content.contains(password.reveal()))
     }
 
-    /// Returns whether the key contains only a password, and not a URL or a file with it.
+    /// Whether the value is a bare password, rather than a URL or file that contains one.
     pub(crate) fn is_plain(&self) -> bool {
         KEYS.contains(&(self.key.as_str(), SecretKind::Password))
             || !self.content.reveal().contains([':', '=', '\n'])
@@ -51,7 +51,7 @@ impl PasswordCopy {
         }
     }
 
-    /// Returns a command that copies the present password to this key, without putting it into an
+    /// Returns a command that copies the current password to this key without exposing it in an
     /// argument list.
     pub(crate) fn update_command(&self, release: &Release) -> Text {
         let template =
@@ -63,10 +63,10 @@ impl PasswordCopy {
     }
 }
 
-/// Fetches the keys that contain this password, and those that an earlier rotation has noted.
+/// Fetches the keys that contain this password, plus those recorded by an earlier rotation.
 ///
 /// # Errors
-/// The cluster is unreachable, or the user may not list Secrets.
+/// The cluster is unreachable, or the user isn't allowed to list Secrets.
 pub(crate) fn find(
     tools: &CommandRunner,
     release: &Release,
@@ -74,7 +74,7 @@ pub(crate) fn find(
     password: Option<&Secret>,
 ) -> Result<Vec<PasswordCopy>> {
     let user = &release.profile.credentials.username;
-    // Inside a longer text the password may be a common word, unless the user is there too.
+    // The password could be a common word, so a substring match also requires the username.
     let has_password = |copy: &PasswordCopy| {
         let content = copy.content.reveal();
         password.is_some_and(|password| {
@@ -89,10 +89,10 @@ pub(crate) fn find(
     Ok(copies)
 }
 
-/// Fetches the noted copies that lack this password.
+/// Fetches the recorded copies that don't contain this password.
 ///
 /// # Errors
-/// The cluster is unreachable, or the user may not read these Secrets.
+/// The cluster is unreachable, or the user isn't allowed to read these Secrets.
 pub(crate) fn outdated(
     tools: &CommandRunner,
     release: &Release,

@@ -5,7 +5,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-use crate::engine::{Step, StepId};
+use crate::engine::{Step, StepId, Verb};
 use crate::kube::annotations::{PROFILE, REHEARSAL_OF};
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;
@@ -16,36 +16,32 @@ use crate::system::secret::{KEYS, SecretKind};
 
 pub(crate) const WRITE_STEP: StepId = StepId("write the Secret");
 
-/// The input for the manifest.
 pub(crate) struct CredentialsSecret<'a> {
     pub(crate) release: &'a Release,
     /// The tag of the image that the volumes belong to.
     pub(crate) tag: &'a str,
-    /// The recorded profile, if it stays. Otherwise the Secret records that of `release`.
+    /// The recorded profile to keep. If `None`, the Secret records the profile in `release`.
     pub(crate) recorded: Option<&'a str>,
-    /// The new secret of an unfinished rotation, which is stored beside the current one.
+    /// The new secret from an unfinished rotation, stored alongside the current one.
     pub(crate) next: Option<SecretKind>,
 }
 
 impl<'a> CredentialsSecret<'a> {
-    /// Returns the Secret without a rotation. It keeps the recorded image tag and profile.
+    /// Returns the Secret with no rotation in progress, keeping the recorded image tag and profile.
     pub(crate) fn new(release: &'a Release, state: &'a ClusterState) -> Self {
         let tag = state.image_tag().unwrap_or(&release.profile.image.tag);
-        // A take-over applies no profile. Its record is empty until the first upgrade.
+        // Taking over a release doesn't apply a profile, so this is empty until the first upgrade.
         let recorded = Some(state.secret_annotations.profile.as_deref().unwrap_or_default());
         Self { release, tag, recorded, next: None }
     }
 
     pub(crate) fn write(&self, detail: impl Into<String>) -> Step {
-        let title = format!("Secret {}", self.release.names.secret);
-        Step::changes(&title, detail)
-            .id(WRITE_STEP)
-            .run(kubectl::apply(
-                &self.release.target,
-                &[Kind::Secret.named(&self.release.names.secret)],
-                self.manifest(),
-            ))
-            .done(format!("{title} written"))
+        let object = format!("Secret {}", self.release.names.secret);
+        Step::changes(Verb::WRITE, object, detail).id(WRITE_STEP).run(kubectl::apply(
+            &self.release.target,
+            &[Kind::Secret.named(&self.release.names.secret)],
+            self.manifest(),
+        ))
     }
 
     /// The JSON is put together from parts, because the secrets are filled in only when the command
@@ -64,7 +60,7 @@ impl<'a> CredentialsSecret<'a> {
             metadata["annotations"][REHEARSAL_OF] = origin.as_str().into();
         }
 
-        // The keys without a secret.
+        // Keys that aren't sensitive.
         let user = STANDARD.encode(&profile.credentials.username);
         let start = manifest_up_to_data(&metadata);
         let mut parts = vec![StdinPart::Text(format!(r#"{start}"username":"{user}""#))];
@@ -73,7 +69,7 @@ impl<'a> CredentialsSecret<'a> {
             parts.push(StdinPart::Text(format!(r#","{key}":"{data}""#)));
         }
 
-        // The keys with a secret: mqctl's own, and the new one of an unfinished rotation.
+        // Sensitive keys: mqctl's own, plus the new secret from an unfinished rotation.
         let next = self.next.map(|kind| (kind.secret_key(), kind));
         for (key, kind) in KEYS.into_iter().chain(next) {
             parts.extend([

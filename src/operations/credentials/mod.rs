@@ -1,4 +1,4 @@
-//! Stores, adopts and rotates the Erlang cookie, the passwords and the certificate of a release.
+//! Stores, adopts and rotates a release's Erlang cookie, passwords and certificate.
 
 use anyhow::Result;
 

@@ -10,7 +10,7 @@ use serde_json::json;
 use zeroize::Zeroizing;
 
 use super::credentials_secret::manifest_up_to_data;
-use crate::engine::Step;
+use crate::engine::{Step, Verb};
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;
 use crate::live::credentials::retired::FINGERPRINTS_KEY;
@@ -44,14 +44,13 @@ pub(crate) fn retire(
     ];
 
     let kinds = kinds.join(" and ");
-    let detail = format!("records the old {kinds} as retired");
-    let step = Step::changes(format!("Secret {}", names.retired), detail)
-        .run(kubectl::apply(target, &[Kind::Secret.named(&names.retired)], manifest))
-        .done(format!("old {kinds} recorded as retired"));
+    let detail = format!("in Secret {}", names.retired);
+    let step = Step::changes(Verb::MARK, format!("the old {kinds} as retired"), detail)
+        .run(kubectl::apply(target, &[Kind::Secret.named(&names.retired)], manifest));
     Some(step)
 }
 
-/// Keeps the fingerprints out of `-vv`, because that of a short secret confirms a guess.
+/// Keeps the fingerprints out of `-vv`, because they could be used to guess a short secret.
 #[derive(Debug)]
 struct HiddenFingerprints(String);
 

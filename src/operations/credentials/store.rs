@@ -2,7 +2,7 @@
 
 use super::credentials_secret::CredentialsSecret;
 use super::rotate;
-use crate::engine::{Action, LocalChange, Step};
+use crate::engine::{Action, LocalChange, Step, Verb};
 use crate::live::credentials::ResolvedCredentials;
 use crate::live::state::ClusterState;
 use crate::system::secret::SecretKind;
@@ -25,9 +25,8 @@ pub(crate) fn write_secrets_file(
 
     let name = credentials.file_name();
     let write = [new, copied].concat();
-    let step = Step::changes(&name, format!("{origin}, mode 0600"))
-        .action(LocalChange::WriteSecretsFile { file: credentials.file.clone(), generate, write })
-        .done(format!("{name} written"));
+    let step = Step::changes(Verb::WRITE, name, format!("{origin}, mode 0600"))
+        .action(LocalChange::WriteSecretsFile { file: credentials.file.clone(), generate, write });
     Some(step)
 }
 
@@ -35,9 +34,9 @@ pub(crate) fn list(kinds: &[SecretKind]) -> String {
     kinds.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
 }
 
-/// The steps that give the brokers a password that was stored while none of them ran, and then
-/// record that they have it. They come before the wait for ready pods: if the probes log in, no pod
-/// becomes ready without the password.
+/// The steps that apply a password stored while the brokers were down, and then record that it's
+/// set. They come before the wait for ready pods: if the probes log in, no pod can become ready
+/// without the password.
 pub(crate) fn apply_password(secret: &CredentialsSecret<'_>, state: &ClusterState) -> [Step; 2] {
     let user = &secret.release.profile.credentials.username;
     let (op, step) = rotate::planner::change_password(&secret.release.target, state, user);

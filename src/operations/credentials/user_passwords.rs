@@ -1,4 +1,4 @@
-//! Stores the generated passwords of `users`, before a broker or an application gets them.
+//! Stores the passwords generated for `users` before any broker or application gets them.
 
 use std::path::PathBuf;
 
@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
-use crate::engine::{Step, Task};
+use crate::engine::{Step, Task, Verb};
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;
 use crate::kube::op::Op;
@@ -21,7 +21,7 @@ use crate::system::process::StdinPart;
 use crate::system::secret::references::SecretValues;
 use crate::system::secrets_file;
 
-/// The steps for the Secret and for the secrets file, if they lack a password.
+/// The steps that add any missing passwords to the Secret and the secrets file.
 pub(crate) fn store(
     release: &Release,
     state: &ClusterState,
@@ -50,22 +50,22 @@ fn write_secret(
     for (user, password) in passwords.all.reveal_all() {
         secret["data"][user] = STANDARD.encode(password).into();
     }
-    let manifest = vec![StdinPart::hidden("passwords of the users", secret.to_string())];
+    let manifest = vec![StdinPart::hidden("user passwords", secret.to_string())];
 
-    // `create` fails if another mqctl process has stored its own passwords meanwhile.
+    // `create` fails if another mqctl process stored its own passwords in the meantime.
     let write = if state.user_passwords.is_some() {
         kubectl::apply(target, &[Kind::Secret.named(&names.user_passwords)], manifest)
     } else {
         kubectl::create(target, Kind::Secret, manifest)
     };
-    let effects =
-        passwords.unstored.iter().map(|(user, origin)| format!("+ password of `{user}`: {origin}"));
+    let effects = passwords
+        .unstored
+        .iter()
+        .map(|(user, origin)| format!("+ password for `{user}`: {origin}"));
 
-    let title = format!("Secret {}", names.user_passwords);
-    let step = Step::changes(&title, "outside the release")
-        .effects(effects)
-        .run(write)
-        .done(format!("{title} written"));
+    let object = format!("Secret {}", names.user_passwords);
+    let step =
+        Step::changes(Verb::WRITE, object, "outside the release").effects(effects).run(write);
     Some(step)
 }
 
@@ -76,11 +76,15 @@ fn write_file(release: &Release, passwords: &GeneratedPasswords) -> Option<Step>
         return None;
     }
 
-    let title = secrets_file::title(&file, &release.profile.path);
-    let backup = if replaces { "; keeps a copy of the old file" } else { "" };
-    let step = Step::changes(&title, format!("passwords of `users`, as in the Secret{backup}"))
-        .action(CopyToFile { file, passwords: passwords.all.clone(), replaces })
-        .done(format!("passwords of `users` copied to {title}"));
+    let object = secrets_file::title(&file, &release.profile.path);
+    let backup = if replaces { "; backs up the old file" } else { "" };
+    let step = Step::changes(
+        Verb::WRITE,
+        &object,
+        format!("copies the user passwords from the Secret{backup}"),
+    )
+    .action(CopyToFile { file, passwords: passwords.all.clone(), replaces })
+    .done(format!("Copied the user passwords to {object}"));
     Some(step)
 }
 
@@ -88,7 +92,7 @@ fn write_file(release: &Release, passwords: &GeneratedPasswords) -> Option<Step>
 struct CopyToFile {
     file: PathBuf,
     passwords: SecretValues,
-    /// Whether the file has another password for one of the users.
+    /// Whether the file contains a different password for any of the users.
     replaces: bool,
 }
 
@@ -112,7 +116,7 @@ impl Task for CopyToFile {
         // The profile may be in a read-only checkout.
         if let Err(error) = self.write() {
             run.done_message =
-                Some(format!("{error:#}; the passwords are only in the Secret in the cluster"));
+                Some(format!("The passwords are only stored in the cluster's Secret: {error:#}"));
         }
         Ok(())
     }

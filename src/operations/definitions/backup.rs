@@ -1,16 +1,16 @@
-//! Saves the definitions of a cluster on this computer before a plan changes the cluster. They
-//! contain password hashes, so only the owner can read the file.
+//! Saves a cluster's definitions locally before a plan changes it. They contain password hashes, so
+//! only the owner can read the file.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow};
 
-use super::backup_folder::BackupFolder;
+use super::backup_dir::BackupDir;
 use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::definitions::DefinitionsDocument;
 use crate::engine::execution::Execution;
-use crate::engine::{Step, Task};
+use crate::engine::{Step, Task, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -18,20 +18,20 @@ use crate::rabbitmq::definitions::{export, exported_json};
 use crate::system::atomic_file::{self, Readers};
 use crate::system::process::{CommandOutput, CommandSpec};
 
-/// Returns the path of a new backup of this release.
+/// Returns the path for a new backup of this release.
 pub(crate) fn file(context: &Context, target: &Target) -> Result<PathBuf> {
-    Ok(BackupFolder::of(context, target)?.new_file())
+    Ok(BackupDir::of(context, target)?.new_file())
 }
 
 /// Fetches all definitions from one broker.
 ///
 /// # Errors
-/// The broker does not answer, or its answer is incomplete.
+/// Fails if the broker doesn't respond or its response is incomplete.
 pub(crate) fn fetch(context: &Context, target: &Target, pod: &str) -> Result<DefinitionsDocument> {
     let mut reply = context.tools.run(&export().on(target, pod))?;
     context.stop_if_interrupted()?;
 
-    // An export can have many megabytes, so it is not copied.
+    // An export can run to many megabytes, so trim it in place.
     let length = exported_json(&reply)?.len();
     let prefix = reply.stdout.trim_end().len() - length;
     reply.stdout.drain(..prefix);
@@ -46,7 +46,7 @@ pub(crate) fn save(file: &Path, definitions: &str) -> Result<()> {
     atomic_file::write(file, definitions, Readers::OwnerOnly)
 }
 
-/// Exports the definitions into a file that only the user can read.
+/// Exports the definitions to a file that only the user can read.
 #[derive(Debug)]
 pub(crate) struct SaveDefinitions {
     export: CommandSpec,
@@ -73,10 +73,10 @@ impl Task for SaveDefinitions {
     }
 }
 
-/// Writes the broker's answer to an export to the file, completely or not at all.
+/// Atomically writes the exported definitions to `file`.
 ///
 /// # Errors
-/// The export has failed, or the file cannot be written.
+/// The export failed, or the file can't be written.
 fn save_answer(file: &Path, reply: &CommandOutput) -> Result<()> {
     let json = exported_json(reply)?;
     serde_json::from_str::<serde::de::IgnoredAny>(json)
@@ -84,13 +84,14 @@ fn save_answer(file: &Path, reply: &CommandOutput) -> Result<()> {
     save(file, &format!("{json}\n"))
 }
 
-/// Saves the definitions (users, queues, policies) as JSON on this computer. They are enough to
-/// rebuild the cluster, but without its messages.
+/// Saves the definitions (users, queues, policies) to a local JSON file. That's enough to rebuild
+/// the cluster, minus its messages.
 pub(crate) fn backup_step(target: &Target, pod: &str, file: PathBuf) -> Step {
-    let detail = format!("to {}; messages are not included", file.display());
+    let detail = format!("to {} (messages aren't included)", file.display());
 
-    Step::reads("save the definitions", detail)
-        .done(format!("definitions saved to {}", file.display()))
+    Step::reads(Verb::SAVE, "the definitions", detail)
+        .listed()
+        .done(format!("Saved the definitions to {}", file.display()))
         .action(SaveDefinitions::new(target, pod, file))
 }
 
@@ -102,7 +103,7 @@ mod tests {
     use crate::kube::kubectl::tests::reply;
 
     #[test]
-    #[expect(clippy::disallowed_methods, reason = "the test looks at the file that was written")]
+    #[expect(clippy::disallowed_methods, reason = "the test inspects the saved file")]
     fn saves_only_definitions_and_only_for_the_owner() {
         let state = tempfile::tempdir().unwrap();
         let file = state.path().join("prodmq/backup.json");

@@ -12,8 +12,8 @@ use crate::rabbitmq::connections::{self, Connections};
 use crate::rabbitmq::definitions::Identity;
 use crate::rabbitmq::queues::{self, ClusterQueues};
 
-/// Compares the file with the export. Asks the broker for its clients if the import restricts a
-/// permission.
+/// Compares the file with the export. If the import restricts any permissions, also checks which
+/// clients are connected.
 pub(crate) fn compare(
     context: &Context,
     target: &Target,
@@ -50,7 +50,7 @@ pub(crate) fn fetch_pruning(
         let reply = context.tools.run(&queues::list_with_counts(target, pod))?;
         context.stop_if_interrupted()?;
         cluster = queues::read(&reply).map_err(|reason| {
-            let message = format!("`--prune`: cannot count the messages: {reason}");
+            let message = format!("could not count the messages for `--prune`: {reason}");
             Failure::before_changes(ErrorKind::Unreachable, message)
         })?;
     }

@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use super::backup;
-use super::backup_folder::BackupFolder;
+use super::backup_dir::BackupDir;
 use crate::context::Context;
 use crate::definitions::DefinitionsDocument;
 use crate::definitions::content::{self, KINDS};
@@ -22,7 +22,7 @@ use crate::ui::output;
 /// The outcome of looking for a broker that can export the definitions.
 pub(crate) enum Export {
     Planned(Box<Step>),
-    /// No broker answers. The plan warns with this text instead.
+    /// No broker responded, so the plan shows this warning instead.
     Impossible(Text),
 }
 
@@ -37,24 +37,24 @@ impl Export {
 
 /// Plans an export from one of these pods.
 pub(crate) fn if_possible(context: &Context, target: &Target, pods: &[&str]) -> Result<Export> {
-    let folder = BackupFolder::of(context, target)?;
+    let dir = BackupDir::of(context, target)?;
     let Some(exporter) = Exporter::find(context, target, pods)? else {
-        let last_backup = folder.describe_last();
+        let last_backup = dir.describe_last();
         return Ok(Export::Impossible(text![
             "no broker can export the definitions first; ",
             last_backup
         ]));
     };
 
-    let step = backup::backup_step(target, &exporter.pod, folder.new_file());
+    let step = backup::backup_step(target, &exporter.pod, dir.new_file());
     Ok(Export::Planned(Box::new(step)))
 }
 
 /// Plans an export from one of the ready pods.
 ///
 /// # Errors
-/// All brokers are ready, but none answers. Fewer brokers may lack a majority, as after an
-/// interrupted deletion.
+/// Fails if all brokers are ready but none responds. It's not an error if only some are ready,
+/// because they may have lost quorum, for example after an interrupted deletion.
 pub(crate) fn unless_down(
     context: &Context,
     release: &Release,
@@ -70,10 +70,10 @@ pub(crate) fn unless_down(
     Ok(export)
 }
 
-/// Returns the error for brokers that are ready but do not export their definitions.
+/// The error for brokers that are ready but fail to export their definitions.
 pub(crate) fn no_export(target: &Target, hint: impl Into<Text>) -> Failure {
     let message = format!(
-        "the brokers of `{}` are ready, but none of them exports its definitions",
+        "the brokers in `{}` are ready, but none of them could export the definitions",
         target.release
     );
     Failure::before_changes(ErrorKind::Unreachable, message)
@@ -88,8 +88,8 @@ pub(crate) struct Exporter {
 }
 
 impl Exporter {
-    /// Asks these pods, and returns the first one with the most definitions. A broker that has lost
-    /// its volume may be ready beside the cluster, and would export nothing of value.
+    /// Queries these pods and picks the one with the most definitions. A broker that lost its
+    /// volume may be ready but outside the cluster, and would export nothing useful.
     pub(crate) fn find(context: &Context, target: &Target, pods: &[&str]) -> Result<Option<Self>> {
         let exports: Vec<_> =
             pods.iter().map(|pod| rabbitmq::definitions::export().on(target, pod)).collect();
@@ -120,7 +120,7 @@ impl Exporter {
         rabbitmq::definitions::exported_json(&self.reply).unwrap_or_default()
     }
 
-    /// Returns a warning if the export lacks queues of the inventory.
+    /// Returns a warning if any of the inventory's queues are missing from the export.
     pub(crate) fn unexported_queues(&self, inventory: &ClusterInventory) -> Option<String> {
         let silent: Vec<_> = inventory
             .queues

@@ -1,11 +1,11 @@
-//! Imports definitions: as a step of an installation, or as a plan of its own.
+//! Imports definitions, either during an installation or as a standalone plan.
 
 use std::path::PathBuf;
 
 use super::backup;
 use super::tasks::{CompareDefinitions, ImportDefinitions};
 use crate::definitions::{CheckedDefinitions, DefinitionsDiff, DefinitionsFile, Import};
-use crate::engine::{Action, Impact, Loss, Plan, Step};
+use crate::engine::{Action, Impact, Loss, Plan, Step, Verb};
 use crate::error::Failure;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -31,24 +31,24 @@ pub(crate) fn action(target: &Target, pod: &str, definitions: &DefinitionsFile) 
 }
 
 impl Import {
-    /// The step that imports the definitions; the caller reads them back. `prunes` says that a later
-    /// step of the plan deletes definitions.
+    /// The step that imports the definitions. It's up to the caller to verify them. Set `prunes` if
+    /// a later step deletes definitions.
     pub(crate) fn step(&self, target: &Target, pod: &str, prunes: bool) -> Step {
         let file = self.definitions.file.file_name().unwrap_or_default().to_string_lossy();
         let (impact, remark) = match (self.harm, &self.diff) {
             (Some(harm), _) => (Impact::Destructive, format!("; {harm}")),
-            (None, None) => (Impact::Modifying, "; after the first boot".to_owned()),
+            (None, None) => (Impact::Modifying, ", after the first boot".to_owned()),
             (None, Some(_)) if prunes => (Impact::Modifying, String::new()),
-            (None, Some(_)) => (Impact::Modifying, "; nothing is deleted".to_owned()),
+            (None, Some(_)) => (Impact::Modifying, "; nothing will be deleted".to_owned()),
         };
         let differences = self.diff.iter().flat_map(DefinitionsDiff::lines);
 
         let detail = format!("{file}: {}{remark}", self.summary);
-        let mut step = Step::new(impact, "import definitions", detail);
+        let mut step = Step::new(impact, Verb::IMPORT, "definitions", detail);
         if self.harm == Some(Self::LOST_ACCESS) {
             step = step.because("this can lock clients out");
         }
-        step.notes(differences.chain(self.left_out.lines()))
+        step.notes(differences.chain(self.left_out.notes()))
             .effects(self.access.clone())
             .loses(self.diff.iter().any(DefinitionsDiff::adds_limits).then_some(Loss::AnyQueue))
             .action(action(target, pod, &self.definitions))
@@ -66,7 +66,7 @@ pub(crate) struct ImportInput<'a> {
 /// Plans `definitions import` and `definitions sync`. The plan is empty if nothing would change.
 ///
 /// # Errors
-/// The file has mistakes.
+/// The file is invalid.
 pub(crate) fn plan(
     input: &ImportInput<'_>,
     checked: CheckedDefinitions,
@@ -82,7 +82,7 @@ pub(crate) fn plan(
     warnings.extend(checked.content.left_out.lines());
     warnings.extend(diff.warnings());
 
-    let subject = format!("{} has the definitions of {file}", target.release);
+    let subject = format!("{} has the definitions from {file}", target.release);
     let result = match diff.conflicts().as_slice() {
         [] => format!("{subject}: {}", checked.summary()),
         conflicts => format!("{subject}, except for {}", named(conflicts)),
@@ -93,13 +93,12 @@ pub(crate) fn plan(
     if let Some(import) = checked.import_only(diff)? {
         steps = vec![
             backup::backup_step(target, pod, input.backup.clone()),
-            import.step(target, pod, prunes).done(format!("imported {}", import.summary)),
-            Step::reads("compare", "the brokers with the file")
-                .action(CompareDefinitions { definitions, pod: pod.to_owned() })
-                .done("brokers compared with the file"),
+            import.step(target, pod, prunes).done(format!("Imported {}", import.summary)),
+            Step::reads(Verb::COMPARE, "the brokers with the file", "")
+                .action(CompareDefinitions { definitions, pod: pod.to_owned() }),
         ];
         if !state.stateful_set.as_ref().is_some_and(BrokerSet::all_ready) {
-            let warning = "not all brokers are ready: new quorum queues may get fewer members";
+            let warning = "some brokers aren't ready, so new quorum queues may get fewer members";
             warnings.push(warning.into());
         }
     } else {
@@ -109,7 +108,7 @@ pub(crate) fn plan(
     warnings.extend(pruning.warnings);
 
     Ok(Plan {
-        summary: format!("import {file}"),
+        summary: format!("Import {file}"),
         warnings: warnings.into_iter().map(Text::from).collect(),
         no_change_message: format!("nothing to import: {result}").into(),
         next_steps: vec![result.into()],

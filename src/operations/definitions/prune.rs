@@ -1,4 +1,4 @@
-//! Deletes the definitions that a file lacks.
+//! Deletes definitions that aren't in the file.
 
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
@@ -7,7 +7,7 @@ use super::backup;
 use super::tasks::VerifyDeleted;
 use crate::definitions::changes::Change;
 use crate::definitions::content::summarize;
-use crate::engine::{Impact, Loss, Step};
+use crate::engine::{Impact, Loss, Step, Verb};
 use crate::kube::target::Target;
 use crate::rabbitmq::connections::Connections;
 use crate::rabbitmq::definitions::{self, Identity};
@@ -16,14 +16,14 @@ use crate::system::units::count;
 use crate::text::{Style, Text, text};
 use crate::ui::page::Page;
 
-/// The definitions that only the brokers have, and the facts that decide whether mqctl may delete
-/// them.
+/// Definitions that exist only on the brokers, and what mqctl needs to decide whether they're safe
+/// to delete.
 pub(crate) struct Surplus {
     pub(crate) entries: Vec<Identity>,
-    /// The queues of the cluster, with their counts.
+    /// The cluster's queues, with message counts.
     pub(crate) cluster: ClusterQueues,
     pub(crate) connections: Connections,
-    /// The descriptions of the policies without which messages are less safe, each with the reason.
+    /// Policies that protect messages, as (description, reason) pairs.
     pub(crate) needed_policies: Vec<(String, String)>,
     /// The virtual hosts with deletion protection.
     pub(crate) protected_vhosts: Vec<String>,
@@ -32,9 +32,9 @@ pub(crate) struct Surplus {
 /// The steps that `--prune` adds to a plan.
 #[derive(Default)]
 pub(crate) struct Pruning {
-    /// Saves the definitions first. `None` if all entries must stay.
+    /// Saves the definitions first. `None` if there's nothing to delete.
     pub(crate) backup: Option<Step>,
-    /// `None` if all entries must stay.
+    /// `None` if there's nothing to delete.
     pub(crate) deletion: Option<Step>,
     pub(crate) warnings: Vec<String>,
 }
@@ -56,15 +56,14 @@ impl Pruning {
     }
 }
 
-/// Takes out the protected virtual hosts with their content, and returns a warning for each of
-/// them.
+/// Removes protected virtual hosts and their contents from `surplus`, and returns a warning for
+/// each.
 fn keep_protected_vhosts(surplus: &mut Vec<Identity>, protected: &[String]) -> Vec<String> {
     let kept: Vec<Identity> = surplus
         .extract_if(.., |entry| entry.kind == "vhosts" && protected.contains(&entry.names[0]))
         .collect();
 
-    // RabbitMQ deletes the permissions of a user together with the user, so the plan must still
-    // name them.
+    // Deleting a user also deletes their permissions, so the plan must still list those.
     let deleted_users: HashSet<String> = surplus
         .iter()
         .filter(|entry| entry.kind == "users")
@@ -76,12 +75,12 @@ fn keep_protected_vhosts(surplus: &mut Vec<Identity>, protected: &[String]) -> V
         goes_with_user || !kept.iter().any(|vhost| entry.is_in_vhost(&vhost.names[0]))
     });
 
-    let reason = "stays with its content, because it is protected from deletion";
+    let reason = "and its contents will be kept, because it's protected from deletion";
     kept.iter().map(|vhost| format!("{} {reason}", vhost.description)).collect()
 }
 
-/// Takes out the virtual hosts that contain queues of clients, and returns a warning for each of
-/// them.
+/// Removes virtual hosts that still hold client queues from `surplus`, and returns a warning for
+/// each.
 fn keep_used_vhosts(surplus: &mut Vec<Identity>, cluster: &ClusterQueues) -> Vec<String> {
     let deleted: HashSet<&[String]> = surplus
         .iter()
@@ -94,12 +93,14 @@ fn keep_used_vhosts(surplus: &mut Vec<Identity>, cluster: &ClusterQueues) -> Vec
 
     let kept =
         surplus.extract_if(.., |entry| entry.kind == "vhosts" && used.contains(&entry.names[0]));
-    kept.map(|entry| format!("{} stays, because it contains queues of clients", entry.description))
-        .collect()
+    kept.map(|entry| {
+        format!("{} will be kept, because clients have queues in it", entry.description)
+    })
+    .collect()
 }
 
-/// Returns the step that deletes the entries. It names all of them in its diff, which pipelines and
-/// JSON show too.
+/// The step that deletes the entries. They're all listed in its diff, which also appears in CI and
+/// JSON output.
 fn deletion(target: &Target, pod: &str, surplus: &Surplus) -> Step {
     let entries = &surplus.entries;
     let deleted_queues = surplus.queue_losses();
@@ -122,7 +123,7 @@ fn deletion(target: &Target, pod: &str, surplus: &Surplus) -> Step {
     let (queues, others): (Vec<&Identity>, Vec<&Identity>) =
         in_use.iter().partition(|entry| entry.kind == "queues");
     if !queues.is_empty() {
-        detail.push(format!("messages of {} are lost", count(queues.len(), "queue")));
+        detail.push(format!("messages in {} will be lost", count(queues.len(), "queue")));
     }
     if !others.is_empty() {
         let others = summarize(&|kind| others.iter().filter(|entry| entry.kind == kind).count());
@@ -130,11 +131,11 @@ fn deletion(target: &Target, pod: &str, surplus: &Surplus) -> Step {
     }
 
     let impact = if in_use.is_empty() { Impact::Modifying } else { Impact::Destructive };
-    let step = Step::new(impact, "delete definitions", detail.join("; "))
+    let step = Step::new(impact, Verb::DELETE, "definitions", detail.join("; "))
         .loses(entries.iter().filter_map(announced_loss))
         .run(definitions::delete(entries, &in_use).op(target, pod))
         .action(VerifyDeleted { entries: entries.clone(), pod: pod.to_owned() })
-        .done(format!("deleted {summary}"));
+        .done(format!("Deleted {summary}"));
     Step { diff: Some(diff), ..step }
 }
 
@@ -148,7 +149,7 @@ fn announced_loss(entry: &Identity) -> Option<Loss> {
     }
 }
 
-/// What is lost with each queue that is deleted, by virtual host and name.
+/// What would be lost by deleting each queue, keyed by virtual host and name.
 type QueueLosses<'a> = HashMap<&'a [String], Option<Text>>;
 
 impl Surplus {
@@ -163,8 +164,8 @@ impl Surplus {
         deleted.map(|names| (names, queue_loss(queues.get(names).copied()))).collect()
     }
 
-    /// Returns what messages or clients can lose with the entry, or `None` if it is certainly
-    /// unused.
+    /// Describes how deleting the entry could affect messages or clients. Returns `None` if it's
+    /// known to be unused.
     fn loss(&self, entry: &Identity, deleted_queues: &QueueLosses<'_>) -> Option<Text> {
         if let Some(clients) = entry.clients() {
             return self.connections.describe_use(&clients).map(Text::from);
@@ -172,20 +173,18 @@ impl Surplus {
 
         match (entry.kind, entry.names.as_slice()) {
             ("queues", names) => deleted_queues.get(names)?.clone(),
-            // RabbitMQ does not record the use of a binding, and it confirms a message that it
-            // cannot route. So a publisher that connects once a day would lose its messages without
-            // an error.
+            // RabbitMQ doesn't track whether a binding is used, and it confirms unroutable
+            // messages. A publisher that connects once a day would silently lose its messages.
             ("bindings", [vhost, _, destination_type, destination, _]) => {
                 let names = [vhost.clone(), destination.clone()];
                 let goes_with_queue =
                     destination_type == "queue" && deleted_queues.contains_key(&names[..]);
-                (!goes_with_queue)
-                    .then(|| "messages that only this binding routes are dropped".into())
+                (!goes_with_queue).then(|| "messages with no other route will be dropped".into())
             }
             ("parameters", [_, component, _])
                 if component == "shovel" || component.starts_with("federation") =>
             {
-                Some("stops moving messages".into())
+                Some("will stop moving messages".into())
             }
             _ => {
                 let reasons: Vec<&str> = self
@@ -200,7 +199,7 @@ impl Surplus {
     }
 }
 
-/// Returns what is lost with a queue, or `None` if the queue is certainly empty and unused.
+/// Describes what would be lost with a queue. Returns `None` if it's known to be empty and unused.
 fn queue_loss(queue: Option<&Queue>) -> Option<Text> {
     let counts = queue.and_then(|queue| Some((queue.messages()?, queue.counts?.consumers)));
     let Some((messages, consumers)) = counts else {

@@ -1,5 +1,5 @@
-//! Imports definitions and reads them back, because RabbitMQ may report a successful import
-//! although definitions are missing.
+//! Imports definitions and reads them back, because RabbitMQ can report success even though some
+//! are missing.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -20,11 +20,11 @@ use crate::rabbitmq::{self, queues};
 use crate::system::clock::interruptible_sleep;
 use crate::system::units::named;
 
-/// The pause after the first attempt. Each further pause is twice as long.
+/// The delay before the first retry. It doubles each time.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
-const LONGEST_PAUSE: Duration = Duration::from_secs(8);
+const MAX_PAUSE: Duration = Duration::from_secs(8);
 
-/// Runs an import, and repeats it while the cluster is not ready for it.
+/// Runs an import, retrying until the cluster is ready for it.
 #[derive(Debug)]
 pub(crate) struct ImportDefinitions {
     pub(crate) op: Op,
@@ -42,7 +42,7 @@ impl Task for ImportDefinitions {
     }
 }
 
-/// Checks that the broker exports all of these definitions. Imports missing ones again.
+/// Checks that all of these definitions exist, and reimports any that don't.
 #[derive(Debug)]
 pub(crate) struct VerifyDefinitions {
     pub(crate) definitions: DefinitionsFile,
@@ -51,18 +51,17 @@ pub(crate) struct VerifyDefinitions {
 
 impl Task for VerifyDefinitions {
     fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        // The task at most repeats the import of the same plan.
+        // At most, this repeats an import that's already in the plan.
         Vec::new()
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let problem = "not all definitions were imported; missing";
+        let problem = "some definitions were not imported";
         import_until_complete(run, &self.definitions, &self.pod, problem, Definitions::missing)
     }
 }
 
-/// Checks that another import of the file would add and change nothing. Imports remaining
-/// differences again.
+/// Checks that importing the file again would be a no-op, and reimports anything that differs.
 #[derive(Debug)]
 pub(crate) struct CompareDefinitions {
     pub(crate) definitions: DefinitionsFile,
@@ -71,12 +70,12 @@ pub(crate) struct CompareDefinitions {
 
 impl Task for CompareDefinitions {
     fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        // The task at most repeats the import of the same plan.
+        // At most, this repeats an import that's already in the plan.
         Vec::new()
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let problem = "missing or different after the import";
+        let problem = "some definitions are missing or different after the import";
         import_until_complete(run, &self.definitions, &self.pod, problem, |file, exported| {
             Vec::from_iter(DefinitionsDiff::for_restore(file, exported).names())
         })
@@ -103,13 +102,12 @@ impl Task for VerifyDeleted {
         }
 
         let message = format!("the brokers still have {}", named(&remaining));
-        let hint =
-            "clients may have declared them again: add them to the file, or stop these clients";
+        let hint = "clients may have redeclared them. Add them to the file, or stop those clients";
         Err(Failure::new(ErrorKind::Failed, message).hint(hint).into())
     }
 }
 
-/// Runs the import once. If RabbitMQ refuses an entry, the error names it.
+/// Runs the import once. If RabbitMQ rejects an entry, the error says which one.
 fn import(run: &Execution<'_>, op: &Op, file: &DefinitionsFile, pod: &str) -> Result<()> {
     let Err(error) = run.require(op.command()) else { return Ok(()) };
     if kind_of(&error) != ErrorKind::Failed {
@@ -130,9 +128,9 @@ struct Attempt {
     were_all_running: bool,
 }
 
-/// Imports the entries that `find_remaining` returns until there are none. While brokers are
-/// missing, RabbitMQ skips quorum queues without an error. mqctl gives up if an import into a
-/// complete cluster brings no progress. The error begins with `problem`, and names the entries.
+/// Imports the entries returned by `find_remaining` until none are left, because RabbitMQ silently
+/// skips quorum queues while brokers are down. Gives up if an import makes no progress with all
+/// brokers running. The error starts with `problem` and lists the entries.
 fn import_until_complete(
     run: &Execution<'_>,
     file: &DefinitionsFile,
@@ -145,8 +143,8 @@ fn import_until_complete(
 
     retry_in_plan(run, &mut || {
         loop {
-            // The buffer for the export grows in steps, so the file is read when those copies are
-            // freed.
+            // To limit peak memory, read the file only after the export buffer has stopped growing
+            // and its old allocations are freed.
             let exported = backup::fetch(run.context, target, pod)?;
             let names = find_remaining(&file.read()?, &exported);
             drop(exported);
@@ -154,7 +152,7 @@ fn import_until_complete(
                 return Ok(());
             }
 
-            // The last import has brought no progress. `retry_in_plan` repeats it after a timeout.
+            // The last import made no progress. `retry_in_plan` only tries again on `TimedOut`.
             if let Some(last) = last_attempt.take()
                 && names.len() >= last.remaining
             {
@@ -164,10 +162,11 @@ fn import_until_complete(
                 } else {
                     Failure::new(ErrorKind::TimedOut, message + "; not all brokers are running")
                 };
-                return Err(failure.hint("run the same command again to repeat the import").into());
+                return Err(failure.hint("run the same command again to retry the import").into());
             }
 
-            // A broker that starts during the import has not taken part in it.
+            // Check this first, because a broker that starts during the import doesn't take part in
+            // it.
             let attempt =
                 Attempt { remaining: names.len(), were_all_running: are_all_running(run, pod)? };
             let only = Some(Arc::new(names.into_iter().collect()));
@@ -178,14 +177,14 @@ fn import_until_complete(
     })
 }
 
-/// Returns whether all brokers serve clients. The status is not enough: on Mnesia, it lists a
-/// booting broker as running.
+/// Whether all brokers are serving clients. The cluster status isn't enough, because on Mnesia it
+/// lists a booting broker as running.
 fn are_all_running(run: &Execution<'_>, pod: &str) -> Result<bool> {
     let reply = run.run(&queues::list(&run.plan.target, pod))?;
     Ok(queues::read(&reply).is_ok_and(|cluster| cluster.running == cluster.brokers))
 }
 
-/// Calls `retry` with the time limit of the plan, as long as mqctl holds the Lease.
+/// Calls `retry` with the plan's timeout, for as long as mqctl holds the Lease.
 fn retry_in_plan(run: &Execution<'_>, attempt: &mut dyn FnMut() -> Result<()>) -> Result<()> {
     let mut lease = Ok(());
     retry(run.context, run.plan.timeout, &|text| run.progress.message(text), &mut || {
@@ -195,9 +194,8 @@ fn retry_in_plan(run: &Execution<'_>, attempt: &mut dyn FnMut() -> Result<()>) -
     lease
 }
 
-/// Repeats the attempt while it fails with a transient error, until the time limit. Reports each
-/// new reason.
-#[expect(clippy::disallowed_methods, reason = "door: the repetition has a limit")]
+/// Retries on transient errors until `limit` runs out, reporting the reason whenever it changes.
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: retries need a deadline")]
 pub(crate) fn retry<T>(
     context: &Context,
     limit: Duration,
@@ -217,11 +215,11 @@ pub(crate) fn retry<T>(
 
         if reported != error.to_string() {
             reported = error.to_string();
-            report(&format!("trying again for up to {} s: {reported}", left.as_secs() + 1));
+            report(&format!("retrying for up to {} s: {reported}", left.as_secs() + 1));
         }
 
         interruptible_sleep(pause.min(left), &|| context.interrupted());
         context.stop_if_interrupted()?;
-        pause = (pause * 2).min(LONGEST_PAUSE);
+        pause = (pause * 2).min(MAX_PAUSE);
     }
 }

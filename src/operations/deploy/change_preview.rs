@@ -1,5 +1,4 @@
-//! The preview of a change for the planner: the next revision as Helm renders it, and the brokers'
-//! answers.
+//! Previews a change for the planner: has Helm render the next revision, and queries the brokers.
 
 use std::path::Path;
 
@@ -26,10 +25,9 @@ use crate::system::yaml;
 use crate::text::mqctl;
 use crate::{chart, helm, rabbitmq};
 
-/// The result of the preview.
 pub(crate) struct ChangePreview {
     pub(crate) next: Option<NextRevision>,
-    /// All objects of the next revision. Empty if Helm did not render it.
+    /// All objects in the next revision. Empty if Helm didn't render it.
     pub(crate) objects: Vec<Value>,
 }
 
@@ -56,8 +54,8 @@ impl ChangePreview {
     }
 }
 
-/// Asks the brokers of an existing release, even if nothing would change: only they can prove that
-/// the secrets work. Helm renders the next revision if something might change.
+/// Queries an existing release's brokers even if nothing would change, because only they can prove
+/// that the secrets work. Helm only renders the next revision if something might change.
 fn fetch_next_revision(
     context: &Context,
     change: &ReleaseChange<'_>,
@@ -69,7 +67,7 @@ fn fetch_next_revision(
         return Ok(None);
     }
 
-    // The brokers answer while Helm renders.
+    // Query the brokers while Helm is rendering.
     let secrets = &change.credentials.secrets;
     let queries = drift::status_query(profile, definitions)
         .with(rabbitmq::queue_report::DETAILS)
@@ -87,7 +85,7 @@ fn fetch_next_revision(
         .zip(&replies)
         .map(|(pod, reply)| (pod.to_owned(), rabbitmq::read(reply)))
         .collect();
-    // The brokers do not have a pending password yet: the plan sets it.
+    // The brokers won't know a pending password until the plan sets it.
     let known: &[SecretKind] =
         if change.has_pending_password() { &[SecretKind::ErlangCookie] } else { &SecretKind::BOTH };
     credentials::check_against_brokers(change.credentials, release, &answers, known)?;
@@ -98,8 +96,8 @@ fn fetch_next_revision(
     Ok(Some(NextRevision { preview, answers, cannot_grow, read_by_others, backup }))
 }
 
-/// Returns the next revision if Helm can compare it with the last one, and the replies to
-/// `broker_queries` in any case.
+/// Returns the next revision if Helm can compare it with the last one. Always returns the replies
+/// to `broker_queries`.
 fn compare_revisions(
     context: &Context,
     change: &ReleaseChange<'_>,
@@ -143,7 +141,8 @@ fn fetch_resize_error(
     Ok(if reply.success() { None } else { Some(reply.stderr) })
 }
 
-/// Adds a hint if the chart did not find mqctl's Secret: the brokers still have its content.
+/// Adds a hint if the chart couldn't find mqctl's Secret, since the brokers still have its
+/// contents.
 fn with_adopt_hint(mut error: Error, profile: &str) -> Error {
     if let Some(failure) = error.downcast_mut::<Failure>()
         && failure.code == Some(ErrorCode::HelmPasswords)
@@ -166,9 +165,9 @@ fn render_first_revision(
         return Ok(Vec::new());
     }
 
-    // An installation of the built-in chart without values does not wait for its objects: they are
-    // always valid. If its StatefulSet and Services do not exist, there is also no manual
-    // installation.
+    // The built-in chart is always valid without values, so an install can skip rendering it. If
+    // its StatefulSet and Services don't exist, there is no manual installation to conflict with
+    // either.
     let is_default =
         profile.uses_embedded_chart() && !profile.uses_operator() && profile.values.is_empty();
     let has_objects = state.stateful_set.is_some() || !state.services.is_empty();
@@ -182,7 +181,7 @@ fn render_first_revision(
     let dry_run = helm::dry_run(target, &change.chart, values);
     let secrets = &change.credentials.secrets;
 
-    // Charts detect OpenShift by its APIs. For a first installation, Helm 4 reads them only in a
+    // Charts detect OpenShift by its APIs. On a first install, Helm 4 only discovers them in a
     // server-side dry run.
     if state.assigns_users {
         let reply =
@@ -193,8 +192,8 @@ fn render_first_revision(
     }
 
     let reply = context.tools.run_with_secrets(&dry_run, secrets)?;
-    // Helm renders an upgrade of the release that a rebuild has yet to delete, and refuses that if
-    // it is pending.
+    // A rebuild hasn't deleted the release yet, so Helm treats this as an upgrade, and refuses if
+    // the release is pending.
     if change.opt_ins.replaces_release && !reply.success() {
         let objects = render_offline(context, change)?;
         if !objects.is_empty() {
@@ -204,11 +203,11 @@ fn render_first_revision(
     Ok(yaml::parse_documents(&helm::read_rendered(&reply)?))
 }
 
-/// Renders all objects of the chart without the cluster, if Helm refuses to compare them with the
-/// existing ones.
+/// Renders all of the chart's objects without the cluster, for when Helm refuses to compare them
+/// with the existing ones.
 ///
 /// # Errors
-/// Helm cannot be started. If the chart does not render, the result is empty, and Helm reports the
+/// Helm can't be started. If the chart fails to render, the result is empty, and Helm reports the
 /// reason later.
 pub(crate) fn render_offline(context: &Context, change: &ReleaseChange<'_>) -> Result<Vec<Value>> {
     let reply = render_chart(&context.tools, &context.cache()?, change.release, change.state)?;

@@ -1,5 +1,5 @@
-//! Network policies add up, so the default policy of the built-in chart admits clients that another
-//! one has kept out.
+//! Network policies are additive, so the built-in chart's default policy can let in clients that
+//! another policy was keeping out.
 
 use anyhow::Result;
 use serde_json::{Value, json};
@@ -33,14 +33,14 @@ pub(super) fn require_no_other(
 
     let reply = fetch_policies(context, change)?;
     let reason = match kubectl::items(&reply).first() {
-        Some(policy) => format!("`{}` may restrict them now", object_name(policy)),
-        None if kubectl::is_whole_list(&reply) => return Ok(()),
-        None => "mqctl cannot read whether another policy restricts them now".to_owned(),
+        Some(policy) => format!("`{}` may currently be restricting them", object_name(policy)),
+        None if kubectl::is_complete_list(&reply) => return Ok(()),
+        None => "mqctl cannot check whether another policy currently restricts them".to_owned(),
     };
 
-    let message = format!("the chart's new NetworkPolicy would admit all clients, and {reason}");
+    let message = format!("the chart's new NetworkPolicy would allow all clients, and {reason}");
     let hint = Text::setting("values: {networkPolicy: {enabled: false}}")
-        .comment("in the profile; `true` admits all clients");
+        .comment("in the profile; `true` allows all clients");
     Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into())
 }
 
@@ -55,13 +55,13 @@ pub(super) fn warning(context: &Context, change: &ReleaseChange<'_>) -> Result<O
     let reply = fetch_policies(context, change)?;
     let subject = match kubectl::items(&reply).iter().find(|policy| restricts_all_pods(policy)) {
         Some(policy) => format!("`{}`", object_name(policy)),
-        None if kubectl::is_whole_list(&reply) => return Ok(None),
-        None => "mqctl cannot read whether a NetworkPolicy".to_owned(),
+        None if kubectl::is_complete_list(&reply) => return Ok(None),
+        None => "mqctl cannot check whether a NetworkPolicy".to_owned(),
     };
 
     let warning = format!(
-        "{subject} restricts access to all pods of the namespace, but the chart's policy admits \
-         all clients; to restrict them, set `values.networkPolicy.clients`"
+        "{subject} restricts access to all pods in the namespace, but the chart's policy \
+         allows all clients; to restrict them, set `values.networkPolicy.clients`"
     );
     Ok(Some(warning.into()))
 }

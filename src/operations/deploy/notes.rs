@@ -1,20 +1,20 @@
-//! What the plan of an installation or an upgrade reports besides its steps.
+//! What an install or upgrade plan reports besides its steps.
 
 use std::collections::BTreeSet;
 
 use super::release_change::ReleaseChange;
 use super::steps::{reconfigure, recreate_statefulset};
-use super::summary::summarize;
-use super::upgrade_path;
+use super::{profile_changes, rollout, upgrade_path};
 use crate::diagnosis::drift::{Difference, DriftKind, Remedy};
 use crate::diagnosis::lint;
 use crate::engine::PlanNotes;
+use crate::error::code::ErrorCode;
 use crate::operations::backup::offer;
 use crate::rabbitmq::alarm;
 use crate::text::{Text, text};
 
-/// Sorts the differences: those that a step reverts go to `fixed_by_steps`, and those that no step
-/// removes go to `drift`.
+/// Splits the differences into those that a step reverts (`fixed_by_steps`) and those that remain
+/// (`drift`).
 pub(super) fn notes(change: &ReleaseChange<'_>, runs_helm: bool) -> PlanNotes {
     let profile = &change.release.profile;
 
@@ -35,7 +35,8 @@ pub(super) fn notes(change: &ReleaseChange<'_>, runs_helm: bool) -> PlanNotes {
         .collect();
 
     PlanNotes {
-        summary: if runs_helm { summarize(change) } else { None },
+        profile_changes: profile_changes::of(change),
+        standing_risks: standing_risks(change),
         fixed_by_steps,
         drift,
         forecast: change.forecast.to_vec(),
@@ -43,7 +44,27 @@ pub(super) fn notes(change: &ReleaseChange<'_>, runs_helm: bool) -> PlanNotes {
     }
 }
 
-/// Whether a step of the plan removes this difference.
+/// The risks that the deployed revision has in exactly the same form as the next one.
+fn standing_risks(change: &ReleaseChange<'_>) -> Vec<ErrorCode> {
+    let Some(preview) = change.preview() else { return Vec::new() };
+    let deployed = lint::of_profile(change.release, &preview.deployed);
+
+    let (standing, new): (Vec<_>, Vec<_>) =
+        change.forecast.iter().partition(|risk| deployed.iter().any(|old| old.title == risk.title));
+
+    // Several rules can share a code.
+    let codes = standing.into_iter().map(|risk| risk.code);
+    let mut codes: Vec<_> =
+        codes.filter(|code| new.iter().all(|risk| risk.code != *code)).collect();
+
+    // These come true in a rollout, so they need explaining now, however old they are.
+    if rollout::stops_brokers(change) {
+        codes.retain(|code| !matches!(code, ErrorCode::Grace | ErrorCode::ConfNotRolled));
+    }
+    codes
+}
+
+/// Whether a step in the plan fixes this difference.
 fn is_fixed(change: &ReleaseChange<'_>, difference: &Difference, runs_helm: bool) -> bool {
     let helm_restarts_pods = runs_helm && change.restarts();
 
@@ -69,8 +90,8 @@ fn is_fixed(change: &ReleaseChange<'_>, difference: &Difference, runs_helm: bool
     }
 }
 
-/// The differences that an upgrade removes although neither the comparison of the revisions nor the
-/// API server shows them.
+/// Differences that an upgrade fixes, but that show up in neither the revision diff nor the API
+/// server's field conflicts.
 pub(super) fn drift_outside_preview<'a>(
     change: &'a ReleaseChange<'_>,
 ) -> impl Iterator<Item = &'a Difference> {
@@ -89,12 +110,12 @@ pub(super) fn drift_outside_preview<'a>(
     })
 }
 
-/// The warnings about the profile, the version and the alarms.
+/// Warnings about the profile, the version and any alarms.
 pub(super) fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
     let profile = &change.release.profile;
     let mut warnings = Vec::new();
 
-    // The forecast may say the same as a warning of the profile.
+    // Skip profile warnings that the forecast already covers.
     for warning in lint::remaining_warnings(&profile.warnings, change.forecast) {
         warnings.push(format!("`{}`: {}", warning.path, warning.text).into());
     }
@@ -103,13 +124,13 @@ pub(super) fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
         && change.state.is_other_series(&profile.image.tag)
     {
         warnings.push(text![
-            "RabbitMQ does not support a downgrade, so these volumes cannot go back to ",
+            "RabbitMQ does not support downgrades, so these volumes cannot go back to ",
             old_tag,
         ]);
         warnings.extend(offer::backup_first(change.release, change.state));
     }
 
-    // Every broker reports all alarms of the cluster.
+    // Every broker reports the whole cluster's alarms, so deduplicate them.
     let alarms = change.statuses().filter_map(|status| status.alarms.as_ref()).flatten();
     let alarms: BTreeSet<_> = alarms.map(|term| alarm::describe(term)).collect();
     warnings.extend(alarms.into_iter().map(Text::from));

@@ -1,4 +1,4 @@
-//! Describes what a new revision changes in the objects.
+//! Describes how a new revision changes the release's objects.
 
 use std::collections::BTreeSet;
 
@@ -7,8 +7,7 @@ use crate::live::preview::FieldConflict;
 use crate::system::units;
 use crate::text::{Style, Text, text};
 
-/// The number of changed fields that a plan prints for one object. The JSON output contains all of
-/// them.
+/// How many changed fields a plan prints per object. The JSON output includes all of them.
 const MAX_FIELDS: usize = 12;
 
 const VERSION_LABEL: &str = "app.kubernetes.io/version";
@@ -30,8 +29,8 @@ pub(super) fn count(changes: &ManifestDiff) -> String {
     if parts.is_empty() { "no object changes".to_owned() } else { parts.join(", ") }
 }
 
-/// The differences as lines below a step. The version label changes on every object, so it is
-/// listed only once.
+/// The diff lines shown under a step. The version label changes on every object, so it's listed
+/// only once.
 pub(super) fn notes(changes: &ManifestDiff) -> Vec<Text> {
     let mut lines = Vec::new();
     let mut labels = BTreeSet::new();
@@ -51,11 +50,20 @@ pub(super) fn notes(changes: &ManifestDiff) -> Vec<Text> {
     lines
 }
 
-pub(super) fn is_version_label(field: &FieldChange) -> bool {
+/// Like [`notes`], but without the fields.
+pub(super) fn names(changes: &ManifestDiff) -> Vec<Text> {
+    let objects = changes.objects.iter();
+    objects
+        .filter(|object| object.fields.is_empty() || !object.fields.iter().all(is_version_label))
+        .flat_map(|object| object_lines(object).into_iter().take(1))
+        .collect()
+}
+
+fn is_version_label(field: &FieldChange) -> bool {
     field.path.strip_suffix(VERSION_LABEL).is_some_and(|path| path.ends_with("metadata.labels."))
 }
 
-/// The name of the object with its sign, and the changed fields below it.
+/// The object's sign and name, followed by its changed fields.
 pub(crate) fn object_lines(change: &ObjectChange) -> Vec<Text> {
     let name = &change.object;
     let mut lines = match change.what {
@@ -69,7 +77,7 @@ pub(crate) fn object_lines(change: &ObjectChange) -> Vec<Text> {
     }
     let more = change.fields.len().saturating_sub(MAX_FIELDS);
     if more > 0 {
-        lines.push(format!("    and {more} more (-o json shows all)").into());
+        lines.push(format!("    and {more} more (use -o json to see them all)").into());
     }
     lines
 }
@@ -124,7 +132,7 @@ metadata: {name: gone}
         assert_eq!(
             ManifestDiff::between(OLD, &new),
             ManifestDiff::default(),
-            "the changes behind the digest are shown themselves"
+            "the changes behind the digest are listed instead"
         );
     }
 

@@ -1,5 +1,5 @@
-//! The steps of an installation or an upgrade, in named phases. A rebuild and a restore put their
-//! own steps between these.
+//! The steps of an install or upgrade, grouped into named phases. Rebuilds and restores insert
+//! their own steps between them.
 
 use crate::engine::{Impact, Plan, Step};
 
@@ -16,12 +16,12 @@ impl DeployPlan {
     }
 }
 
-/// The phases run in this order. Those with nothing left to do are empty.
+/// The phases run in this order. A phase with nothing left to do is empty.
 #[derive(Default)]
 pub(crate) struct Phases {
     /// Creates mqctl's Secret, and with it the namespace and the Lease.
     pub(crate) create_secret: Option<Step>,
-    /// Saves the definitions on this computer.
+    /// Saves the definitions to this machine.
     pub(crate) backup: Option<Step>,
     /// Everything that Helm depends on: credentials, the certificate, brokers that have to stop.
     pub(crate) prepare: Vec<Step>,

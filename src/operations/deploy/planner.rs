@@ -1,4 +1,4 @@
-//! Plans an installation or an upgrade. `install` shows the order of all its steps.
+//! Plans an install or upgrade. See `install` for the order of the steps.
 
 use std::path::PathBuf;
 
@@ -6,18 +6,18 @@ use anyhow::Result;
 use serde_json::Value;
 
 use super::phases::{DeployPlan, Phases};
-use super::release_change::ReleaseChange;
+use super::release_change::{DeployCommand, ReleaseChange};
 use super::steps::scale::{self, ScaleInput};
 use super::steps::{
     default_queue_type, definitions, distribution, protection, read_back, reconfigure,
     record_profile, recreate_statefulset, replaced_secrets, secret_values, store_credentials,
     upgrade, users,
 };
-use super::{notes, object_changes, preconditions, rollout, upgrade_path};
+use super::{notes, object_changes, preconditions, profile_changes, rollout, upgrade_path};
 use crate::chart::ChartRef;
 use crate::diagnosis::compatibility::Compatibility;
 use crate::diagnosis::drift::{self, Difference};
-use crate::engine::{Action, Condition, ExpectedHealth, Impact, LocalChange, Plan, Step};
+use crate::engine::{Action, Condition, ExpectedHealth, Impact, LocalChange, Plan, Step, Verb};
 use crate::error::Failure;
 use crate::helm::{self, HelmRelease, privileges};
 use crate::kube::kubectl;
@@ -35,27 +35,27 @@ use crate::rabbitmq::BrokerStatus;
 use crate::system::units;
 use crate::text::{Style, Text, mqctl, text};
 
-/// The parts of a deploy that take further reads of the cluster, and so are planned beforehand.
+/// The parts of a deploy that need extra cluster reads, and so are planned in advance.
 #[derive(Default)]
 pub struct Additions<'a> {
     pub(super) scaling: Option<ScaleInput<'a>>,
     pub(super) pruning: Pruning,
     /// Issues a new certificate.
     pub(super) certificate: Option<Step>,
-    /// Whether a broker refuses the login over TLS right now.
+    /// Whether a broker is currently rejecting TLS logins.
     pub(super) fails_tls_login: bool,
-    /// Updates the Secrets of applications.
+    /// Updates the applications' Secrets.
     pub(super) bindings: Vec<Step>,
     /// Updates the `CronJob` for backups.
     pub(super) schedule: Vec<Step>,
     pub(super) warnings: Vec<Text>,
 }
 
-/// Plans an installation or an upgrade. After an interruption, the next run plans what is left.
+/// Plans an install or upgrade. After an interruption, the next run plans what's left.
 ///
 /// # Errors
-/// A check fails: for example, the StorageClass does not exist, the release has another chart, or
-/// the external Service has another owner.
+/// A precondition fails. For example, the StorageClass doesn't exist, the release uses a different
+/// chart, or someone else owns the external Service.
 pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<DeployPlan> {
     let ReleaseChange { release, state, .. } = *change;
     let Additions { scaling, pruning, certificate, fails_tls_login, bindings, schedule, warnings } =
@@ -89,7 +89,7 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
     }
     phases.boot.extend(reconfigure::restart_pods(change, &outdated_pods)?);
 
-    // The content of the brokers. An application gets its password as soon as they accept it.
+    // Definitions and users. An application gets its password as soon as the brokers accept it.
     let prunes = pruning.deletion.is_some();
     phases.import = change.import.map(|import| definitions::import_step(change, import, prunes));
     phases.configure.extend(scale::add_members(change, scaling.as_ref()));
@@ -97,7 +97,7 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
     phases.configure.extend(bindings);
     phases.configure.extend(users::delete(change));
 
-    // What has to wait until all brokers run the new revision.
+    // Steps that have to wait until all brokers are running the new revision.
     phases.configure.extend(replaced_secrets::delete(change));
     phases.configure.extend(upgrade_path::later_steps(change));
     phases.configure.extend(upgrade::enable_feature_flags(change, !phases.is_empty()));
@@ -106,8 +106,8 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
     phases.configure.extend(pruning.deletion);
     phases.configure.extend(schedule);
 
-    // What precedes all of that. The profile is recorded early, because after an interruption the
-    // next run may have nothing left to change.
+    // Steps that go before all of the above. The profile is recorded early, because the run after
+    // an interruption may have nothing left to change.
     let mut first = scaling.as_ref().map_or(Ok(Vec::new()), ScaleInput::remove_brokers)?;
     if phases.impact() > Impact::ReadOnly || certificate.is_some() {
         first.extend(record_profile::update(release, state));
@@ -115,7 +115,8 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
     first.extend(certificate);
     phases.prepare = [first, phases.prepare].concat();
 
-    // One backup is enough. That of a scale-down wins, because the result names its file.
+    // One backup is enough. The scale-down backup wins, because the final output refers to its
+    // file.
     let scaling_backup = scaling.as_ref().and_then(ScaleInput::backup_step);
     phases.backup = scaling_backup.or(phases.backup).or(pruning.backup);
 
@@ -152,10 +153,15 @@ fn before_chart(
     };
 
     let install = mqctl!["install", change.release.profile.name, "--without-chart"];
-    let next = text!["deploy the chart, then: ", install];
     let outline = Plan {
-        no_change_message: text!["the Secrets exist; ", &next],
-        next_steps: vec![text!["the Secrets are stored; ", next]],
+        no_change_message: text![
+            "The Secrets already exist. Deploy the chart, then run ",
+            install.clone()
+        ],
+        next_steps: vec![
+            "Stored the Secrets. Deploy the chart before you continue.".into(),
+            text!["Next: ", install],
+        ],
         ..outline(change, warnings)
     };
     DeployPlan { outline, phases }
@@ -169,12 +175,21 @@ fn outline(change: &ReleaseChange<'_>, more_warnings: Vec<Text>) -> Plan {
         None => String::new(),
     };
 
+    // Whoever upgrades a release already knows how to connect to it, unless TLS changes that.
+    let has_new_address =
+        change.operation == DeployCommand::Install || !profile_changes::ports(change).is_empty();
+    let action = if state.release.is_present() { "Upgrade" } else { "Install" };
+
     Plan {
-        summary: about(change.final_profile()),
+        summary: format!("{action}: {}", about(change.final_profile())),
         changes: change.preview().map_or_else(Vec::new, |preview| preview.changes.objects.clone()),
         warnings: [warnings(change), more_warnings].concat(),
         no_change_message: format!("nothing to change ({revision}{brokers} ready)").into(),
-        next_steps: how_to_connect(release),
+        next_steps: if has_new_address {
+            how_to_connect(release)
+        } else {
+            vec![ready_line(release)]
+        },
         timeout: change.timeout,
         ..Plan::new(change.operation.command_name(), release, state, Vec::new())
     }
@@ -195,7 +210,7 @@ fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
         warnings.extend(import.warnings.iter().map(Text::from));
     }
 
-    // Only `mqctl plan` and `--dry-run` get here while another process holds the Lease: other
+    // Only `mqctl plan` and `--dry-run` get here while another process holds the Lease. Other
     // commands wait for it.
     if let Some(lease) = &state.lease
         && !lease.is_expired
@@ -203,10 +218,12 @@ fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
         warnings.push(format!("another mqctl process is changing this release: {lease}").into());
     }
 
-    // Another program may keep the cluster stopped on purpose.
+    // Another tool may be keeping the cluster stopped on purpose.
     if state.stateful_set.as_ref().is_some_and(|set| set.replicas == 0) {
         let name = &release.target.release;
-        warnings.push(format!("`{name}` has zero replicas: this plan starts its brokers").into());
+        warnings.push(
+            format!("`{name}` is scaled to zero, and this plan will start its brokers").into(),
+        );
     }
     warnings
 }
@@ -225,21 +242,22 @@ fn how_to_connect(release: &Release) -> Vec<Text> {
 
     let mut lines = vec![
         ready_line(release),
-        text!["  inside the cluster   ", inside],
-        text!["  from this computer   ", mqctl!["connect", name]],
-        text!["  from outside         ", outside],
-        text!["  password             ", mqctl!["credentials", "show", name, "--reveal"]],
+        text!["  Inside the cluster   ", inside],
+        text!["  From this machine    ", mqctl!["connect", name]],
+        text!["  From outside         ", outside],
+        text!["  Password             ", mqctl!["credentials", "show", name, "--reveal"]],
     ];
     for user in &profile.users {
         if let Some(binding) = &user.binding {
-            lines.push(format!("  user {:<15} Secret {binding}", user.name).into());
+            lines.push(format!("  User {:<15} Secret {binding}", user.name).into());
         }
     }
+    lines.push(text!["Next: ", mqctl!["status", name]]);
     lines
 }
 
-/// The phases up to Helm, and the steps that belong right behind it. They are empty if Helm has
-/// deployed exactly this already.
+/// The phases up to Helm, plus the steps that immediately follow it. They're empty if Helm has
+/// already deployed exactly this.
 fn change_release(change: &ReleaseChange<'_>) -> Result<Phases, Failure> {
     let create_secret = store_credentials::create_secret(change);
     if change.opt_ins.without_chart {
@@ -261,8 +279,8 @@ fn change_release(change: &ReleaseChange<'_>) -> Result<Phases, Failure> {
 
     let helm = recreate_statefulset::after_helm(change, run_helm(change, &values)?);
 
-    // As long as the Secret differs from the secrets file, the next run knows that Helm still needs
-    // the new values.
+    // Write the Secret after Helm. As long as it differs from the secrets file, the next run knows
+    // that Helm still needs the new values.
     let mut boot = Vec::from_iter(store_secret_values(change));
     boot.extend(recreate_stuck_pods(change));
 
@@ -284,8 +302,8 @@ pub(super) fn might_change(change: &ReleaseChange<'_>) -> bool {
         && (change.operation.enables_flags() || !is_unchanged(change, &change.values()))
 }
 
-/// Whether nothing has to change: Helm has deployed this chart with these values, an upgrade would
-/// remove no drift, and mqctl's Secret has the credentials.
+/// Whether there is nothing to change: Helm has deployed this chart with these values, an upgrade
+/// wouldn't fix any drift, and mqctl's Secret contains the credentials.
 pub(super) fn is_unchanged(change: &ReleaseChange<'_>, values: &Value) -> bool {
     change.state.release.get().is_some_and(HelmRelease::deployed)
         && change.state.stateful_set.is_some()
@@ -311,7 +329,7 @@ fn renders_same_objects(change: &ReleaseChange<'_>, values: &Value) -> bool {
     }
 }
 
-/// Whether the brokers run as an earlier, completed run has left them.
+/// Whether the brokers are running the way a completed run would have left them.
 fn has_booted(change: &ReleaseChange<'_>) -> bool {
     change.state.stateful_set.as_ref().is_some_and(BrokerSet::all_ready)
         && is_proven_healthy(change)
@@ -320,14 +338,14 @@ fn has_booted(change: &ReleaseChange<'_>) -> bool {
         && !change.has_pending_password()
 }
 
-/// Whether the answers that the plan is based on already prove that the release is healthy. A
-/// broker that did not answer proves nothing.
+/// Whether the responses gathered for the plan already prove that the release is healthy. A broker
+/// that didn't respond proves nothing.
 fn is_proven_healthy(change: &ReleaseChange<'_>) -> bool {
     let expected = ExpectedHealth::of(change.release);
 
     expected.pods.iter().all(|pod| {
         let Some(status) = change.status_of(pod) else { return false };
-        // Alarms come and go without a change of the release, and the plan warns of them.
+        // Alarms come and go on their own, and the plan warns about them separately.
         let status = BrokerStatus { alarms: None, ..status.clone() };
         expected.problem(pod, &status, &change.credentials.secrets).is_none()
     })
@@ -337,11 +355,7 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Result<Step, Failure>
     let Release { profile, target, .. } = change.release;
     let existing = change.state.release.get();
     let is_upgrade = existing.is_some_and(|release| !release.status.starts_with("pending-install"));
-    let (title, done) = if is_upgrade {
-        ("helm upgrade", "helm release upgraded")
-    } else {
-        ("helm install", "helm release installed")
-    };
+    let verb = if is_upgrade { Verb::UPGRADE } else { Verb::INSTALL };
     let detail = match change.preview() {
         Some(preview) => object_changes::count(&preview.changes),
         None => count_objects(profile),
@@ -349,7 +363,8 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Result<Step, Failure>
     let impact =
         if masked_removal(change).is_some() { Impact::Destructive } else { Impact::Modifying };
 
-    let mut step = with_chart(Step::new(impact, title, detail).notes(helm_notes(change)), change);
+    let mut step = with_chart(Step::new(impact, verb, "the Helm release", detail), change);
+    add_helm_notes(&mut step, change);
     if let Some(preview) = change.preview() {
         default_queue_type::declare_effects(&mut step, &preview.changes);
     }
@@ -359,8 +374,8 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Result<Step, Failure>
         step.needs_release_name = Some("this can break applications");
     }
 
-    // Helm 4 uses server-side apply. It refuses to change a replica count that kubectl has set,
-    // unless both numbers are equal.
+    // Helm 4 uses server-side apply, and won't take over a replica count that kubectl set unless
+    // the two values match.
     let keeps_set =
         !distribution::needs_shutdown(change) && !recreate_statefulset::recreates(change);
     if change.changes_replicas() && keeps_set {
@@ -375,11 +390,15 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Result<Step, Failure>
 
     let stdin = Profile::values_for_stdin(values);
     let upgrade = helm::upgrade_install(target, &change.chart, stdin, profile.timeouts.install);
-    Ok(step.run(upgrade.stopping(&rollout::restarting(change))).done(done))
+    if distribution::needs_shutdown(change) {
+        // The steps before this one stop all brokers, so there is nothing left to roll.
+        return Ok(step.run(upgrade));
+    }
+    Ok(step.run(upgrade.restarting(&rollout::restarting(change))))
 }
 
-/// Lets the step write the built-in chart to the folder that Helm reads it from, if the release
-/// uses that chart.
+/// If the release uses the built-in chart, makes the step extract it to the directory that Helm
+/// reads.
 pub(crate) fn with_chart(mut step: Step, change: &ReleaseChange<'_>) -> Step {
     let profile = &change.release.profile;
     if !profile.uses_embedded_chart() {
@@ -394,7 +413,7 @@ pub(crate) fn with_chart(mut step: Step, change: &ReleaseChange<'_>) -> Step {
 /// `1 StatefulSet, 2 Services, 4 other objects`
 fn count_objects(profile: &Profile) -> String {
     if profile.chart != ChartRef::Builtin {
-        return "1 StatefulSet, 2 Services, and the other objects of the chart".to_owned();
+        return "1 StatefulSet, 2 Services, and the chart's other objects".to_owned();
     }
 
     let objects = profile.chart_objects();
@@ -407,22 +426,34 @@ fn count_objects(profile: &Profile) -> String {
     format!("1 StatefulSet, {services} Services, {others} other objects")
 }
 
-/// The lines below the step that runs Helm.
-fn helm_notes(change: &ReleaseChange<'_>) -> Vec<Text> {
-    let ReleaseChange { release, state, .. } = *change;
-    let mut lines = match change.preview() {
-        Some(preview) => object_changes::notes(&preview.changes),
-        None => Vec::new(),
+/// Lists what Helm changes. If an edit of the profile explains that, the names of the objects are
+/// enough, and their fields appear only with `--diff`.
+fn add_helm_notes(step: &mut Step, change: &ReleaseChange<'_>) {
+    let diff = change.preview().map(|preview| &preview.changes);
+    let is_parallel = change.state.stateful_set.as_ref().map(|set| set.parallel);
+    let overrides = change.release.profile.overrides(is_parallel);
+
+    let mut detailed = diff.map_or_else(Vec::new, object_changes::notes);
+    detailed.extend(overrides::in_lines(&overrides).into_iter().map(Text::from));
+
+    let brief = match diff {
+        Some(diff) if !profile_changes::of(change).is_empty() => object_changes::names(diff),
+        _ => detailed.clone(),
     };
 
-    let is_parallel = state.stateful_set.as_ref().map(|set| set.parallel);
-    let overrides = release.profile.overrides(is_parallel);
-    lines.extend(overrides::in_lines(&overrides).into_iter().map(Text::from));
+    let consequences = helm_consequences(change);
+    step.notes = [brief, consequences.clone()].concat();
+    step.detailed_notes = Some([detailed, consequences].concat());
+}
 
-    // Volumes without a StatefulSet have the data of an earlier installation.
+fn helm_consequences(change: &ReleaseChange<'_>) -> Vec<Text> {
+    let ReleaseChange { release, state, .. } = *change;
+    let mut lines = profile_changes::ports(change);
+
+    // Volumes without a StatefulSet hold data from an earlier installation.
     if state.stateful_set.is_none() && !state.claims.is_empty() {
         let claims = Text::join(state.claims.iter().map(|claim| &claim.metadata.name), ", ");
-        lines.push(text!["reuses existing volumes with their data: ", claims]);
+        lines.push(text!["Will reuse existing volumes and their data: ", claims]);
         lines.extend(state.without_volume(&release.names).map(Text::from));
     }
 
@@ -439,13 +470,13 @@ fn masked_removal(change: &ReleaseChange<'_>) -> Option<Text> {
     if places.is_empty() {
         return None;
     }
-    Some(text!["this upgrade removes content that the plan masks: ", places])
+    Some(text!["this upgrade will remove content that is masked in the plan: ", places])
 }
 
-/// Deletes pods which cannot run. Otherwise the StatefulSet controller would replace only the
-/// highest one and wait until it is ready, while its broker waits for peers that still have the old
-/// template. The controller may replace one of them first. Then its successor is deleted, which has
-/// only just started.
+/// Deletes pods that can't run. Otherwise the StatefulSet controller would replace only the highest
+/// ordinal and wait for it to become ready, while that broker waits for peers that still have the
+/// old template. If the controller gets to one of the pods first, this deletes a replacement that
+/// has only just started.
 fn recreate_stuck_pods(change: &ReleaseChange<'_>) -> Option<Step> {
     let stuck = change
         .state
@@ -457,33 +488,42 @@ fn recreate_stuck_pods(change: &ReleaseChange<'_>) -> Option<Step> {
         return None;
     }
 
-    let step = Step::changes("recreate stuck pods", pods.join(", ")).done("stuck pods recreated");
+    let step =
+        Step::changes(Verb::RECREATE, units::count(pods.len(), "stuck pod"), pods.join(", "));
     Some(roll::delete_stuck_pods(change.state, step, &pods))
 }
 
-/// Waits for all brokers. The step then records the image that has booted, because the volumes
-/// belong to that version from now on.
+/// Waits for all brokers, then records the image they booted with, because the volumes are tied to
+/// that version from now on.
 fn boot(change: &ReleaseChange<'_>) -> Step {
     let Release { profile, target, .. } = change.release;
-    let (title, detail) = rollout::describe(change);
-    let mut step = Step::reads(title, detail)
+    let (object, detail) = rollout::describe(change);
+    let mut step = Step::reads(Verb::WAIT_FOR, object, detail)
         .wait(Condition::AllReady)
-        .done(format!("{} ready", units::count(profile.replicas, "broker")));
+        .done(start::brokers_ready(profile.replicas));
+
+    // The detail then warns that the restart can cost a queue its quorum.
+    let is_rolling = profile.replicas > 1
+        && !distribution::needs_shutdown(change)
+        && !rollout::restarting(change).is_empty();
+    if is_rolling && !profile.waits_for_quorum_on_stop() {
+        step = step.listed();
+    }
 
     if change.state.journal.size_before_shutdown.is_some() {
         step = step.record(target, |journal| journal.size_before_shutdown = None);
     }
 
-    // The first import of the definitions records the boot itself, so that it is repeated after an
-    // interruption.
+    // The first definitions import records the boot itself, so that an interrupted import is
+    // retried.
     let has_first_import = change.import.is_some_and(|import| import.diff.is_none());
     if !change.is_boot_recorded() && !has_first_import {
-        step = step.action(note_boot(change));
+        step = step.action(record_boot(change));
     }
     step
 }
 
-pub(crate) fn note_boot(change: &ReleaseChange<'_>) -> Action {
+pub(crate) fn record_boot(change: &ReleaseChange<'_>) -> Action {
     let Release { profile, target, names } = change.release;
-    Action::Do(kubectl::note_boot(target, &names.secret, &profile.image.tag))
+    Action::Do(kubectl::record_boot(target, &names.secret, &profile.image.tag))
 }

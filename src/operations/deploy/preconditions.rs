@@ -19,10 +19,10 @@ use crate::rabbitmq::alarm;
 use crate::system::secret::SecretKind;
 use crate::text::{Command, Text, mqctl, text};
 
-/// Checks the profile against the state of the cluster, without a preview of the next revision.
+/// Checks the profile against the cluster state, without previewing the next revision.
 ///
 /// # Errors
-/// The first check that fails: exit 78, or 65 for an unusable password. Nothing changed.
+/// The first check that fails (exit 78, or 65 for an unusable password). Nothing was changed.
 pub(super) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
     let ReleaseChange { release, state, .. } = *change;
     let profile = &release.profile;
@@ -34,11 +34,11 @@ pub(super) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
     refuse(missing_storage_class(change))?;
     refuse(other_volumes(change))?;
     refuse(other_chart(release, state))?;
-    refuse(former_volumes(change))?;
+    refuse(leftover_volumes(change))?;
     refuse(service_taken(change))?;
     refuse(back_to_ordered(change))?;
 
-    // The broker creates its first user on blank volumes only.
+    // The broker only creates its default user on a blank volume.
     refuse(needs_profile_change(ErrorCode::Username, drift::username(&drift_input(change))))?;
     refuse(unusable_password(change))?;
 
@@ -49,11 +49,10 @@ pub(super) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
     refuse(fewer_brokers_without_stateful_set(change))
 }
 
-/// Runs `check_local`, and then the checks that need the preview of the next revision and the
-/// brokers' answers.
+/// Runs `check_local`, then the checks that need the preview and the brokers' responses.
 ///
 /// # Errors
-/// As `check_local`.
+/// See `check_local`.
 pub(super) fn check_all(change: &ReleaseChange<'_>) -> Result<()> {
     check_local(change)?;
 
@@ -82,13 +81,13 @@ fn refuse(refusal: Option<Failure>) -> Result<()> {
     }
 }
 
-/// The input for differences that need no answer of a broker.
+/// The input for drift checks that don't need to query a broker.
 pub(super) fn drift_input<'a>(change: &ReleaseChange<'a>) -> DriftInput<'a> {
     let ReleaseChange { release, state, .. } = *change;
     DriftInput { release, state, answers: Vec::new(), definitions: None }
 }
 
-/// Refuses a difference that no upgrade can remove.
+/// Refuses a difference that an upgrade can't fix.
 fn needs_profile_change(code: ErrorCode, difference: Option<Difference>) -> Option<Failure> {
     let difference = difference?;
     if !matches!(difference.remedy, Remedy::Profile(_)) {
@@ -103,9 +102,10 @@ fn being_deleted(change: &ReleaseChange<'_>) -> Option<Failure> {
     change.state.rabbitmq_cluster.as_ref()?.metadata.deletion_timestamp.as_ref()?;
 
     let name = change.release.name();
-    let message = format!("RabbitmqCluster `{name}` is being deleted, and waits for the operator");
+    let message =
+        format!("RabbitmqCluster `{name}` is waiting for the operator to finish deleting it");
     let failure = Failure::before_changes(ErrorKind::TimedOut, message)
-        .hint(operator::show_pods(&change.release.target).comment("then the same command again"))
+        .hint(operator::show_pods(&change.release.target).comment("then try again"))
         .code(ErrorCode::Operator);
     Some(failure)
 }
@@ -137,14 +137,14 @@ fn missing_storage_class(change: &ReleaseChange<'_>) -> Option<Failure> {
         None => {
             Command::new(["kubectl", "get", "storageclasses"]).comment("mqctl could not list them")
         }
-        Some([]) => "available: none".into(),
+        Some([]) => "no StorageClasses are available".into(),
         Some(classes) => text!["available: ", classes.join(", ")],
     };
     Some(refusal(ErrorCode::StorageClass, &message).hint(hint))
 }
 
-/// Refuses another size or StorageClass for the volumes that a deletion has kept, or those of a
-/// RabbitmqCluster that is adopted. An installation uses them again and changes neither.
+/// Refuses a different size or StorageClass for volumes that were kept after a deletion, or that
+/// belong to a RabbitmqCluster being adopted. An install reuses them as they are.
 fn other_volumes(change: &ReleaseChange<'_>) -> Option<Failure> {
     let ReleaseChange { release, state, .. } = *change;
     if state.stateful_set.is_some() && !state.needs_adoption() {
@@ -165,14 +165,14 @@ fn other_volumes(change: &ReleaseChange<'_>) -> Option<Failure> {
     let claims: Vec<&str> = state.claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
     let desired_size = release.profile.storage.size.as_str();
     let resize = kubectl::resize_claims(&release.target, &claims, desired_size, false);
-    let live_size = other_size.found.unwrap_or_default();
+    let live_size = other_size.actual.unwrap_or_default();
     let failure = refusal(ErrorCode::Volumes, &other_size.message)
         .hint(Text::setting(format!("storage: {{size: {live_size}}}")).comment("in the profile"))
         .hint(Command::new(["kubectl"]).args(&resize.command().args));
     Some(failure)
 }
 
-/// Refuses a release that another chart has installed.
+/// Refuses a release that was installed from a different chart.
 pub(crate) fn other_chart(release: &Release, state: &ClusterState) -> Option<Failure> {
     let Release { profile, target, .. } = release;
     let chart = &state.release.get()?.chart;
@@ -180,7 +180,7 @@ pub(crate) fn other_chart(release: &Release, state: &ClusterState) -> Option<Fai
         return None;
     }
 
-    let message = format!("the release `{}` already exists with chart `{chart}`", release.name());
+    let message = format!("release `{}` already exists with chart `{chart}`", release.name());
     let failure = refusal(ErrorCode::ReleaseTaken, &message);
 
     if !profile.uses_operator() && EmbeddedChart::from_title(chart).is_none() {
@@ -190,7 +190,7 @@ pub(crate) fn other_chart(release: &Release, state: &ClusterState) -> Option<Fai
             "--chart",
             "PATH",
         ]);
-        let failure = failure.hint("set another `release` in the profile");
+        let failure = failure.hint("set a different `release` in the profile");
         return Some(failure.hint(text!["or import it: ", import]));
     }
 
@@ -200,32 +200,32 @@ pub(crate) fn other_chart(release: &Release, state: &ClusterState) -> Option<Fai
     }
     let new_chart = if profile.uses_operator() { "operator" } else { "builtin" };
     let migrate = mqctl!["migrate", profile.name, "--chart", new_chart];
-    Some(failure.hint(migrate.comment("after that, to change the chart")))
+    Some(failure.hint(migrate.comment("then run this to switch charts")))
 }
 
-/// Refuses to start empty brokers beside the data that a deletion has kept.
-fn former_volumes(change: &ReleaseChange<'_>) -> Option<Failure> {
+/// Refuses to start empty brokers while a deleted release's data sits on other volumes.
+fn leftover_volumes(change: &ReleaseChange<'_>) -> Option<Failure> {
     let claim = change.state.former_claims.first()?;
     let name = &change.release.profile.name;
 
     let message = format!(
-        "the brokers would start empty: their data is in `{claim}`, \
-         and this chart uses other volumes"
+        "the brokers would start empty: their data is in `{claim}`, but this chart uses \
+         different volumes"
     );
     let restore =
-        text!["restore `chart` and `values` in the profile, then: ", mqctl!["install", name]];
-    let afterwards = text![
-        "after that, `",
+        text!["restore `chart` and `values` in the profile, then run ", mqctl!["install", name]];
+    let afterward = text![
+        "after that, use `",
         mqctl!["migrate", name],
-        "` moves the data, and `",
+        "` to move the data, or `",
         mqctl!["delete", name, "--purge"],
-        "` deletes it"
+        "` to delete it"
     ];
-    Some(refusal(ErrorCode::Volumes, &message).hint(restore).hint(afterwards))
+    Some(refusal(ErrorCode::Volumes, &message).hint(restore).hint(afterward))
 }
 
-/// Refuses a RabbitmqCluster whose Service the operator could not create. Helm checks only its own
-/// objects.
+/// Refuses a RabbitmqCluster whose Service name is taken. Helm only checks its own objects, not the
+/// operator's.
 fn service_taken(change: &ReleaseChange<'_>) -> Option<Failure> {
     if !change.release.profile.uses_operator() || change.state.has_rabbitmq_cluster() {
         return None;
@@ -233,30 +233,32 @@ fn service_taken(change: &ReleaseChange<'_>) -> Option<Failure> {
 
     let service = change.state.service_without_operator.as_ref()?;
     let message = format!("`Service/{service}` already exists, and the operator needs that name");
-    Some(refusal(ErrorCode::Ownership, &message).hint("set another `release` in the profile"))
+    Some(refusal(ErrorCode::Ownership, &message).hint("set a different `release` in the profile"))
 }
 
-/// Refuses the policy `OrderedReady` for a StatefulSet that a recovery has made `Parallel`. If the
-/// chart has no value for the policy, the rendered objects have to be checked first.
+/// Refuses `OrderedReady` for a StatefulSet that a recovery switched to `Parallel`. If the chart
+/// has no value for the policy, the rendered objects have to be checked first.
 fn back_to_ordered(change: &ReleaseChange<'_>) -> Option<Failure> {
     let set = change.state.stateful_set.as_ref()?;
     needs_profile_change(ErrorCode::Immutable, drift::policy(&drift_input(change), set))
 }
 
-/// Refuses a password that the chart would change on its way to the broker. This is only for new
-/// installations: an existing release with such a password stays usable.
+/// Refuses a password that the chart would mangle on its way to the broker. This only applies to
+/// new installations, so an existing release with such a password stays usable.
 fn unusable_password(change: &ReleaseChange<'_>) -> Option<Failure> {
     if change.state.has_existing_data() {
         return None;
     }
 
     let failure = Failure::before_changes(ErrorKind::InvalidProfile, password_problem(change)?);
-    Some(failure.hint(
-        "remove it from the source and from the secrets file, and mqctl generates a password",
-    ))
+    Some(
+        failure.hint(
+            "remove it from its source and from the secrets file, and mqctl will generate one",
+        ),
+    )
 }
 
-/// The warning about an unusable password of an existing release, where it is not refused.
+/// For an existing release, an unusable password is only a warning.
 pub(super) fn password_warning(change: &ReleaseChange<'_>) -> Option<Text> {
     if !change.state.has_existing_data() {
         return None;
@@ -284,7 +286,7 @@ fn fewer_brokers_without_chart(change: &ReleaseChange<'_>) -> Option<Failure> {
     Some(refusal(ErrorCode::FewerNodes, &difference.message).hint(hint))
 }
 
-/// Refuses to start fewer brokers than the last revision had, if all are stopped. Only a running
+/// Refuses to start a stopped cluster with fewer brokers than its last revision had. Only a running
 /// broker can hand over its queues and leave the cluster.
 fn fewer_brokers_while_stopped(change: &ReleaseChange<'_>) -> Option<Failure> {
     if change.state.stateful_set.as_ref()?.replicas > 0 {
@@ -298,9 +300,9 @@ fn fewer_brokers_while_stopped(change: &ReleaseChange<'_>) -> Option<Failure> {
     fewer_brokers_than(before, &change.release.profile)
 }
 
-/// Refuses to create a StatefulSet for only some of the brokers. On the volumes of a deleted
-/// release, they would wait for the others forever. If the pods still run, Kubernetes would delete
-/// the others without a handover.
+/// Refuses to create a StatefulSet for only some of the brokers. On a deleted release's volumes,
+/// they would wait forever for the rest. If the pods are still running, Kubernetes would delete the
+/// rest without a handover.
 fn fewer_brokers_without_stateful_set(change: &ReleaseChange<'_>) -> Option<Failure> {
     let ReleaseChange { release, state, .. } = *change;
     if state.stateful_set.is_some() || state.claims.is_empty() {
@@ -313,23 +315,23 @@ fn fewer_brokers_without_stateful_set(change: &ReleaseChange<'_>) -> Option<Fail
     let before = state.size();
     (before > release.profile.replicas).then(|| {
         let message = format!(
-            "`{}` has {before} brokers, and none can leave while the StatefulSet is missing",
+            "`{}` has {before} brokers, and none can be removed while the StatefulSet is missing",
             release.name()
         );
-        scale_afterwards(&message, before)
+        scale_afterward(&message, before)
     })
 }
 
-/// The saved copy of the StatefulSet would still have the brokers that have left.
+/// The saved copy of the StatefulSet would still include the removed brokers.
 fn fewer_brokers_while_recreating(change: &ReleaseChange<'_>) -> Option<Failure> {
     let before = change.state.stateful_set.as_ref()?.replicas;
-    let message = "this change recreates the StatefulSet, so it can't also remove brokers";
-    change.removes_brokers().then(|| scale_afterwards(message, before))
+    let message = "this change recreates the StatefulSet, so it cannot also remove brokers";
+    change.removes_brokers().then(|| scale_afterward(message, before))
 }
 
-fn scale_afterwards(message: &str, brokers: u32) -> Failure {
+fn scale_afterward(message: &str, brokers: u32) -> Failure {
     let hint = Text::setting(format!("replicas: {brokers}"))
-        .comment("in the profile; lower the number afterwards");
+        .comment("in the profile; scale down afterward");
     refusal(ErrorCode::FewerNodes, message).hint(hint)
 }
 
@@ -339,16 +341,16 @@ fn fewer_brokers_than(before: u32, profile: &Profile) -> Option<Failure> {
     }
 
     let message = format!(
-        "`{}` has {before} stopped brokers, and a broker must run to leave the cluster",
+        "`{}` has {before} stopped brokers, and a broker must be running to leave the cluster",
         profile.release
     );
     let hint = Text::setting(format!("replicas: {before}"))
-        .comment("in the profile, to start them; lower the number afterwards");
+        .comment("in the profile, to start them; scale down afterward");
     Some(refusal(ErrorCode::FewerNodes, &message).hint(hint))
 }
 
-/// Refuses a change for which a lint warning predicts wrong credentials, or pods that do not
-/// restart although they have to.
+/// Refuses a change if a lint warning predicts wrong credentials, or pods that need to restart but
+/// won't.
 fn fatal_forecast(change: &ReleaseChange<'_>) -> Option<Failure> {
     let fatal = change.forecast.iter().find(|warning| match warning.code {
         ErrorCode::CredMismatch => true,
@@ -360,15 +362,14 @@ fn fatal_forecast(change: &ReleaseChange<'_>) -> Option<Failure> {
     Some(refusal(*code, &format!("`{}`: {title}", subjects.join(", "))).hint(fix))
 }
 
-/// Refuses an upgrade that restarts the brokers if one of them is missing. A rolling restart stops
-/// one broker at a time, and a second missing one is too many. An alarm prevents only a version
-/// step, because any other change may be its cure.
+/// Refuses a rolling restart while a broker is down, because that would take two out at the same
+/// time. An alarm only blocks a version upgrade, since any other change may be the fix for it.
 fn incomplete_cluster(change: &ReleaseChange<'_>) -> Option<Failure> {
     let ReleaseChange { release, state, .. } = *change;
     let size = state.stateful_set.as_ref()?.replicas as usize;
 
-    // A pod that a quota or a policy rejects does not exist. Kubernetes restarts no other pod
-    // before it is ready.
+    // A pod that a quota or policy rejected doesn't exist, and Kubernetes won't restart any other
+    // pod until it's ready.
     let lacks_pods = state.pods.len() < size;
     // If pods cannot run as they are, the change is what repairs them.
     let has_stuck_pods = state.pods.iter().any(BrokerPod::fails_to_start);
@@ -388,15 +389,15 @@ fn incomplete_cluster(change: &ReleaseChange<'_>) -> Option<Failure> {
             }
             Some(expected.problem(pod, &status, &change.credentials.secrets)?.message)
         }
-        Err(reason) => Some(format!("`{pod}` did not answer: {reason}")),
+        Err(reason) => Some(format!("`{pod}` did not respond: {reason}")),
     })?;
 
-    let message = format!("{problem}; a rolling upgrade needs all other brokers");
+    let message = format!("{problem}; a rolling upgrade needs all brokers to be healthy");
     Some(refusal(ErrorCode::NotWhole, &message).hint(mqctl!["status", release.profile.name]))
 }
 
-/// Refuses a rollout that would never begin. The readiness probes of most charts fail during an
-/// alarm, and with the policy `OrderedReady` Kubernetes replaces no pod until all are ready.
+/// Refuses a rollout that would never start. Most charts' readiness probes fail during an alarm,
+/// and with `OrderedReady`, Kubernetes won't replace any pod until all of them are ready.
 fn rollout_blocked_by_alarm(change: &ReleaseChange<'_>) -> Option<Failure> {
     let set = change.state.stateful_set.as_ref()?;
     let alarm = change.statuses().find_map(|status| status.alarms.as_ref()?.first())?;
@@ -410,12 +411,13 @@ fn rollout_blocked_by_alarm(change: &ReleaseChange<'_>) -> Option<Failure> {
 
     let profile = &change.release.profile;
     let message = format!(
-        "{}; with the podManagementPolicy OrderedReady, Kubernetes replaces no pod until all are ready",
+        "{}; with `podManagementPolicy: OrderedReady`, Kubernetes won't replace any pod \
+         until all are ready",
         alarm::describe(alarm)
     );
     let recreate = mqctl!["upgrade", profile.name, "--recreate-statefulset"];
     let failure = refusal(ErrorCode::NotWhole, &message)
         .hint(Text::setting(profile.parallel_setting()).comment("in the profile"))
-        .hint(recreate.comment("after that; keeps pods and volumes"));
+        .hint(recreate.comment("then run this; it keeps pods and volumes"));
     Some(failure)
 }

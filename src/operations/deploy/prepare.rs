@@ -1,5 +1,5 @@
-//! The way from a profile to a plan: observes the release, checks the secrets, previews the change
-//! and plans it.
+//! Turns a profile into a plan: observes the release, checks the secrets, previews the change and
+//! plans it.
 
 use std::path::Path;
 
@@ -13,7 +13,7 @@ use super::release_change::{DeployCommand, OptIns, ReleaseChange};
 use super::steps::definitions::PendingDefinitions;
 use super::steps::{recreate_statefulset, secret_values};
 use super::{
-    network_policies, overview, preconditions, prerequisites, references, scaling, upgrade_path,
+    network_policies, preconditions, prerequisites, references, scaling, upgrade_path,
     version_check,
 };
 use crate::chart::lookup::LookupPolicy;
@@ -23,7 +23,7 @@ use crate::definitions::{Definitions, DefinitionsFile};
 use crate::diagnosis::drift::{Difference, DriftInput, exposure};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::lint;
-use crate::engine::{Impact, Overview, Plan, lease};
+use crate::engine::{Impact, Plan, lease};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::stateful_set::StatefulSet;
@@ -50,15 +50,15 @@ use crate::system::{git, sops};
 use crate::text::{Text, mqctl};
 use crate::ui::output;
 
-/// Each prerequisite removes its own cause, and only a handful exist. If more come up, one of them
-/// has had no effect.
+/// There are only a handful of prerequisites, and each should only be needed once. Hitting this
+/// limit means that one of them isn't taking effect.
 const MAX_PREREQUISITES: usize = 8;
 
 /// A plan, and the secrets that it needs.
 pub(crate) struct PreparedPlan {
     pub(crate) plan: Plan,
     pub(crate) credentials: ResolvedCredentials,
-    /// The plan is a prerequisite. The actual change can be planned only after it.
+    /// The actual change can only be planned after this plan has run.
     pub(crate) is_prerequisite: bool,
     /// The release whose volumes the plan moves. If that fails, a broker must be started again.
     moving: Option<Release>,
@@ -117,12 +117,11 @@ pub(crate) fn run_with_prerequisites(
 
 fn stuck_on_prerequisite(plan: &Plan) -> Failure {
     let message = format!(
-        "the change to `{}` was not applied, because a step before it keeps coming back: {}",
+        "the change to `{}` was not applied, because a prerequisite keeps coming back: {}",
         plan.target.release, plan.summary
     );
     let doctor = mqctl!["doctor", plan.profile_name()];
-    Failure::new(ErrorKind::Failed, message)
-        .hint(doctor.comment("another program may be undoing that step"))
+    Failure::new(ErrorKind::Failed, message).hint(doctor.comment("another tool may be undoing it"))
 }
 
 /// Loads the profile, observes the release, checks the secrets, previews the change and plans it.
@@ -163,7 +162,7 @@ pub(crate) fn prepare_for(
         return Ok(PreparedPlan::prerequisite(move_volumes::settle(context, release)?, local));
     }
 
-    // Helm must be able to work on the release, and an earlier version step must have ended.
+    // Helm must be able to work on the release, and any earlier version step must have finished.
     if !state.release.is_missing() {
         helm_records::require_usable(&context.tools, release)?;
     }
@@ -182,7 +181,8 @@ pub(crate) fn prepare_for(
     );
     let moving = if is_upgrade { move_volumes::plan(context, release, &state)? } else { None };
 
-    // The volumes must not move for an upgrade that mqctl would then refuse, so that is planned too.
+    // Plan the upgrade too, so that the volumes aren't moved for an upgrade that mqctl would then
+    // refuse.
     if moving.is_some() {
         move_volumes::assume_moved(profile, &mut state);
     }
@@ -201,15 +201,18 @@ pub(crate) fn prepare_for(
         });
     };
 
-    let summary = format!("{}: {}", plan.command, plan.summary);
-    plan.notes.overview = change.notes.overview.map(|overview| Overview { summary, ..overview });
-    plan.notes.explanations.extend(change.notes.summary.map(|summary| ("then", summary)));
+    let (storage, rest): (Vec<_>, Vec<_>) =
+        change.notes.profile_changes.into_iter().partition(|it| it.field.starts_with("storage."));
+    plan.notes.profile_changes = storage;
+    if !rest.is_empty() {
+        let fields = Text::join(rest.iter().map(|it| &it.field), ", ");
+        plan.notes.explanations.push(("Afterward", format!("A second plan will change {fields}")));
+    }
     let moving = Some(release.clone());
     Ok(PreparedPlan { moving, ..PreparedPlan::prerequisite(plan, credentials) })
 }
 
-/// Previews the change and plans it. Each paragraph adds what it has learned to the input of the
-/// planner.
+/// Previews the change and plans it. Each block below adds what it learns to the planner's input.
 pub(crate) fn plan_change(
     context: &Context,
     release: &Release,
@@ -220,7 +223,7 @@ pub(crate) fn plan_change(
 ) -> Result<PlannedChange> {
     let release = &state.adapt(release);
 
-    // If the upgrade needs intermediate versions, the first of them gets all checks below.
+    // If the upgrade needs intermediate versions, the checks below apply to the first one.
     let version_steps = if opt_ins.feature_flags {
         upgrade_path::releases(release, state, opt_ins.intermediate_tags)?
     } else {
@@ -229,7 +232,7 @@ pub(crate) fn plan_change(
     let (release, later) = version_steps.split_first().unwrap_or((release, &[]));
     let Release { profile, target, .. } = release;
 
-    // Refuse at once what the profile and the state already rule out.
+    // Fail early on anything that the profile and the state already rule out.
     let mut change = ReleaseChange {
         release,
         later,
@@ -249,14 +252,14 @@ pub(crate) fn plan_change(
     preconditions::check_local(&change)?;
     secret_values::require_all(&change)?;
 
-    // Ask the brokers for their queues if their number changes, and for their definitions.
+    // Fetch the definitions, and also the queues if the broker count is changing.
     let scaling = scaling::fetch_checked(context, &change)?;
     let PendingDefinitions { import, pruning, warnings } =
         PendingDefinitions::fetch(context, &change)?;
     change.import = import.as_ref();
 
-    // Helm renders the next revision. It may refuse because of objects that mqctl can adopt, so its
-    // error counts only after that check.
+    // Render the next revision. Helm may fail because of objects that mqctl can adopt, so check for
+    // those before reporting its error.
     let definitions = DefinitionsFile::readable(profile);
     let preview = ChangePreview::fetch(context, &change, operation.is_none(), definitions.as_ref());
     if let Some(plan) = prerequisites::adoption(context, &change, &preview)? {
@@ -267,7 +270,7 @@ pub(crate) fn plan_change(
     require_new_objects_accepted(context, &change, &preview.objects)?;
     change.next = preview.next.as_ref();
 
-    // A refusal names only its first reason, so the user also gets to see all the others.
+    // A refusal only gives the first reason, so show the user the full report as well.
     let compatibility = version_check::fetch_compatibility(context, &change)?;
     change.compatibility = compatibility.as_ref();
     if let Some(compatibility) = compatibility.as_ref().filter(|it| it.breakage().is_some())
@@ -276,7 +279,7 @@ pub(crate) fn plan_change(
         output::print_status(compatibility.page());
     }
 
-    // Find the risks of the next revision, and the differences of the present one.
+    // Find the next revision's risks and the current one's drift.
     let forecast = find_risks(&change, &preview.objects);
     let drift = find_drift(&change, definitions);
     change.forecast = &forecast;
@@ -301,12 +304,11 @@ pub(crate) fn plan_change(
             Export::Impossible(warning) => outline.warnings.push(warning),
         }
     }
-    outline.notes.profile_changes = overview::profile_changes(&change).unwrap_or_default();
-    let mut planned = DeployPlan { outline, phases };
+    let planned = DeployPlan { outline, phases };
     let plan = planned.to_plan();
     require_permissions_for(plan.ops(), state, target)?;
 
-    // Few upgrades need these permissions, so the first observation hasn't asked for them.
+    // Few upgrades need these permissions, so the first observation didn't check them.
     let mut further = Vec::new();
     if recreate_statefulset::recreates(&change) && !opt_ins.recreate {
         further.extend(RECREATE_PERMISSIONS);
@@ -319,13 +321,10 @@ pub(crate) fn plan_change(
         require_permissions_for(plan.ops(), &state, target)?;
     }
 
-    if overview::is_wanted(context) {
-        planned.outline.notes.overview = overview::fetch(context, &change, &plan);
-    }
     Ok(PlannedChange::Change(Box::new(planned)))
 }
 
-/// Reads the secrets that are known without the cluster, and warns if they are easy to get.
+/// Reads the secrets that are available without the cluster, and warns if they're weak or exposed.
 pub(crate) fn read_local_credentials(
     context: &Context,
     profile: &Profile,
@@ -335,8 +334,8 @@ pub(crate) fn read_local_credentials(
     warn_if_tracked(context, &local.file);
     for name in local.short() {
         output::print_warning(format!(
-            "the {name} has fewer than {MIN_SECRET_LENGTH} characters: \
-             it can be guessed, for example from its fingerprint or from a masked log"
+            "the {name} is shorter than {MIN_SECRET_LENGTH} characters, so it could be \
+             guessed, for example from its fingerprint or a masked log"
         ));
     }
     Ok(local)
@@ -344,7 +343,7 @@ pub(crate) fn read_local_credentials(
 
 /// Warns if Git tracks the secrets file. Git runs only if the file is in a repository.
 fn warn_if_tracked(context: &Context, file: &Path) {
-    if git::folders_above(file).is_empty() || sops::is_encrypted(file) {
+    if git::ancestor_dirs(file).is_empty() || sops::is_encrypted(file) {
         return;
     }
 
@@ -355,8 +354,8 @@ fn warn_if_tracked(context: &Context, file: &Path) {
     }
 }
 
-/// Reads the state of the release and checks that it can be changed. If the command only shows the
-/// plan (`is_plan`), it does not wait for other mqctl processes.
+/// Reads the release's state and checks that it can be changed. A command that only shows the plan
+/// (`is_plan`) doesn't wait for other mqctl processes.
 pub(crate) fn read_to_change(
     context: &Context,
     release: &Release,
@@ -403,7 +402,7 @@ fn require_matching_chart(change: &ReleaseChange<'_>, objects: &[Value]) -> Resu
     Ok(())
 }
 
-/// Asks the API server whether it accepts the objects of a first installation or of a rebuild.
+/// Asks the API server whether it would accept the objects for a first install or a rebuild.
 fn require_new_objects_accepted(
     context: &Context,
     change: &ReleaseChange<'_>,
@@ -412,8 +411,8 @@ fn require_new_objects_accepted(
     let state = change.state;
     let target = &change.release.target;
     let namespace = match change.opt_ins.replaces_release {
-        // The old objects still exist and use up the quota, so the check runs in the namespace
-        // `default`.
+        // The old objects still exist and count against the quota, so run the check in the
+        // `default` namespace.
         true if target.namespace != "default" => Existence::Missing,
         false if state.release.is_missing() && state.stateful_set.is_none() => state.namespace,
         _ => return Ok(()),
@@ -431,7 +430,7 @@ fn find_risks(change: &ReleaseChange<'_>, objects: &[Value]) -> Vec<Finding> {
         profile.uses_embedded_chart() && profile.values.is_empty() && state.release.is_missing();
     let risks =
         if is_default_installation { Vec::new() } else { lint::of_profile(release, objects) };
-    lint::beside(risks, state, release)
+    lint::for_live_cluster(risks, state, release)
 }
 
 /// The differences between the profile and the release, including those that the brokers report.
@@ -445,7 +444,7 @@ fn find_drift(change: &ReleaseChange<'_>, definitions: Option<Definitions>) -> V
     DriftInput { release, state, answers, definitions }.differences()
 }
 
-/// Plans the certificate, the Secrets of applications and the backup schedule.
+/// Plans the certificate, the applications' Secrets and the backup schedule.
 fn plan_additions<'a>(
     context: &Context,
     change: &ReleaseChange<'_>,
@@ -483,7 +482,7 @@ fn plan_additions<'a>(
         Ok(steps) => additions.bindings = steps,
         Err(error) if state.is_outage() => {
             let reason = error.downcast::<Failure>()?.message;
-            let warning = format!("{reason}; the plan leaves all bindings as they are");
+            let warning = format!("{reason}; all bindings will be left unchanged");
             additions.warnings.push(warning.into());
         }
         Err(error) => return Err(error),

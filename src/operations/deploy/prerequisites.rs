@@ -1,5 +1,5 @@
-//! The plans that must run before a change can be planned: the installation of the operator, and
-//! the adoption of existing objects.
+//! Plans that must run before a change can be planned: installing the operator, and adopting
+//! existing objects.
 
 use anyhow::Result;
 use serde_json::Value;
@@ -18,9 +18,9 @@ use crate::live::ownership;
 use crate::live::state::{ClusterState, Existence};
 use crate::profile::Release;
 
-/// Plans to install the operator, if the release needs it and the user may consent. `manifest` is
-/// the value of `--install-operator`. Without a plan, the next read of the release reports a
-/// missing operator.
+/// Plans to install the operator, if the release needs it and the user is able to consent.
+/// `manifest` is the value of `--install-operator`. If there is no plan, the next read of the
+/// release reports the missing operator.
 pub(crate) fn operator(
     context: &Context,
     release: &Release,
@@ -38,10 +38,10 @@ pub(crate) fn operator(
     let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
     let lacks_resource_type = operator::is_missing(&replies[0].stderr);
 
-    // An interrupted installation may lack the Deployment. Other installers may label it
-    // differently, so only the flag makes that a reason to install.
+    // An interrupted installation may be missing the Deployment. But other installers may label it
+    // differently, so that's only a reason to install if the flag was passed.
     let lacks_deployment = manifest.is_some()
-        && kubectl::is_whole_list(&replies[1])
+        && kubectl::is_complete_list(&replies[1])
         && kubectl::items(&replies[1]).is_empty();
     if !lacks_resource_type && !lacks_deployment {
         return Ok(None);
@@ -61,11 +61,11 @@ pub(crate) fn operator(
     Ok(Some(engine::operator::install(release, command_name, manifest, &objects, timeout)))
 }
 
-/// Plans to adopt existing objects that Helm would refuse to import. Before the first installation
-/// it checks all objects of the chart, later only the new ones.
+/// Plans to adopt existing objects that Helm would refuse to import. A first install checks all of
+/// the chart's objects, and an upgrade checks only the new ones.
 ///
 /// # Errors
-/// Such objects exist, and mqctl cannot or may not adopt them.
+/// There are such objects, and mqctl is unable or not allowed to adopt them.
 pub(super) fn adoption(
     context: &Context,
     change: &ReleaseChange<'_>,
@@ -93,12 +93,12 @@ pub(super) fn adoption(
 
 /// Fetches the objects in the operator's manifest, which is a file or a URL.
 fn fetch_manifest(context: &Context, release: &Release, manifest: &str) -> Result<Vec<Value>> {
-    let hint = "download and check the manifest, then pass --install-operator=FILE";
+    let hint = "download and review the manifest, then pass --install-operator=FILE";
 
-    // kubectl takes a list with commas, so a URL may begin anywhere.
+    // kubectl accepts a comma-separated list, so a URL can start anywhere.
     if manifest.to_lowercase().contains("http://") {
         let message = format!(
-            "`{manifest}` is not encrypted, so the network could change what mqctl installs"
+            "`{manifest}` is not encrypted, so the manifest could be tampered with in transit"
         );
         return Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).into());
     }
@@ -106,7 +106,7 @@ fn fetch_manifest(context: &Context, release: &Release, manifest: &str) -> Resul
     let read = operator::read_manifest(&release.target, manifest);
     let reply = context.tools.run(&read)?;
     context.stop_if_interrupted()?;
-    if !kubectl::is_whole_list(&reply) {
+    if !kubectl::is_complete_list(&reply) {
         let reason = kubectl::last_error_line(&reply);
         let message = format!("cannot read the operator's manifest `{manifest}`: {reason}");
         return Err(Failure::before_changes(ErrorKind::Unreachable, message).hint(hint).into());
@@ -124,11 +124,11 @@ fn require_checksum(manifest: &str, objects: &[Value], pinned: &str) -> Result<(
         "the objects in the operator's manifest `{manifest}` have the checksum `{actual}`, not \
          `{pinned}`"
     );
-    let hint = "find out why the manifest has changed before you install it";
+    let hint = "find out why the manifest changed before you install it";
     Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint))
 }
 
-/// The objects that the change creates, and that may exist already.
+/// The objects that the change creates, and that might already exist.
 fn new_objects(state: &ClusterState, preview: &ChangePreview) -> Vec<Value> {
     let Some(upgrade) = preview.next.as_ref().and_then(|next| next.preview.as_ref()) else {
         // Without a release, all objects are new. But none can exist in a missing namespace.

@@ -14,11 +14,11 @@ use crate::live::references::{self, Planned, ReferenceReport};
 use crate::live::state::Existence;
 use crate::text::{Text, text};
 
-/// `previewed` are the objects of the next revision, if Helm has rendered them already. Returns a
+/// `previewed` holds the next revision's objects, if Helm has already rendered them. Returns a
 /// warning if some objects couldn't be checked.
 ///
 /// # Errors
-/// An object is missing: exit 78, nothing changed.
+/// An object is missing (exit 78). Nothing was changed.
 pub(super) fn check(
     context: &Context,
     change: &ReleaseChange<'_>,
@@ -60,7 +60,7 @@ pub(super) fn check(
     Ok(report.warning().map(Text::from))
 }
 
-/// A pod that keeps running doesn't miss anything, so other changes go ahead.
+/// A missing object only matters when a pod starts, so other changes can go ahead.
 fn starts_pods(change: &ReleaseChange<'_>) -> bool {
     let is_running = |pod: &String| change.state.running().any(|running| running == pod);
 
@@ -82,7 +82,7 @@ fn find_missing(
     let set = if runs_helm { rendered.as_ref() } else { state.stateful_set_spec() };
     let Some(set) = set else { return Ok(ReferenceReport::default()) };
 
-    // The plan keeps a Secret that leaves the release for as long as pods use it.
+    // A Secret that is dropped from the release is kept for as long as pods use it.
     let mut changes = change.preview().map(|it| it.changes.objects.clone()).unwrap_or_default();
     let kept = replaced_secrets::outgoing(change.preview(), state);
     changes.retain(|it| kept.iter().all(|secret| it.object != format!("Secret/{secret}")));

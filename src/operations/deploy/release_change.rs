@@ -1,4 +1,4 @@
-//! The input that the planners of installations and upgrades share.
+//! The input shared by the install and upgrade planners.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -21,31 +21,30 @@ use crate::profile::{Profile, Release};
 use crate::rabbitmq::BrokerStatus;
 use crate::system::secret::SecretKind;
 
-/// The input of the planners.
 pub struct ReleaseChange<'a> {
-    /// The release as the profile wants it.
+    /// The desired state.
     pub release: &'a Release,
-    /// The following version steps, if `release` has an intermediate version of RabbitMQ.
+    /// The remaining version steps, if `release` is an intermediate RabbitMQ version.
     pub later: &'a [Release],
-    /// The release as it is.
+    /// The current state.
     pub state: &'a Live,
     pub credentials: &'a ResolvedCredentials,
     /// The chart, as it is passed to Helm.
     pub chart: ChartSource,
-    /// The time limit for the boot.
+    /// How long to wait for the brokers to boot.
     pub timeout: Duration,
-    /// The time limit for the external address.
+    /// How long to wait for the external address.
     pub address_timeout: Duration,
     pub operation: DeployCommand,
     pub opt_ins: OptIns<'a>,
 
-    /// The next revision and the brokers' answers. `None` if the release does not exist yet, or
-    /// before they have been read.
+    /// The next revision and the brokers' responses. `None` until they're fetched, or if the
+    /// release doesn't exist yet.
     pub next: Option<&'a NextRevision>,
-    /// `None` unless the version of RabbitMQ changes in a way that matters, and a broker answers.
+    /// `None` unless the RabbitMQ version changes in a way that matters and the brokers respond.
     pub compatibility: Option<&'a Compatibility>,
-    /// Definitions to import: all of them before the first boot is recorded, and later only what
-    /// the brokers lack.
+    /// Definitions to import: all of them until the first boot is recorded, and only the missing
+    /// ones after that.
     pub import: Option<&'a Import>,
     /// Lint warnings for the objects that Helm has rendered.
     pub forecast: &'a [Finding],
@@ -64,7 +63,7 @@ pub enum DeployCommand {
     },
 }
 
-/// Actions that mqctl refuses unless the user allows them by a flag.
+/// Actions that mqctl refuses unless the user opts in with a flag.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "flags are bools")]
 pub struct OptIns<'a> {
@@ -78,31 +77,31 @@ pub struct OptIns<'a> {
     pub feature_flags: bool,
     /// Also enable the other stable feature flags at the end.
     pub all_feature_flags: bool,
-    /// Give each quorum queue and stream a member on each broker, even if the number of brokers
-    /// stays.
+    /// Give every quorum queue and stream a member on every broker, even if the broker count
+    /// doesn't change.
     pub scale: bool,
-    /// The release still exists, although the state lacks it: a rebuild deletes it before the
-    /// installation.
+    /// The release still exists even though the state omits it, because a rebuild will delete it
+    /// before installing.
     pub replaces_release: bool,
-    /// Delete the definitions that the file of the profile lacks.
+    /// Delete definitions that aren't in the profile's definitions file.
     pub prune: bool,
-    /// The manifest from which to install a missing operator.
+    /// The manifest to install the operator from, if it's missing.
     pub operator_manifest: Option<&'a str>,
-    /// The image tags that the user has chosen for intermediate versions.
+    /// The image tags that the user chose for intermediate versions.
     pub intermediate_tags: &'a [String],
 }
 
-/// The next revision, and what the brokers report before it.
+/// The next revision, and what the brokers currently report.
 #[derive(Debug, Default)]
 pub struct NextRevision {
     /// `None` if nothing would change, or if Helm cannot compare the revisions, as after an
     /// interrupted upgrade.
     pub preview: Option<UpgradePreview>,
-    /// The answer of each running broker by pod name, or why it did not answer.
+    /// Each running broker's pod name, with its response or the reason it didn't respond.
     pub answers: Vec<(String, Result<BrokerStatus, String>)>,
-    /// The API server's reason why the volumes cannot grow.
+    /// Why the API server won't let the volumes grow.
     pub cannot_grow: Option<String>,
-    /// The chart's own Secrets that applications read, each with one such object, such as
+    /// The chart's own Secrets that applications read, each with one example reader, such as
     /// `Deployment/shop`.
     pub read_by_others: Vec<(String, String)>,
     /// The file that the definitions are saved to.
@@ -129,7 +128,7 @@ impl DeployCommand {
 }
 
 impl ReleaseChange<'_> {
-    /// The profile with the version that runs after the last step.
+    /// The profile with the version that will be running after the last step.
     pub(crate) fn final_profile(&self) -> &Profile {
         &self.later.last().unwrap_or(self.release).profile
     }
@@ -153,12 +152,12 @@ impl ReleaseChange<'_> {
         })
     }
 
-    /// Each pod that was asked, with the answer of its broker or the reason why it gave none.
+    /// Each queried pod, with its broker's response or the reason there was none.
     pub(super) fn answers(&self) -> impl Iterator<Item = &(String, Result<BrokerStatus, String>)> {
         self.next.into_iter().flat_map(|next| &next.answers)
     }
 
-    /// The status of each broker that has answered.
+    /// The status of each broker that responded.
     pub(super) fn statuses(&self) -> impl Iterator<Item = &BrokerStatus> {
         self.answers().filter_map(|(_, answer)| answer.as_ref().ok())
     }
@@ -168,8 +167,8 @@ impl ReleaseChange<'_> {
         answer.as_ref().ok()
     }
 
-    /// Whether mqctl's Secret has all credentials under all keys, and records the image tag of the
-    /// profile.
+    /// Whether mqctl's Secret contains every credential under every required key, and records the
+    /// profile's image tag.
     pub(super) fn has_complete_secret(&self) -> bool {
         let profile = &self.release.profile;
         let annotations = &self.state.secret_annotations;
@@ -187,8 +186,8 @@ impl ReleaseChange<'_> {
         self.state.secret_annotations.booted.as_ref() == Some(&self.release.profile.image.tag)
     }
 
-    /// Whether there is a new password that no broker has yet, because it was stored while none
-    /// ran.
+    /// Whether a new password was stored while the brokers were down, so that none of them has it
+    /// yet.
     pub(super) fn has_pending_password(&self) -> bool {
         self.credentials.secrets.get(SecretKind::NextPassword).is_some()
     }
@@ -206,8 +205,8 @@ impl ReleaseChange<'_> {
         }
     }
 
-    /// Whether the StatefulSet has another number of replicas than the profile, for example after
-    /// an interrupted deletion or a manual scaling.
+    /// Whether the StatefulSet's replica count differs from the profile's, for example after an
+    /// interrupted deletion or manual scaling.
     pub(super) fn changes_replicas(&self) -> bool {
         let desired = self.release.profile.replicas;
         self.state.stateful_set.as_ref().is_some_and(|set| set.replicas != desired)

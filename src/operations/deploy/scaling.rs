@@ -1,4 +1,4 @@
-//! Reads what a change of the number of brokers needs: all queues, and their messages.
+//! Reads the queues and message counts that scaling needs.
 
 use anyhow::Result;
 

@@ -39,7 +39,7 @@ pub(crate) fn prepare(
     Ok(prepared)
 }
 
-/// Sets the image tag in memory, and returns the new text of the profile's file if the tag changes.
+/// Sets the image tag in memory, and returns the profile's new contents if the tag changed.
 fn set_tag(context: &Context, profile: &mut Profile, tag: &str) -> Result<Option<String>> {
     if profile.image.tag == tag {
         return Ok(None);
@@ -49,9 +49,9 @@ fn set_tag(context: &Context, profile: &mut Profile, tag: &str) -> Result<Option
     let preview = edit::preview(context, profile, |old| profile::edit::with_tag(old, merged, tag))?;
     let Some((edited, text)) = preview else {
         let path = profile.path.display();
-        let message = format!("mqctl cannot write the image tag `{tag}` to `{path}`");
-        let hint = Text::setting(profile.line_for_tag(tag))
-            .comment("in the profile; then the same command again");
+        let message = format!("cannot write the image tag `{tag}` to `{path}`");
+        let hint =
+            Text::setting(profile.line_for_tag(tag)).comment("in the profile; then try again");
         return Err(Failure::before_changes(ErrorKind::InvalidProfile, message).hint(hint).into());
     };
 

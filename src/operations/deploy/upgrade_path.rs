@@ -1,8 +1,9 @@
-//! Upgrades that need feature flags first, or intermediate versions of RabbitMQ.
+//! Upgrades that need feature flags enabled first, or that go through intermediate RabbitMQ
+//! versions.
 //!
-//! The first version step is an ordinary upgrade with all its checks, and includes all other
-//! changes of the profile. Each later step changes only the image tag. mqctl records each version
-//! that has booted, so the next run continues there.
+//! The first version step is an ordinary upgrade with all the usual checks, and includes any other
+//! profile changes. Each later step changes only the image tag. mqctl records each version that
+//! boots, so the next run can pick up from there.
 
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use anyhow::Result;
 use super::planner;
 use super::release_change::ReleaseChange;
 use crate::engine::roll_call::CheckApplications;
-use crate::engine::{Action, Condition, Plan, Step};
+use crate::engine::{Action, Condition, Plan, Step, Verb};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::helm;
@@ -28,13 +29,13 @@ use crate::rabbitmq::versions::{self, LAST_WITH_MNESIA, Series, UpgradeError};
 use crate::system::units;
 use crate::text::mqctl;
 
-/// What may follow the version in a tag of the official image.
+/// The suffixes that can follow the version in an official image tag.
 const OFFICIAL_VARIANTS: [&str; 4] = ["", "-management", "-alpine", "-management-alpine"];
 
-/// Returns the image tag for `--to`, which names a series, a version or a whole tag.
+/// Returns the image tag for `--to`, which can be a series, a version or a full tag.
 ///
 /// # Errors
-/// `to` is no version, RabbitMQ has no upgrade path to it, or its tag in the profile's image is
+/// `to` isn't a version, RabbitMQ has no upgrade path to it, or its tag for the profile's image is
 /// unknown.
 pub(crate) fn target_tag(
     profile: &Profile,
@@ -49,7 +50,7 @@ pub(crate) fn target_tag(
 
     let image = &profile.image;
     let tag = if to == series.to_string() {
-        // A repeated command keeps the patch release that an earlier run has chosen.
+        // Rerunning the command keeps the patch release that the earlier run chose.
         let known =
             [image.tag.as_str()].into_iter().chain(ready_tags(state)).chain(state.volume_image());
         choose_tag(known, image, series)
@@ -61,17 +62,17 @@ pub(crate) fn target_tag(
 
     tag.ok_or_else(|| {
         let message =
-            format!("mqctl does not know the tag of RabbitMQ {to} in `{}`", image.repository);
+            format!("mqctl does not know the tag for RabbitMQ {to} in `{}`", image.repository);
         let hint = mqctl!["upgrade", profile.name, "--to", "TAG"]
-            .comment(format!("with a whole tag that begins with {series}"));
+            .comment(format!("with a full tag that starts with {series}"));
         refusal(ErrorCode::VersionStep, &message).hint(hint)
     })
 }
 
-/// Returns the series in the value of `--to`.
+/// Parses the series from the `--to` value.
 ///
 /// # Errors
-/// The value doesn't begin with a plain version of up to three numbers: exit 64.
+/// The value doesn't start with a plain version of up to three numbers (exit 64).
 pub(crate) fn requested_series(to: &str) -> Result<Series, Failure> {
     let version = to.split(['-', '@']).next().unwrap_or_default();
     let is_plain = |series: &Series| {
@@ -79,13 +80,13 @@ pub(crate) fn requested_series(to: &str) -> Result<Series, Failure> {
     };
 
     Series::parse(to).filter(is_plain).ok_or_else(|| {
-        let message = format!("`{to}` is not a version of RabbitMQ, such as 4.2");
+        let message = format!("`{to}` is not a RabbitMQ version (expected something like 4.2)");
         Failure::before_changes(ErrorKind::Usage, message)
     })
 }
 
 /// # Errors
-/// RabbitMQ has no upgrade path between these series: exit 78.
+/// RabbitMQ has no upgrade path between these series (exit 78).
 pub(crate) fn require_path(from: Series, to: Series) -> Result<(), Failure> {
     if from == to || !versions::upgrade_path(from, to).is_empty() {
         return Ok(());
@@ -93,25 +94,31 @@ pub(crate) fn require_path(from: Series, to: Series) -> Result<(), Failure> {
 
     let reason =
         if from > to { UpgradeError::Downgrade } else { UpgradeError::NotInOneStep(Vec::new()) };
-    Err(refusal(ErrorCode::VersionStep, &format!("`--to`: from {from} to {to}: {reason}")))
+    Err(refusal(
+        ErrorCode::VersionStep,
+        &format!("`--to`: cannot go from {from} to {to}: {reason}"),
+    ))
 }
 
 fn ready_tags(state: &ClusterState) -> impl Iterator<Item = &str> {
     state.pods.iter().filter(|pod| pod.state == PodState::Ready).filter_map(|pod| pod.tag())
 }
 
-/// Begins the plan with the step that writes the new version to the profile. The profile is then
-/// never older than a broker, wherever the plan is interrupted.
+/// Starts the plan by writing the new version to the profile. That way the profile is never behind
+/// a broker, no matter where the plan is interrupted.
 pub(crate) fn write_profile_first(plan: &mut Plan, profile: &Profile, text: String) {
     let line = profile.line_for_tag(&profile.image.tag);
     plan.begin_with([edit::write_profile(profile, line, text)]);
 
     let path = profile.path.display();
-    plan.next_steps.push(format!("{path} has the new version; commit it if it is in Git").into());
+    plan.next_steps.insert(
+        0,
+        format!("{path} now has the new version. Commit it if you keep it in Git.").into(),
+    );
 }
 
-/// Plans to wait for a version step which Kubernetes still rolls out after mqctl was interrupted.
-/// The remaining steps depend on the answers of all brokers.
+/// Plans to wait for a version step that Kubernetes is still rolling out after mqctl was
+/// interrupted. Planning the remaining steps takes a response from every broker.
 pub(super) fn await_rollout(
     release: &Release,
     state: &ClusterState,
@@ -125,7 +132,7 @@ pub(super) fn await_rollout(
 
     let tag = state.image_tag().filter(|tag| state.is_other_series(tag))?;
     let has_begun = !set.settled || state.pods.iter().any(|pod| pod.tag() == Some(tag));
-    // A pod that cannot start needs a change instead of a wait.
+    // Waiting won't help a pod that can't start.
     let is_stuck = state
         .pods
         .iter()
@@ -134,22 +141,22 @@ pub(super) fn await_rollout(
         return None;
     }
 
-    let detail = "an earlier run began it; then mqctl plans the remaining steps";
-    let step = Step::reads(format!("rollout of {tag}"), detail)
+    let detail = "started by an earlier run; the remaining steps are planned afterward";
+    let step = Step::reads(Verb::WAIT_FOR, format!("the rollout of {tag}"), detail)
         .wait(Condition::AllReady)
-        .done(format!("all brokers run {tag}"));
+        .done(format!("All brokers are running {tag}"));
     Some(Plan {
-        summary: profile_file::about(profile),
+        summary: format!("Upgrade: {}", profile_file::about(profile)),
         timeout,
         ..Plan::new("upgrade", release, state, vec![step])
     })
 }
 
-/// Returns the release once for each version step, with the image tag of that step. The last one is
-/// the profile's. `chosen_tags` are the values of `--via`.
+/// Returns one copy of the release per version step, each with that step's image tag. The last one
+/// is the profile's. `chosen_tags` are the `--via` values.
 ///
 /// # Errors
-/// The tag of an intermediate version is unknown, or a chosen tag is not on the upgrade path.
+/// An intermediate version's tag is unknown, or a chosen tag isn't on the upgrade path.
 pub(super) fn releases(
     release: &Release,
     state: &ClusterState,
@@ -164,12 +171,12 @@ pub(super) fn releases(
     intermediate.pop();
 
     for tag in chosen_tags {
-        // An earlier run of the same command may have passed some of the versions.
+        // An earlier run of the same command may already have gotten past some of the versions.
         let is_on_path = Series::parse(tag)
             .is_some_and(|series| series <= from || intermediate.contains(&series));
         if !is_on_path {
             let message =
-                format!("`--via {tag}` is not an intermediate version from {from} to {to}");
+                format!("`--via {tag}` is not an intermediate version between {from} and {to}");
             let hint = mqctl!["upgrade", release.profile.name, "--to", to, "--dry-run"]
                 .comment("shows the upgrade path");
             return Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).into());
@@ -191,8 +198,8 @@ pub(super) fn releases(
     Ok(releases)
 }
 
-/// The first of the `known` tags that has this series, or else its tag in the same variant of the
-/// official image. A mirror may lack that tag.
+/// The first `known` tag in this series. Falls back to the same variant's default tag, but only for
+/// the official image, because a mirror may not have it.
 fn choose_tag<'a>(
     mut known: impl Iterator<Item = &'a str>,
     image: &Image,
@@ -210,7 +217,7 @@ fn choose_tag<'a>(
     Some(format!("{}{}", versions::default_version(series)?, variant(image)?))
 }
 
-/// The end of the tag if it names a variant of the official image, such as `-management`.
+/// The tag's suffix, if it's an official image variant such as `-management`.
 fn variant(image: &Image) -> Option<&str> {
     let end = after_version(&image.tag);
     OFFICIAL_VARIANTS.contains(&end).then_some(end)
@@ -227,11 +234,11 @@ fn unknown_tag(image: &Image, series: Series) -> Failure {
          and mqctl does not know its tag in `{repository}`"
     );
     refusal(ErrorCode::VersionStep, &message)
-        .hint(format!("add --via TAG with a tag that begins with {series}"))
+        .hint(format!("add --via TAG with a tag that starts with {series}"))
 }
 
-/// The series that all brokers run, if the plan may enable its feature flags before the first
-/// version step.
+/// The series that all brokers are running, if the plan is allowed to enable its feature flags
+/// before the first version step.
 pub(super) fn series_to_prepare(change: &ReleaseChange<'_>) -> Option<Series> {
     if !change.opt_ins.feature_flags {
         return None;
@@ -245,7 +252,7 @@ pub(super) fn series_to_prepare(change: &ReleaseChange<'_>) -> Option<Series> {
     (to > from && running.all(|series| series == Some(from))).then_some(from)
 }
 
-/// Enables the feature flags for the first version step, unless they are enabled already.
+/// Enables the feature flags for the first version step, unless they're already enabled.
 pub(super) fn prepare_first_step(change: &ReleaseChange<'_>) -> Option<Step> {
     let from = series_to_prepare(change)?;
     let is_prepared = change.statuses().all(|status| {
@@ -262,13 +269,13 @@ pub(super) fn prepare_first_step(change: &ReleaseChange<'_>) -> Option<Step> {
     Some(step)
 }
 
-/// The steps from the first intermediate version to the version of the profile.
+/// The steps from the first intermediate version to the profile's version.
 pub(super) fn later_steps(change: &ReleaseChange<'_>) -> Vec<Step> {
     let mut steps = Vec::new();
     let mut previous = change.release;
     for release in change.later {
         if let Some(from) = Series::parse(&previous.profile.image.tag) {
-            // The flags are the point of no return for the version before.
+            // Enabling the flags is the point of no return, so check the applications first.
             let mut step = enable_flags(change, from);
             step.actions.insert(0, CheckApplications.into());
             steps.push(step);
@@ -283,13 +290,15 @@ pub(super) fn later_steps(change: &ReleaseChange<'_>) -> Vec<Step> {
 fn enable_flags(change: &ReleaseChange<'_>, series: Series) -> Step {
     let enable = |flag| kubectl::enable_feature_flag(&change.release.target, flag, change.timeout);
 
-    let detail = "all stable feature flags; cannot be undone";
-    let mut step = Step::changes(format!("enable flags of {series}"), detail).run(enable("all"));
+    let detail = "all stable flags; can't be undone";
+    let mut step = Step::changes(Verb::ENABLE, format!("the {series} feature flags"), detail)
+        .run(enable("all"));
     if series == LAST_WITH_MNESIA {
-        let effect = "the metadata moves from Mnesia to Khepri, and cannot move back".to_owned();
+        let effect =
+            "The metadata will move from Mnesia to Khepri, and can't be moved back".to_owned();
         step = step.effects(vec![effect]).run(enable("khepri_db"));
     }
-    step.done(format!("feature flags of {series} enabled"))
+    step
 }
 
 fn change_image(change: &ReleaseChange<'_>, release: &Release) -> Step {
@@ -297,15 +306,18 @@ fn change_image(change: &ReleaseChange<'_>, release: &Release) -> Step {
     let tag = &profile.image.tag;
     let secret = CredentialsSecret { release, tag, recorded: None, next: None };
     let values = Profile::values_for_stdin(&chart_values(profile, change.state));
-    let detail = format!("image {tag}; restarts {}", units::count(profile.replicas, "broker"));
+    let detail = format!("restarts {}", units::count(profile.replicas, "broker"));
 
     let upgrade = helm::upgrade_install(target, &change.chart, values, profile.timeouts.install);
 
-    let step = roll::by_controller(change.state, Step::changes("helm upgrade", detail));
+    let step = roll::by_controller(
+        change.state,
+        Step::changes(Verb::UPGRADE, format!("to {tag}"), detail),
+    );
     planner::with_chart(step, change)
         .run(kubectl::apply(target, &[Kind::Secret.named(&names.secret)], secret.manifest()))
-        .run(upgrade.stopping(&names.pods))
+        .run(upgrade.restarting(&names.pods))
         .wait(Condition::AllReady)
-        .run(kubectl::note_boot(target, &names.secret, tag))
-        .done(format!("all brokers run {tag}"))
+        .run(kubectl::record_boot(target, &names.secret, tag))
+        .done(format!("All brokers are running {tag}"))
 }

@@ -1,4 +1,4 @@
-//! Checks whether the profile's RabbitMQ version may use the existing volumes.
+//! Checks whether the profile's RabbitMQ version can safely use the existing volumes.
 
 use std::fmt::Display;
 
@@ -50,9 +50,9 @@ impl<'a> Broker<'a> {
     }
 }
 
-/// Refuses a RabbitMQ version that may not use the existing volumes. For example, 4.3 destroys the
-/// metadata of a 4.0 cluster on Mnesia while every pod stays ready. Another patch release of the
-/// same series is harmless.
+/// Refuses a RabbitMQ version that can't safely use the existing volumes. For example, 4.3 destroys
+/// the metadata of a 4.0 cluster on Mnesia while every pod stays ready. A different patch release
+/// in the same series is harmless.
 pub(super) fn refused(change: &ReleaseChange<'_>) -> Option<Failure> {
     let desired_tag = &change.release.profile.image.tag;
     let desired_series = Series::parse(desired_tag);
@@ -65,7 +65,7 @@ pub(super) fn refused(change: &ReleaseChange<'_>) -> Option<Failure> {
         return Some(unsupported(change, &brokers, &UpgradeError::Downgrade));
     }
 
-    // Another tool has made the version step already.
+    // Another tool has already upgraded the version.
     let runs_desired_tag = change.state.pods.iter().any(|pod| pod.tag() == Some(desired_tag));
     if change.opt_ins.without_chart && runs_desired_tag {
         return None;
@@ -83,8 +83,8 @@ pub(super) fn refused(change: &ReleaseChange<'_>) -> Option<Failure> {
     }
 }
 
-/// Asks the brokers what the new version would break. Returns `None` if the change stays within a
-/// series and ends no habit, or if a broker doesn't answer.
+/// Asks the brokers what the new version would break. Returns `None` if the upgrade stays within a
+/// series and has no breaking changes, or if a broker doesn't respond.
 pub(super) fn fetch_compatibility(
     context: &Context,
     change: &ReleaseChange<'_>,
@@ -95,7 +95,7 @@ pub(super) fn fetch_compatibility(
         return Ok(None);
     };
 
-    let matters = from.0 < to.0 || Habit::VARIANTS.iter().any(|it| it.ends_between(from, to));
+    let matters = from.0 < to.0 || Habit::VARIANTS.iter().any(|it| it.breaks_between(from, to));
     let is_applied = change.state.volume_image() == Some(&change.final_profile().image.tag);
     if !matters || is_applied {
         return Ok(None);
@@ -116,7 +116,7 @@ pub(super) fn fetch_compatibility(
     Ok(compatibility)
 }
 
-/// Refuses an installation on the volumes of another series.
+/// Refuses to install onto volumes from a different series.
 fn needs_upgrade(change: &ReleaseChange<'_>, existing_tag: &str) -> Failure {
     let profile = &change.release.profile;
     let message = format!(
@@ -143,13 +143,13 @@ fn needs_upgrade(change: &ReleaseChange<'_>, existing_tag: &str) -> Failure {
 fn refused_version_step(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
     let Some(to) = Series::parse(&change.release.profile.image.tag) else {
         let reason = "mqctl cannot tell the RabbitMQ version from this tag";
-        let hint = "begin the tag with the version, such as 4.2.1-ours";
+        let hint = "start the tag with the version, such as 4.2.1-ours";
         return Some(refuse(change, brokers, reason).hint(hint));
     };
     if brokers.is_empty() || brokers.len() != change.state.pods.len() {
         let reason =
-            "not every broker answers, and the upgrade path depends on their metadata store";
-        return Some(lacks_answer(change, brokers, reason));
+            "not all brokers are responding, and the upgrade path depends on their metadata store";
+        return Some(unresponsive(change, brokers, reason));
     }
 
     // If the plan enables the feature flags first, they count as enabled.
@@ -167,14 +167,14 @@ fn refused_version_step(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> O
         return Some(failure);
     }
 
-    // If all brokers run the new series already, there is nothing left to predict.
+    // If all brokers are already running the new series, there is nothing left to predict.
     let last = Series::parse(&change.final_profile().image.tag)?;
     if brokers.iter().all(|broker| broker.series == last) {
         return None;
     }
     let Some(compatibility) = change.compatibility else {
-        let reason = "not every broker reports its queues, policies and clients";
-        return Some(lacks_answer(change, brokers, reason));
+        let reason = "not all brokers reported their queues, policies and clients";
+        return Some(unresponsive(change, brokers, reason));
     };
     mirrored_queues(change, brokers, compatibility)
         .or_else(|| transient_queues(change, brokers, compatibility))
@@ -187,16 +187,16 @@ fn removed_setting(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option
     let (key, series) =
         lines.iter().find_map(|(key, value)| Some((key, habits::removal_of(key, value, to)?)))?;
 
-    let reason = format!("RabbitMQ {series} doesn't start with the setting `{key}`");
+    let reason = format!("RabbitMQ {series} won't start with the setting `{key}`");
     Some(refuse(change, brokers, reason).hint("remove it from the profile"))
 }
 
-/// Refuses to leave a series from a patch release that is too old, whether a broker runs it or
-/// `--via` names it.
+/// Refuses to leave a series from a patch release that is too old, whether a broker is running it
+/// or `--via` specifies it.
 fn early_patch(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
     let (series, patch) = versions::MINIMUM_PATCH;
     let leaves_series = Series::parse(&change.final_profile().image.tag)? > series;
-    // An upgrade that has begun must be able to finish.
+    // An upgrade in progress must be able to finish.
     let has_begun = brokers.iter().any(|broker| broker.series > series);
     if !leaves_series || has_begun {
         return None;
@@ -208,10 +208,10 @@ fn early_patch(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Fai
         .chain(planned.map(|release| release.profile.image.tag.as_str()))
         .find(|version| versions::is_below_minimum_patch(version))?;
 
-    let reason = format!("the step after {series} needs {series}.{patch} or later, not {early}");
+    let reason = format!("upgrading past {series} requires {series}.{patch} or later, not {early}");
     let last_patch = versions::default_version(series)?;
     let upgrade = mqctl!["upgrade", change.release.profile.name, "--to", last_patch];
-    Some(refuse(change, brokers, reason).hint(upgrade.comment("first")))
+    Some(refuse(change, brokers, reason).hint(upgrade.comment("run this first")))
 }
 
 fn mirrored_queues(
@@ -220,10 +220,10 @@ fn mirrored_queues(
     compatibility: &Compatibility,
 ) -> Option<Failure> {
     let policies = &compatibility.change(Habit::Mirroring)?.policies;
-    let ending = Habit::Mirroring.ending();
+    let breaking_change = Habit::Mirroring.breaking_change();
 
-    // An upgrade that has begun must be able to finish.
-    if brokers.iter().any(|broker| broker.series >= ending.since.0) {
+    // An upgrade in progress must be able to finish.
+    if brokers.iter().any(|broker| broker.series >= breaking_change.since.0) {
         return None;
     }
 
@@ -232,7 +232,7 @@ fn mirrored_queues(
         "RabbitMQ 4 keeps only one copy of the queues that these policies mirror: {}",
         named(&mirroring)
     );
-    Some(refuse(change, brokers, reason).hint(ending.advice))
+    Some(refuse(change, brokers, reason).hint(breaking_change.advice))
 }
 
 /// Source: RabbitMQ, deprecated feature `transient_nonexcl_queues`.
@@ -272,8 +272,8 @@ fn unsupported(
         UpgradeError::FlagsDisabled(_) | UpgradeError::MnesiaToKhepri => false,
     };
 
-    // If the flags were allowed, the brokers run different series and must finish that version step
-    // first.
+    // If enabling flags was already allowed, the brokers must be on different series, and have to
+    // finish that version step first.
     let hint = if is_impossible || change.opt_ins.feature_flags {
         let line = profile.line_for_tag(tag_of_newest(change, brokers));
         Text::setting(line).comment("in the profile")
@@ -284,8 +284,8 @@ fn unsupported(
     refuse(change, brokers, error).hint(hint)
 }
 
-/// Refuses the upgrade because a check lacks the answer of the brokers.
-fn lacks_answer(change: &ReleaseChange<'_>, brokers: &[Broker<'_>], reason: &str) -> Failure {
+/// Refuses the upgrade because a check didn't get a response from every broker.
+fn unresponsive(change: &ReleaseChange<'_>, brokers: &[Broker<'_>], reason: &str) -> Failure {
     refuse(change, brokers, reason)
         .hint(mqctl!["status", change.release.profile.name])
         .code(ErrorCode::NotWhole)
@@ -294,16 +294,16 @@ fn lacks_answer(change: &ReleaseChange<'_>, brokers: &[Broker<'_>], reason: &str
 fn refuse(change: &ReleaseChange<'_>, brokers: &[Broker<'_>], reason: impl Display) -> Failure {
     let field = version_field(change);
     let versions = describe_versions(change, brokers);
-    refusal(ErrorCode::VersionStep, &format!("`{field}`: {versions}: {reason}"))
+    refusal(ErrorCode::VersionStep, &format!("`{field}`: cannot go {versions}: {reason}"))
 }
 
-/// The field of the profile that sets the version.
+/// The profile field that sets the version.
 fn version_field(change: &ReleaseChange<'_>) -> &'static str {
     if change.release.profile.has_version { "version" } else { "image.tag" }
 }
 
-/// `from 4.0.5-management to 4.2.1-management`. If a broker runs another series than the recorded
-/// one, the text names the version of each broker instead.
+/// `from 4.0.5-management to 4.2.1-management`. If any broker is running a series other than the
+/// recorded one, lists each broker's version instead.
 fn describe_versions(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> String {
     let desired = &change.final_profile().image.tag;
     let existing = change.state.volume_image().unwrap_or_default();
@@ -311,8 +311,10 @@ fn describe_versions(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Stri
         return format!("from {existing} to {desired}");
     }
 
-    let running: Vec<String> =
-        brokers.iter().map(|broker| format!("`{}` runs {}", broker.pod, broker.version)).collect();
+    let running: Vec<String> = brokers
+        .iter()
+        .map(|broker| format!("`{}` is running {}", broker.pod, broker.version))
+        .collect();
     format!("to {desired} while {}", running.join(", "))
 }
 

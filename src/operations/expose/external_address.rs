@@ -1,5 +1,5 @@
-//! Waits for the address of the Service for clients outside the cluster, and connects to it. If
-//! there is no address, explains why.
+//! Waits for the external Service to get an address and connects to it, or explains why it has
+//! none.
 
 use std::time::Duration;
 
@@ -28,18 +28,19 @@ use crate::text::mqctl;
 use crate::ui::output;
 use crate::ui::page::Page;
 
-/// The time limit for the first successful connection. After a Service gets its address, the nodes
-/// still set up their network rules, and the load balancer checks the health of its targets.
-const FIRST_ANSWER_LIMIT: Duration = Duration::from_secs(15);
+/// How long to wait for the first successful connection. After a Service gets its address, the
+/// nodes still have to set up their network rules, and the load balancer has to health-check its
+/// targets.
+const FIRST_CONNECTION_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Waits for the external address of a Service, and then tests it from this computer.
+/// Waits for a Service's external address, then tests it from this machine.
 ///
-/// It fails if the Service has no address within the time limit (exit 75) or not the requested one
-/// (exit 78), if the user presses Ctrl-C, or if the API server stays unreachable.
+/// Fails if the Service gets no address in time (exit code 75) or not the requested one (78), if
+/// the user presses Ctrl-C, or if the API server stays unreachable.
 #[derive(Debug)]
 pub(super) struct AddressCheck {
     pub(super) service: String,
-    /// The profile's name, for a hint.
+    /// The profile name, for hints.
     pub(super) profile: String,
     pub(super) username: String,
     pub(super) timeout: Duration,
@@ -52,9 +53,9 @@ impl Task for AddressCheck {
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let address = self.wait_for_address(run)?;
-        let answers = self.try_connect(run, &address)?;
+        let reachable = self.try_connect(run, &address)?;
 
-        run.report.set(ReachableAddress { address, username: self.username.clone(), answers });
+        run.report.set(ReachableAddress { address, username: self.username.clone(), reachable });
         Ok(())
     }
 
@@ -68,19 +69,26 @@ impl AddressCheck {
         let mut last = None;
         wait::poll(run, self.timeout, || {
             let Some((service, address)) = self.fetch_service(run)? else { return Ok(None) };
-            // After a change of the requested address, the Service keeps its old one for a while.
+            // When the requested address changes, the Service keeps its old one for a while.
             let is_done = address.is_some() && service.unassigned_ip().is_none();
             last = Some((service, address));
             Ok(Some(is_done))
         })?;
 
-        let (service, address) = last.ok_or_else(|| anyhow!("mqctl could not read the Service"))?;
+        let (service, address) = last.ok_or_else(|| anyhow!("could not read the Service"))?;
         let Some(address) = address else {
             return Err(self.explain_no_address(run, &service)?.into());
         };
         if let Some(difference) = missing_address(&service, &run.plan.target) {
-            let failure = Failure::new(ErrorKind::Mismatch, difference.message);
-            return Err(failure.hint(difference.remedy.text()).into());
+            // The Service isn't rolled back, because clients may already depend on its address.
+            let message = format!(
+                "{}, and remains open to clients at {}",
+                difference.message,
+                service.load_balancer_addresses().join(" and ")
+            );
+            let remove = mqctl!["expose", self.profile, "--remove"].comment("deletes the Service");
+            let failure = Failure::new(ErrorKind::Mismatch, message);
+            return Err(failure.hint(difference.remedy.text()).hint(remove).into());
         }
         Ok(address)
     }
@@ -112,8 +120,8 @@ impl AddressCheck {
         Ok(Some((service, address)))
     }
 
-    /// The newest event of the Service gives the reason. If a LoadBalancer Service has no event,
-    /// the cluster has no controller for it.
+    /// The Service's latest event gives the reason. If a LoadBalancer Service has no events, the
+    /// cluster has no controller for it.
     fn explain_no_address(&self, run: &Execution<'_>, service: &Service) -> Result<Failure> {
         let reply = run.run(&kubectl::list_all(&run.plan.target, "events"))?;
         let event = events::newest_message(&objects::read_all(&reply)?, &service.metadata.uid);
@@ -121,16 +129,17 @@ impl AddressCheck {
         let is_node_port = service.service_type() == "NodePort";
         let reason = match event.as_deref() {
             Some(message) => message,
-            None if is_node_port => "no broker runs on any node",
+            None if is_node_port => "no broker is running on any node",
             None => {
-                "the cluster has no load balancer; \
-                 kind, k3d and bare metal need one to be installed"
+                "the cluster has no load balancer (on kind, k3d and bare metal, you have to \
+                 install one)"
             }
         };
         let hint = if is_node_port {
             mqctl!["doctor", self.profile].into()
         } else {
-            mqctl!["expose", self.profile, "--type", "NodePort"].comment("needs no load balancer")
+            mqctl!["expose", self.profile, "--type", "NodePort"]
+                .comment("works without a load balancer")
         };
 
         let waited = format_duration(self.timeout);
@@ -140,17 +149,17 @@ impl AddressCheck {
             .hint("run the same command again to wait longer"))
     }
 
-    /// Returns whether a broker answers at the address. If none does, that is only a warning,
-    /// because a firewall may block this computer and not the clients.
+    /// Returns whether a broker responds at the address. No response is only a warning, because a
+    /// firewall may block this machine but not the clients.
     fn try_connect(&self, run: &Execution<'_>, address: &ExternalAddress) -> Result<bool> {
         let (host, port, speaks_amqp) = address.test_address();
         let mut last_error = None;
-        let answers = wait::poll(run, self.timeout.min(FIRST_ANSWER_LIMIT), || {
+        let reachable = wait::poll(run, self.timeout.min(FIRST_CONNECTION_TIMEOUT), || {
             last_error = network::check_listener(host, port, speaks_amqp).err();
             Ok(Some(last_error.is_none()))
         })?;
 
-        if !answers {
+        if !reachable {
             let from = match network::local_address(host, port) {
                 Some(local) => local.to_string(),
                 None => "here".to_owned(),
@@ -161,15 +170,15 @@ impl AddressCheck {
                 reason = last_error.unwrap_or_default(),
             ));
         }
-        Ok(answers)
+        Ok(reachable)
     }
 }
 
-/// The address of a release for clients outside the cluster, and whether mqctl could connect to it.
+/// A release's external address, and whether mqctl could connect to it.
 struct ReachableAddress {
     address: ExternalAddress,
     username: String,
-    answers: bool,
+    reachable: bool,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -177,7 +186,7 @@ pub(crate) struct TestedService {
     #[serde(flatten)]
     service: ServiceSummary,
     /// Whether mqctl could connect to the address.
-    answers: bool,
+    reachable: bool,
 }
 
 impl ReportSection for TestedService {
@@ -187,10 +196,10 @@ impl ReportSection for TestedService {
 impl TaskOutput for ReachableAddress {
     fn section(&self) -> Option<Section> {
         let service = self.address.summary(&self.username);
-        Some(Section::new(&TestedService { service, answers: self.answers }))
+        Some(Section::new(&TestedService { service, reachable: self.reachable }))
     }
 
     fn result(&self) -> Option<Page> {
-        Some(format!("external address: {}", self.address.urls(&self.username).join("   ")).into())
+        Some(format!("External address: {}", self.address.urls(&self.username).join("   ")).into())
     }
 }

@@ -10,10 +10,11 @@ use crate::rabbitmq::open_users;
 use crate::text::printable::one_line;
 use crate::text::{Text, mqctl};
 
-/// Asks a ready broker for users that anyone can log in as. Returns a warning if no broker answers.
+/// Asks a ready broker for users that anyone can log in as. Returns a warning if no broker
+/// responds.
 ///
 /// # Errors
-/// Such users exist, apart from `ignored`: exit 78, nothing changed.
+/// There are such users besides those in `ignored` (exit code 78).
 pub(crate) fn refuse(
     context: &Context,
     release: &Release,
@@ -29,8 +30,8 @@ pub(crate) fn refuse(
 
     let Some((pod, mut users)) = pod.zip(users) else {
         return Ok(Some(Text::from(
-            "no broker answered whether a user has its own name or a well-known default as its \
-             password",
+            "no broker responded, so mqctl could not check for default or easily guessed \
+             passwords",
         )));
     };
     users.retain(|user| !ignored.contains(&user.as_str()));
@@ -38,7 +39,7 @@ pub(crate) fn refuse(
 
     let names: Vec<String> = users.iter().map(|user| format!("`{}`", one_line(user))).collect();
     let message = format!(
-        "everyone can log in to `{}` as {}: the password is the user name or a well-known default",
+        "anyone can log in to `{}` as {}: the password is the username or a well-known default",
         target.release,
         names.join(", ")
     );
@@ -48,7 +49,7 @@ pub(crate) fn refuse(
     } else if first == "guest" {
         ctl.args(["delete_user", first]).into()
     } else {
-        ctl.args(["change_password", "--", first]).comment("asks for the new password")
+        ctl.args(["change_password", "--", first]).comment("prompts for the new password")
     };
     Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into())
 }

@@ -1,11 +1,11 @@
-//! Plans mqctl's own Service for clients outside the cluster. It is not part of the release, so no
-//! upgrade or deletion of the release removes it.
+//! Plans mqctl's own Service for clients outside the cluster. It isn't part of the release, so it
+//! survives upgrading or deleting the release.
 
 use anyhow::Result;
 
 use super::external_address::AddressCheck;
 use crate::diagnosis::drift::exposure::{ExposeInput, differences, is_exposed, manifest, ranges};
-use crate::engine::{Plan, Step};
+use crate::engine::{Plan, Step, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;
@@ -21,8 +21,8 @@ use crate::text::{Text, mqctl, text};
 /// Service matches and has an address.
 ///
 /// # Errors
-/// The release is not installed, no broker runs, or another owner has a Service with this name:
-/// exit 78, nothing changed.
+/// The release isn't installed, no broker is running, or someone else owns a Service with this name
+/// (exit code 78).
 pub fn expose(input: &ExposeInput<'_>) -> Result<Plan> {
     let ExposeInput { release, state, exposure, timeout } = *input;
     let profile = &release.profile;
@@ -38,7 +38,8 @@ pub fn expose(input: &ExposeInput<'_>) -> Result<Plan> {
     if let Some(mut step) = apply(input) {
         if profile.expose.is_none() {
             step = step.notes([
-                "the profile has no `expose`, so install and upgrade keep this Service as it is",
+                "The profile doesn't set `expose`, so install and upgrade will leave this \
+                 Service alone",
             ]);
         }
         steps.push(step);
@@ -51,7 +52,7 @@ pub fn expose(input: &ExposeInput<'_>) -> Result<Plan> {
     }
     if profile.expose.as_ref().is_some_and(|in_profile| in_profile != exposure) {
         warnings.push(Text::from(
-            "the next install or upgrade reverts this, because `expose` in the profile differs",
+            "the next install or upgrade will revert this to the `expose` settings in the profile",
         ));
     }
 
@@ -60,7 +61,7 @@ pub fn expose(input: &ExposeInput<'_>) -> Result<Plan> {
         None => String::new(),
     };
     Ok(Plan {
-        summary: format!("expose as {}", describe(exposure)),
+        summary: format!("Expose as {}", describe(exposure)),
         warnings,
         no_change_message: format!("nothing to change   {urls}").into(),
         timeout,
@@ -76,16 +77,20 @@ pub fn remove(input: &ExposeInput<'_>) -> Plan {
     let mut warnings = Vec::new();
     if release.profile.expose.is_some() {
         warnings.push(Text::from(
-            "the next install or upgrade creates it again, because the profile contains `expose`",
+            "the next install or upgrade will recreate the Service, because the profile sets \
+             `expose`",
         ));
     }
 
     let expose = mqctl!["expose", release.profile.name];
     Plan {
-        summary: "delete the external Service".to_owned(),
+        summary: "Delete the external Service".to_owned(),
         warnings,
         no_change_message: "nothing to remove: the release is not exposed".into(),
-        next_steps: vec![text!["no longer exposed. To expose it again: ", expose]],
+        next_steps: vec![
+            text![release.name(), " is no longer exposed."],
+            text!["To expose it again: ", expose],
+        ],
         timeout,
         ..Plan::new("expose", release, state, steps)
     }
@@ -103,11 +108,14 @@ pub(crate) fn apply(input: &ExposeInput<'_>) -> Option<Step> {
         None => describe(input.exposure),
     };
 
-    let title = format!("Service {}", names.external_service);
+    let object = format!("Service {}", names.external_service);
     let service = Kind::Service.named(&names.external_service);
-    let mut step = Step::changes(&title, detail)
-        .run(kubectl::apply(target, &[service], vec![StdinPart::Text(manifest.to_string())]))
-        .done(format!("{title} written"));
+    let verb = if live.is_some() { Verb::UPDATE } else { Verb::CREATE };
+    let mut step = Step::changes(verb, object, detail).run(kubectl::apply(
+        target,
+        &[service],
+        vec![StdinPart::Text(manifest.to_string())],
+    ));
 
     // A server-side apply does not remove ports that another field manager has added.
     let mut live_ports = live.into_iter().flat_map(|live| &live.spec.ports);
@@ -137,7 +145,11 @@ pub(crate) fn reach(input: &ExposeInput<'_>) -> Option<Step> {
         username: profile.credentials.username.clone(),
         timeout: input.timeout,
     };
-    Some(Step::reads("external address", detail).action(check).done("external address is ready"))
+    Some(
+        Step::reads(Verb::WAIT_FOR, "the external address", detail)
+            .action(check)
+            .done("The external address is ready"),
+    )
 }
 
 /// The step that deletes mqctl's external Service, if it exists.
@@ -147,11 +159,10 @@ pub(crate) fn delete_service(release: &Release, state: &ClusterState) -> Option<
     }
 
     let name = &release.names.external_service;
-    let title = format!("Service {name}");
+    let object = format!("Service {name}");
     let step =
-        Step::changes(&title, "deleted with its address; external clients lose their access")
-            .run(kubectl::delete(&release.target, &[Kind::Service.named(name)]))
-            .done(format!("{title} deleted"));
+        Step::changes(Verb::DELETE, object, "releases its address and cuts off external clients")
+            .run(kubectl::delete(&release.target, &[Kind::Service.named(name)]));
     Some(step)
 }
 
@@ -210,7 +221,7 @@ mod tests {
         super::expose(&ExposeInput { release: &release, state: &state, exposure, timeout: LIMIT })
     }
 
-    /// The Service as the API server would have it after the plan, with an address.
+    /// The Service as the API server would return it after the plan, with an address.
     fn applied(expose: &str) -> Value {
         let ops: Vec<_> = planned(expose, None).unwrap().ops().collect();
         let [apply] = &ops[..] else { panic!("{ops:?}") };
@@ -221,8 +232,8 @@ mod tests {
         service
     }
 
-    fn titles(plan: &Plan) -> Vec<&str> {
-        plan.steps.iter().map(|step| step.title.as_str()).collect()
+    fn titles(plan: &Plan) -> Vec<String> {
+        plan.steps.iter().map(Step::title).collect()
     }
 
     #[test]
@@ -230,10 +241,10 @@ mod tests {
         for expose in SETTINGS {
             assert_eq!(
                 titles(&planned(expose, None).unwrap()),
-                ["Service q-external", "external address"]
+                ["Create Service q-external", "Wait for the external address"]
             );
             let plan = planned(expose, Some(&applied(expose))).unwrap();
-            assert_eq!(titles(&plan), [""; 0], "{expose}: {}", plan.page());
+            assert_eq!(titles(&plan), [""; 0], "{expose}");
         }
     }
 
@@ -248,17 +259,17 @@ mod tests {
     }
 
     #[test]
-    fn names_each_manual_change() {
+    fn describes_each_manual_change() {
         let extra_port = json!([
             {"name": "amqp", "port": 5672, "targetPort": 5672},
             {"name": "epmd", "port": 4369, "targetPort": 4369},
         ]);
         let renumbered_port = json!([{"name": "amqp", "port": 5672, "targetPort": 15672}]);
 
-        // The field of `spec`, its live value, the detail of the step, and the number of its calls.
+        // Each case lists the `spec` field, its live value, the step's detail and its call count.
         let cases = [
             ("type", json!("ClusterIP"), "type LoadBalancer instead of ClusterIP", 1),
-            // Only a patch removes a foreign port.
+            // Removing a port that someone else added takes a patch.
             ("ports", extra_port, "ports amqp instead of amqp and epmd 4369 to 4369", 2),
             ("ports", renumbered_port, "ports amqp instead of amqp 5672 to 15672", 1),
             (
@@ -267,13 +278,8 @@ mod tests {
                 "source ranges 192.168.0.0/16 instead of none",
                 1,
             ),
-            ("selector", json!({"a": "b"}), "selector for the brokers instead of another", 1),
-            (
-                "publishNotReadyAddresses",
-                json!(true),
-                "endpoints of ready brokers instead of all brokers",
-                1,
-            ),
+            ("selector", json!({"a": "b"}), "a selector that matches the brokers", 1),
+            ("publishNotReadyAddresses", json!(true), "endpoints for ready brokers only", 1),
         ];
 
         let expose = "{sourceRanges: [192.168.0.0/16]}";
@@ -292,7 +298,8 @@ mod tests {
         let mut live = applied("{}");
         live["status"] = json!({"loadBalancer": {}});
         let plan = planned("{}", Some(&live)).unwrap();
-        assert_eq!((titles(&plan), plan.changes()), (vec!["external address"], false));
+        assert_eq!(titles(&plan), ["Wait for the external address"]);
+        assert!(!plan.changes());
     }
 
     #[test]

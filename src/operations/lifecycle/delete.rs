@@ -7,7 +7,7 @@ use anyhow::Result;
 
 use crate::chart::profile_hint;
 use crate::context::Context;
-use crate::engine::{Condition, Plan, Step, lease};
+use crate::engine::{Condition, Plan, Step, Verb, lease};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::kube::kubectl;
@@ -26,10 +26,10 @@ use crate::profile::{Profile, Release, tls};
 use crate::system::units;
 use crate::text::{Text, mqctl, text};
 
-/// Plans a deletion. `live` must include the leftovers of the release.
+/// Plans a deletion. `live` must include the release's leftovers.
 ///
 /// # Errors
-/// Kubernetes would delete volumes that must stay.
+/// Kubernetes would delete volumes that must be kept.
 pub fn delete(live: &Live, purge: bool, timeout: Duration) -> Result<Plan, Failure> {
     let release = live.release();
     let names = &release.names;
@@ -44,7 +44,7 @@ pub fn delete(live: &Live, purge: bool, timeout: Duration) -> Result<Plan, Failu
         steps.push(removal::uninstall(live, uninstall(live, purge))?);
     }
 
-    // A Service of another owner is not deleted.
+    // A Service that belongs to someone else is left alone.
     let and_service = match &live.external {
         Some(service) if service.is_managed_by_mqctl() => {
             format!(", Service {}", names.external_service)
@@ -64,21 +64,22 @@ pub fn delete(live: &Live, purge: bool, timeout: Duration) -> Result<Plan, Failu
         ..Plan::new("delete", release, live, steps)
     };
     if purge {
-        plan.summary = format!("delete release, volumes, Secret{and_service}");
+        plan.summary = format!("Delete the release, Secret{and_service} and volumes");
     } else {
-        plan.summary = format!("delete release; keeps volumes, Secret{and_service}, profile");
+        plan.summary =
+            format!("Delete the release, but keep its volumes, Secret{and_service} and profile");
         plan.next_steps = after_delete(release, live, &and_service);
     }
     Ok(plan)
 }
 
-/// Refuses to delete a release of another chart: mqctl would neither stop its brokers in order nor
-/// protect its volumes. Also refuses to stop the brokers of a RabbitmqCluster that Helm cannot
-/// delete afterwards.
+/// Refuses to delete a release installed from a different chart, because mqctl couldn't stop its
+/// brokers in order or protect its volumes. Also refuses to stop the brokers of a RabbitmqCluster
+/// that Helm couldn't delete afterward.
 pub(crate) fn require_own_release(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
     if let Some(chart) = state.foreign_chart(profile) {
         let message = format!(
-            "the release `{}` has chart `{chart}`, which is not the profile's",
+            "release `{}` uses chart `{chart}`, which does not match the profile",
             profile.release
         );
         return Err(refusal(ErrorCode::ReleaseTaken, &message).hint(profile_hint(chart)));
@@ -94,27 +95,27 @@ pub(crate) fn require_own_release(profile: &Profile, state: &ClusterState) -> Re
 pub(crate) fn not_adopted(profile: &Profile) -> Failure {
     let Profile { name, release, .. } = profile;
     let message = format!(
-        "the StatefulSet of `{release}` belongs to no Helm release, so Helm cannot delete it"
+        "the StatefulSet for `{release}` is not part of a Helm release, so Helm cannot delete it"
     );
     refusal(ErrorCode::NotInstalled, &message).hint(mqctl!["install", name, "--adopt-objects"])
 }
 
-/// The text of the step that uninstalls the release, and its wait.
+/// The uninstall step and its wait. [`removal`] adds the Helm call.
 fn uninstall(live: &Live, purge: bool) -> Step {
     let operator = if live.target().has_operator { "RabbitmqCluster, " } else { "" };
-    let kept = if purge { "" } else { "; keeps volumes and Secret" };
-    let detail = format!("deletes {operator}StatefulSet, Services, ConfigMap{kept}");
+    let kept = if purge { "" } else { "; keeps the volumes and Secret" };
+    let detail = format!("deletes the {operator}StatefulSet, Services and ConfigMap{kept}");
 
     let pods = live.pods.iter().map(|pod| pod.name.clone()).collect();
-    Step::changes("helm uninstall", detail).wait(Condition::Deleted(pods))
+    Step::changes(Verb::UNINSTALL, "the Helm release", detail).wait(Condition::Deleted(pods))
 }
 
 fn delete_secret(release: &Release, state: &ClusterState) -> Option<Step> {
     state.secret.as_ref()?;
 
-    let title = format!("Secret {}", release.names.secret);
+    let object = format!("Secret {}", release.names.secret);
     let objects = [Kind::Secret.named(&release.names.secret)];
-    Some(destroy(&release.target, &title, "with the Erlang cookie and the password", &objects))
+    Some(destroy(&release.target, &object, "contains the Erlang cookie and password", &objects))
 }
 
 /// Keeps the certificate authority: clients trust it, and would need a new one after the next
@@ -126,31 +127,29 @@ fn delete_certificate(release: &Release, state: &ClusterState) -> Option<Step> {
     Some(destroy(
         target,
         &format!("Secret {name}"),
-        "the certificate, without its authority",
+        "contains the certificate; the CA is kept",
         &[Kind::Secret.named(name)],
     ))
 }
 
-fn destroy(target: &Target, title: &str, detail: &str, objects: &[ObjectName]) -> Step {
-    Step::destroys(title, detail)
-        .run(kubectl::delete(target, objects))
-        .done(format!("{title} deleted"))
+fn destroy(target: &Target, object: &str, detail: &str, objects: &[ObjectName]) -> Step {
+    Step::destroys(Verb::DELETE, object, detail).run(kubectl::delete(target, objects))
 }
 
 fn after_delete(release: &Release, state: &ClusterState, and_service: &str) -> Vec<Text> {
     let name = &release.profile.name;
     let claims: Vec<&str> = state.claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
-    let volumes =
-        if claims.is_empty() { String::new() } else { format!("volumes {}, ", claims.join(", ")) };
+    let volumes = match claims.as_slice() {
+        [] => String::new(),
+        [claim] => format!("volume {claim}, "),
+        _ => format!("volumes {}, ", claims.join(", ")),
+    };
 
     vec![
-        format!("kept: {volumes}Secret {}{and_service}, profile", release.names.secret).into(),
-        text![
-            "restore with all messages: ",
-            mqctl!["install", name],
-            "     delete all data: ",
-            mqctl!["delete", name, "--purge"],
-        ],
+        format!("Kept {volumes}Secret {}{and_service} and the profile.", release.names.secret)
+            .into(),
+        text!["To reinstall with the existing data: ", mqctl!["install", name]],
+        text!["To delete all data: ", mqctl!["delete", name, "--purge"]],
     ]
 }
 
@@ -178,12 +177,12 @@ pub(crate) fn plan(context: &Context, release: &Release, purge: bool) -> Result<
     Ok((plan, state))
 }
 
-/// No start follows a deletion, so nothing resumes Argo CD or Flux.
+/// Starting the brokers is what resumes Argo CD or Flux, and that never happens after a deletion.
 pub(crate) fn suspension_notice(live: &Live) -> Option<Text> {
     let sync = live.git_sync.as_ref().filter(|sync| sync.stays_suspended())?;
     let name = &live.release().profile.name;
     Some(text![
-        format!("{sync} stays suspended.   remove {name} from Git, then: "),
+        format!("{sync} is still suspended. Remove {name} from Git, then run: "),
         sync.resume_command(live.target())
     ])
 }

@@ -14,8 +14,7 @@ pub mod delete;
 pub(crate) mod restart;
 pub(crate) mod stop;
 
-/// Observes the release as soon as no other mqctl process changes it. Refuses if Helm may be
-/// running.
+/// Observes the release once no other mqctl process is changing it. Refuses if Helm may be running.
 pub(crate) fn observe(context: &Context, release: &Release) -> Result<Live> {
     discovery::require_stateful_set(release)?;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::engine::{Condition, Plan, Step};
+use crate::engine::{Condition, Plan, Step, Verb};
 use crate::error::Failure;
 use crate::kube::target::Target;
 use crate::live::Live;
@@ -11,14 +11,14 @@ use crate::live::refusals::require_running_set;
 use crate::live::state::{BrokerPod, PodState};
 use crate::operations::brokers::login::{log_in, ready_line};
 use crate::operations::brokers::roll::{Roll, RollReason};
-use crate::operations::brokers::start::withdraw_announcement;
+use crate::operations::brokers::start::{brokers_ready, withdraw_announcement};
 use crate::profile::Release;
 use crate::system::units;
 
 /// Plans a restart, or the rest of an interrupted one.
 ///
 /// # Errors
-/// The release doesn't run, or its data is not on volumes.
+/// The release isn't running, or its data isn't on volumes.
 pub(crate) fn restart(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
     let release = live.release();
     let Release { target, names, .. } = release;
@@ -39,8 +39,8 @@ pub(crate) fn restart(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
     let pods: Vec<&str> = pending.iter().map(|pod| pod.name.as_str()).collect();
     let roll = Roll::new(live, RollReason::Request { is_resumed: resumes }, &pods)?;
     let detail = match live.size() {
-        1 => "clients cannot connect meanwhile",
-        2 => "once all brokers and queue members run",
+        1 => "clients can't connect until it's back",
+        2 => "once all brokers and queue members are running",
         _ => "once every queue has a majority without it",
     };
 
@@ -51,9 +51,10 @@ pub(crate) fn restart(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
     }
     steps.push(log_in(release));
 
-    let action = if resumes { "finish the interrupted restart of" } else { "restart" };
+    let action = if resumes { "Finish restarting" } else { "Restart" };
+    let order = if live.size() == 1 { "" } else { ", one at a time" };
     Ok(Plan {
-        summary: format!("{action} {}, one at a time", units::count(live.size(), "broker")),
+        summary: format!("{action} {}{order}", units::count(live.size(), "broker")),
         next_steps: vec![ready_line(release)],
         timeout,
         ..Plan::new("restart", release, live, steps)
@@ -63,12 +64,13 @@ pub(crate) fn restart(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
 fn record(target: &Target, pods: &[&BrokerPod]) -> Step {
     let restart = Operation::Restart { old_pods: pods.iter().map(|pod| pod.uid.clone()).collect() };
 
-    Step::changes("record the restart", "in the journal, so that it can be resumed")
+    Step::changes(Verb::RECORD, "the restart", "in the journal, so that it can be resumed")
         .record(target, move |journal| journal.operation = Some(restart.clone()))
-        .done("restart recorded in the journal")
+        .internal()
 }
 
 fn wait_for_all(live: &Live) -> Step {
-    let title = format!("{} ready", units::count(live.size(), "broker"));
-    Step::reads(title, "").wait(Condition::Ready(live.names().pods.clone()))
+    Step::reads(Verb::WAIT_FOR, units::count(live.size(), "broker"), "")
+        .done(brokers_ready(live.size()))
+        .wait(Condition::Ready(live.names().pods.clone()))
 }

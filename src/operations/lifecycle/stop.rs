@@ -1,12 +1,12 @@
-//! Plans `mqctl stop` and `mqctl start`. They stop the brokers of a release for a while, and keep
-//! everything else of it.
+//! Plans `mqctl stop` and `mqctl start`, which stop a release's brokers temporarily and leave
+//! everything else in place.
 
 use std::time::Duration;
 
 use anyhow::Result;
 
 use crate::context::Context;
-use crate::engine::{Condition, Plan, Step};
+use crate::engine::{Condition, Plan, Step, Verb};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::kube::gitops::SyncState;
@@ -39,9 +39,12 @@ pub(crate) fn stop(
 
     let start = mqctl!["start", release.profile.name];
     Ok(Plan {
-        summary: "stop all brokers; keeps release, volumes, Secrets and Services".to_owned(),
-        no_change_message: "nothing to change: no broker runs".into(),
-        next_steps: vec![text![release.name(), " is stopped and keeps its data.   ", start]],
+        summary: "Stop all brokers, keeping the release and its data".to_owned(),
+        no_change_message: "nothing to change: no brokers are running".into(),
+        next_steps: vec![
+            text![release.name(), " is stopped. Its data is still on the volumes."],
+            text!["To start it again: ", start],
+        ],
         timeout,
         ..Plan::new("stop", release, live, steps)
     })
@@ -56,8 +59,8 @@ pub(crate) fn start(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
     let set = require_installed(release, live)?;
     if live.is_stopped_by_operator() {
         let message = format!("the RabbitmqCluster `{}` has zero replicas", release.name());
-        let hint =
-            mqctl!["upgrade", release.profile.name].comment("restores the replicas of the profile");
+        let hint = mqctl!["upgrade", release.profile.name]
+            .comment("restores the replica count from the profile");
         return Err(refusal(ErrorCode::Operator, &message).hint(hint));
     }
 
@@ -82,16 +85,16 @@ pub(crate) fn start(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
         live.git_sync.as_ref().is_some_and(|sync| sync.state == SyncState::SuspendedByMqctl);
     if !steps.is_empty() || !set.all_ready() || live.is_operator_paused() || is_suspended {
         let booting = start::unready(live, names);
-        let (title, detail) = start::describe_boot(&booting, names, timeout);
-        let boot = Step::reads(title, detail).wait(Condition::AllReady);
-        steps.push(boot.done(format!("{brokers} ready")));
+        let (object, detail) = start::describe_boot(&booting, names, timeout);
+        let boot = Step::reads(Verb::WAIT_FOR, object, detail).wait(Condition::AllReady);
+        steps.push(boot.done(start::brokers_ready(live.size())));
         steps.push(log_in(release));
     }
 
     Ok(Plan {
         summary: match &live.journal.stop {
-            Some(stopped) => format!("start; {stopped}"),
-            None => format!("start {brokers}"),
+            Some(stopped) => format!("Start {brokers} ({stopped})"),
+            None => format!("Start {brokers}"),
         },
         no_change_message: format!("nothing to change ({brokers} ready)").into(),
         next_steps: vec![ready_line(release)],

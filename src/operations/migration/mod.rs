@@ -1,4 +1,4 @@
-//! Moves definitions and messages to a new release that runs beside the old one.
+//! Moves definitions and messages to a new release that runs alongside the old one.
 
 use anyhow::Result;
 
@@ -17,7 +17,7 @@ use transfer::ClusterEndpoint;
 pub mod planner;
 pub mod transfer;
 
-/// Returns the inventory of the cluster. Fails unless every queue and every broker has answered.
+/// Fails unless every queue and every broker responds.
 pub(crate) fn fetch_inventory(
     context: &Context,
     endpoint: &ClusterEndpoint,
@@ -30,19 +30,19 @@ pub(crate) fn fetch_inventory(
     Ok(inventory.map_err(|failure| Failure { unchanged: true, ..failure })?)
 }
 
-/// Returns whether an interrupted deletion has already stopped brokers. The messages were counted
-/// before that, and stopped brokers cannot be asked.
+/// Whether an interrupted deletion already stopped some brokers. They can't be queried, but the
+/// messages were counted beforehand.
 pub(crate) fn is_half_stopped(profile: &Profile, state: &ClusterState) -> bool {
     let retired = state.migration().is_some_and(|mark| mark.retired);
     retired && state.stateful_set.as_ref().is_some_and(|set| set.replicas < profile.replicas)
 }
 
-/// Returns the first step for the deletion of a release that is being migrated. Returns `None` if
-/// no migration is in progress, or if an earlier deletion has already stopped brokers.
+/// The first step in deleting a release that's being migrated. Returns `None` if no migration is in
+/// progress, or if an earlier deletion already stopped some brokers.
 ///
 /// # Errors
-/// Messages or shovels are left, or cannot be counted, and the user has not confirmed the deletion:
-/// exit 78, nothing changed. With `--purge`, a confirmation does not help.
+/// Fails with exit code 78, before changing anything, if messages or shovels remain or can't be
+/// counted. `--confirm` overrides this, except with `--purge`.
 pub(crate) fn first_step_of_delete(
     context: &Context,
     release: &Release,
@@ -102,17 +102,19 @@ fn require_moved(profile: &Profile, to: &str, inventory: Result<ClusterInventory
     // The spaces align the comments.
     let migrate = text![mqctl!["migrate", name], "         "];
     Err(refusal(problem)
-        .hint(migrate.comment("move the remaining messages and delete the shovels"))
+        .hint(migrate.comment("move the rest and delete the shovels"))
         .hint(mqctl!["migrate", name, "--retire"].comment(format!("then uninstall {name}")))
         .into())
 }
 
-/// Returns the endpoint of the old cluster, which mqctl reaches through a ready pod.
+/// The old cluster's endpoint, using any ready pod.
 pub(crate) fn ready_endpoint(release: &Release, state: &ClusterState) -> Result<ClusterEndpoint> {
     require_brokers(&release.profile, state)?;
     let Some(pod) = state.ready().next() else {
-        let message =
-            format!("no broker of `{}` is ready, so its messages cannot be moved", release.name());
+        let message = format!(
+            "cannot move messages from `{}`, because none of its brokers is ready",
+            release.name()
+        );
         let hint = mqctl!["doctor", release.profile.name];
         return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
     };
@@ -127,7 +129,6 @@ pub(crate) fn ready_endpoint(release: &Release, state: &ClusterState) -> Result<
     Ok(endpoint)
 }
 
-/// Returns the endpoint of a cluster, which mqctl reaches through this pod.
 pub(crate) fn endpoint(release: &Release, pod: &str) -> ClusterEndpoint {
     let Release { profile, target, names } = release;
     let (_, port) = listeners::Listeners::from_profile(profile).amqp();
@@ -140,7 +141,7 @@ pub(crate) fn endpoint(release: &Release, pod: &str) -> ClusterEndpoint {
     }
 }
 
-/// Returns the port of the Service for AMQP without TLS.
+/// The Service port for plaintext AMQP.
 pub(crate) fn amqp_port(state: &ClusterState, container: &str) -> Option<u16> {
     let broker = state.pod_spec()?.container(container)?;
     let ports = state.client_ports();

@@ -1,6 +1,5 @@
-//! Migrates a release to a new release with another chart, side by side. mqctl installs the new
-//! release and imports the definitions of the old one. Then shovels move all messages from the old
-//! queues.
+//! Plans a side-by-side migration to a new release with a different chart. mqctl installs the new
+//! release, imports the old one's definitions, and then drains the old queues with shovels.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,12 +8,13 @@ use super::transfer::{ClusterEndpoint, TransferCheck, TransferStage};
 use crate::chart;
 use crate::definitions::queue_types::QueueTypes;
 use crate::definitions::{DefinitionsFile, ImportPurpose};
-use crate::engine::{Action, AdditionalLease, LeaseRequest, Plan, PlanNotes, Step};
+use crate::engine::{Action, AdditionalLease, LeaseRequest, Plan, PlanNotes, Step, Verb};
 use crate::kube::target::{Origin, Target};
 use crate::live::journal::Migration;
 use crate::operations::definitions::backup::SaveDefinitions;
 use crate::operations::definitions::import;
 use crate::operations::definitions::tasks::VerifyDefinitions;
+use crate::operations::profile_file::about;
 use crate::operations::profile_file::create::{self, ProfileFiles};
 use crate::profile::Profile;
 use crate::profile::helm::chart_change::LayoutComparison;
@@ -24,7 +24,7 @@ use crate::rabbitmq::shovels;
 use crate::system::units::{count, format_duration, named};
 use crate::text::{Text, mqctl, text};
 
-/// What a migration does to the types of the queues.
+/// How a migration changes queue types.
 pub struct QueueChange {
     pub types: QueueTypes,
     /// The number of queues that become quorum queues.
@@ -32,38 +32,36 @@ pub struct QueueChange {
     pub warnings: Vec<String>,
 }
 
-/// The input of the planner.
 pub struct MigrationInput<'a> {
-    /// The migration that is noted on the old release, if any.
+    /// The migration recorded on the old release, if any.
     pub mark: Option<&'a Migration>,
     pub old: ClusterEndpoint,
     /// The old broker is in a Deployment, which mqctl doesn't stop.
     pub is_deployment: bool,
     pub new: ClusterEndpoint,
-    /// The profile of the new release.
+    /// The new release's profile.
     pub profile: &'a Profile,
-    /// The Service by which clients outside the cluster reach the old release.
+    /// The Service that external clients use to reach the old release.
     pub external: Option<&'a str>,
-    /// The Lease of the old release. No other mqctl process may change that release while its
-    /// messages move.
+    /// The old release's Lease, which keeps other mqctl processes from changing it while messages
+    /// are moving.
     pub lease: AdditionalLease,
-    /// The queues and clients of the old release.
     pub old_inventory: &'a ClusterInventory,
-    /// The queues and clients of the new release, if its installation is complete.
+    /// `None` until the new release is fully installed.
     pub new_inventory: Option<&'a ClusterInventory>,
     /// The new profile, if it has to be written.
     pub files: Option<ProfileFiles<'a>>,
     /// The remaining steps to install the new release.
     pub install: Plan,
-    /// The properties that both charts must share if the new one is to use the existing volumes.
+    /// Properties that must match for the new chart to reuse the existing volumes.
     pub layouts: &'a [LayoutComparison],
     pub queues: QueueChange,
     pub purpose: ImportPurpose,
-    /// Definitions that the new release lacks.
+    /// Definitions missing from the new release.
     pub missing: &'a [String],
-    /// The file that the definitions of the old release are saved to.
+    /// Where to save the old release's definitions.
     pub backup: PathBuf,
-    /// The time limit for each wait.
+    /// Applies to each wait separately.
     pub timeout: Duration,
 }
 
@@ -86,12 +84,12 @@ impl MigrationInput<'_> {
 /// Plans a migration, or the rest of an interrupted one.
 ///
 /// # Errors
-/// Another profile exists at the path of the new one.
+/// A different profile already exists at the new profile's path.
 pub fn migrate(input: MigrationInput<'_>) -> anyhow::Result<Plan> {
     let mut preparation = Vec::new();
     if let Some(files) = &input.files {
-        // The `.gitignore` rule comes first. If mqctl is killed after it, the next run still writes
-        // the profile. In the other order, the next run would not add the rule any more.
+        // Write the `.gitignore` rule first. If mqctl is killed in between, the next run still
+        // writes the profile, but once the profile exists it would never add the rule.
         preparation.extend(create::write_rule(files));
         preparation.extend(create::write_profile(files)?);
     }
@@ -110,8 +108,8 @@ pub fn migrate(input: MigrationInput<'_>) -> anyhow::Result<Plan> {
     steps.push(wait_until_moved(&input));
 
     if input.has_work_left() {
-        let detail = format!("and their user, once no client is connected to {}", input.old.name);
-        let step = Step::changes("delete the shovels", detail)
+        let detail = format!("and their user, once all clients have left {}", input.old.name);
+        let step = Step::changes(Verb::DELETE, "the shovels", detail)
             .action(input.check(TransferStage::NoClients));
         steps.push(delete_shovels(step, &input.old, &input.new));
     }
@@ -128,9 +126,9 @@ fn count_messages(input: &MigrationInput<'_>) -> Step {
         count(inventory.clients.as_ref().map_or(0, Vec::len), "client")
     );
 
-    Step::reads("count messages", detail)
+    Step::reads(Verb::COUNT, "the messages", detail)
+        .listed()
         .action(input.check(TransferStage::Count { both: input.new_inventory.is_some() }))
-        .done("messages counted")
 }
 
 fn mark(input: &MigrationInput<'_>) -> Option<Step> {
@@ -145,11 +143,11 @@ fn mark(input: &MigrationInput<'_>) -> Option<Step> {
         return None;
     }
 
-    let detail = format!("mqctl refuses to delete it until its messages are in {new}");
-    let step = Step::changes(format!("mark {old}"), detail);
+    let detail = format!("so that it can't be deleted until its messages are in {new}");
+    let step = Step::changes(Verb::MARK, format!("{old} as migrating"), detail);
     let step =
         step.record(&input.old.target, move |journal| journal.migration = Some(mark.clone()));
-    Some(step.done(format!("{old} marked")))
+    Some(step.internal())
 }
 
 fn import_definitions(input: &MigrationInput<'_>) -> Option<Step> {
@@ -167,20 +165,20 @@ fn import_definitions(input: &MigrationInput<'_>) -> Option<Step> {
         queue_types: input.queues.types,
     };
     let subject = if missing.is_empty() {
-        "users, queues, policies, bindings".to_owned()
+        "users, queues, policies and bindings".to_owned()
     } else {
         named(missing)
     };
 
-    let detail = format!("{subject} of {}; saved in {}", input.old.name, input.backup.display());
-    let step = Step::changes("import definitions", detail)
+    let detail = format!("{subject} from {}; saved to {}", input.old.name, input.backup.display());
+    let step = Step::changes(Verb::IMPORT, "definitions", detail)
         .action(SaveDefinitions::new(&input.old.target, &input.old.pod, input.backup.clone()))
         .action(import::action(&input.new.target, &input.new.pod, &definitions))
         .action(VerifyDefinitions { definitions, pod: input.new.pod.clone() });
-    Some(step.done("definitions imported and verified"))
+    Some(step.done("Imported and verified the definitions"))
 }
 
-/// Returns the step that creates the shovels and their user. Existing shovels stay as they are.
+/// The step that creates the shovels and their user. Existing shovels are left alone.
 fn create_shovels(input: &MigrationInput<'_>) -> Option<Step> {
     let MigrationInput { old, new, old_inventory, .. } = input;
 
@@ -195,30 +193,31 @@ fn create_shovels(input: &MigrationInput<'_>) -> Option<Step> {
         return None;
     }
 
-    let about_user =
-        format!("they log in to {} as {}, who may only read queues", old.name, shovels::USER);
+    let about_user = format!(
+        "The shovels will log in to {} as {}, which can only read queues",
+        old.name,
+        shovels::USER
+    );
     let create_user = shovels::create_user(&queues).op(&old.target, &old.pod);
     if without_shovel.is_empty() {
-        let step = Step::changes("create the user of the shovels", about_user);
-        return Some(step.run(create_user).done("user of the shovels created"));
+        let step = Step::changes(Verb::CREATE, "the shovel user", "").notes([about_user]);
+        return Some(step.run(create_user));
     }
 
     let new_shovels = count(without_shovel.len(), "shovel");
-    let detail = format!(
-        "one for each queue; a message leaves {} when {} has confirmed it",
-        old.name, new.name
-    );
-    let step = Step::changes(format!("create {new_shovels}"), detail)
+    let detail =
+        format!("one per queue; a message only leaves {} once {} confirms it", old.name, new.name);
+    let step = Step::changes(Verb::CREATE, new_shovels, detail)
         .notes([about_user])
         .run(create_user)
-        .run(shovels::create_shovels(&old.host, &without_shovel).op(&new.target, &new.pod))
-        .done(format!("{new_shovels} created"));
+        .run(shovels::create_shovels(&old.host, &without_shovel).op(&new.target, &new.pod));
     Some(step)
 }
 
 fn wait_until_moved(input: &MigrationInput<'_>) -> Step {
-    let detail = format!("up to {}, then counts both clusters", format_duration(input.timeout));
-    let mut step = Step::reads("move the messages", detail);
+    let detail =
+        format!("waits up to {}, then compares the counts", format_duration(input.timeout));
+    let mut step = Step::reads(Verb::MOVE, "the messages", detail).listed();
     if input.has_work_left() {
         step = step.action(input.check(TransferStage::Empty));
     }
@@ -231,10 +230,9 @@ fn wait_until_moved(input: &MigrationInput<'_>) -> Step {
 fn delete_shovels(step: Step, old: &ClusterEndpoint, new: &ClusterEndpoint) -> Step {
     step.run(shovels::delete_shovels().op(&new.target, &new.pod))
         .run(shovels::delete_user().op(&old.target, &old.pod))
-        .done("shovels deleted")
 }
 
-/// Returns whether the shovels exist, or the user that they log in with.
+/// Whether the shovels or their user still exist.
 fn has_shovels(old: &ClusterInventory, new: Option<&ClusterInventory>) -> bool {
     old.has_migration_user || new.is_some_and(|new| !new.shovels.is_empty())
 }
@@ -248,17 +246,18 @@ fn plan(input: MigrationInput<'_>, steps: Vec<Step>) -> Plan {
 
     Plan {
         command: "migrate",
-        summary: format!("migrate from {old}: {}", input.install.summary),
-        notes: PlanNotes { summary: None, explanations, ..input.install.notes.clone() },
+        summary: format!("Migrate from {old}: {}", about(input.profile)),
+        notes: PlanNotes { explanations, ..input.install.notes.clone() },
         steps,
         warnings: warnings(&input),
         no_change_message: text![
-            format!("nothing to move: {old} has no messages and no clients.   "),
+            format!("nothing to move: {old} has no messages or clients. To retire it, run "),
             retire.clone()
         ],
         next_steps: vec![
-            format!("{new} has all messages of {old}.   {}", input.new.address()).into(),
-            text![format!("to retire {old} and keep its volumes: "), retire],
+            format!("All messages from {old} are now in {new}.").into(),
+            format!("Connect to {}", input.new.address()).into(),
+            text!["Next: ", retire.comment("keeps the volumes")],
         ],
         timeout: input.timeout,
         lease: input.install.lease.clone().map(|request| LeaseRequest { additional, ..request }),
@@ -274,20 +273,20 @@ fn warnings(input: &MigrationInput<'_>) -> Vec<Text> {
     let streams = inventory.streams();
     if !streams.is_empty() {
         warnings.push(format!(
-            "streams are not moved: {}; let their consumers finish in {old}, or publish the data \
-             again in {}",
+            "streams won't be moved: {}. Let their consumers finish on {old}, or republish \
+             the data to {}",
             named(&streams),
             input.new.name
         ));
     }
     if inventory.transient_messages > 0 {
         let messages = count(inventory.transient_messages, "message");
-        warnings.push(format!("{messages} in transient or exclusive queues are not moved"));
+        warnings.push(format!("{messages} in transient or exclusive queues won't be moved"));
     }
     if inventory.other_links > 0 {
         warnings.push(format!(
-            "shovels and federation upstreams of {old} ({}) are imported too, and then run in \
-             both clusters",
+            "the shovels and federation upstreams in {old} ({}) will be imported too, so \
+             they'll run in both clusters",
             inventory.other_links
         ));
     }
@@ -296,36 +295,37 @@ fn warnings(input: &MigrationInput<'_>) -> Vec<Text> {
     own.chain(input.install.warnings.iter().cloned()).collect()
 }
 
-/// Returns the explanations: why not in place, what it costs, what it means for clients, and how to
-/// go back.
+/// Explains why the migration isn't done in place, what it costs, how it affects clients, and how
+/// to roll back.
 fn explanations(input: &MigrationInput<'_>) -> Vec<(&'static str, String)> {
     let old = &input.old.name;
     let new = &input.new.name;
 
     let costs = format!(
-        "{} more, each with a volume of {}{}, until {old} is retired",
-        count(input.profile.replicas, "broker"),
+        "{} until {old} is retired, each with {} of storage{}",
+        count(input.profile.replicas, "extra broker"),
         input.profile.storage.size,
         memory_limit(input.profile).unwrap_or_default()
     );
     let clients = format!(
-        "keep using {old}; point them to {} when all is moved, consumers first",
+        "stay on {old} until everything has moved; then point them to {}, consumers first",
         input.new.address()
     );
     let mut lines =
-        vec![("side by side", why_side_by_side(input)), ("costs", costs), ("clients", clients)];
+        vec![("Side by side", why_side_by_side(input)), ("Cost", costs), ("Clients", clients)];
 
     if input.queues.types == QueueTypes::Quorum {
         let queues = count(input.queues.converted, "queue");
-        let line = format!("{queues} converted from classic to quorum, the default type in {new}");
-        lines.push(("queues", line));
+        let line =
+            format!("{queues} will be converted from classic to quorum, the default in {new}");
+        lines.push(("Queues", line));
     }
     if let Some(service) = input.external {
         let line = format!(
-            "clients use Service {service} of {old}; {} creates an address for {new}",
+            "clients reach {old} through Service {service}; to give {new} an address, run {}",
             mqctl!["expose", new]
         );
-        lines.push(("from outside", line));
+        lines.push(("External", line));
     }
 
     let restore =
@@ -335,26 +335,26 @@ fn explanations(input: &MigrationInput<'_>) -> Vec<(&'static str, String)> {
     } else {
         format!("runs until --retire and keeps its volumes ({restore})")
     };
-    lines.push(("rollback", format!("{old} {fate}; moved messages are only in {new}")));
+    lines.push(("Rollback", format!("{old} {fate}, but moved messages exist only in {new}")));
     lines
 }
 
 fn why_side_by_side(input: &MigrationInput<'_>) -> String {
     if !input.has_old_profile() {
-        return format!("{} has no profile, so mqctl does not reuse its volumes", input.old.name);
+        return format!("{} has no profile, so mqctl won't reuse its volumes", input.old.name);
     }
 
     let misfits: Vec<String> = input
         .layouts
         .iter()
         .filter(|layout| !layout.fits())
-        .map(|layout| format!("{} {} would become {}", layout.what, layout.old, layout.new))
+        .map(|layout| format!("{} {} would become {}", layout.field, layout.old, layout.new))
         .collect();
 
     if misfits.is_empty() {
-        return "requested; an in-place change would interrupt the clients".to_owned();
+        return "as requested; an in-place change would interrupt clients".to_owned();
     }
-    format!("the new chart cannot use the volumes of {}: {}", input.old.name, misfits.join(", "))
+    format!("the new chart can't reuse the volumes from {}: {}", input.old.name, misfits.join(", "))
 }
 
 /// Describes the memory limit, because the new chart may have a default where the old one had none.
@@ -362,7 +362,7 @@ fn memory_limit(profile: &Profile) -> Option<String> {
     let defaults = &profile.chart.contents().defaults;
     let own = chart::find_in(&profile.values, &["resources", "limits", "memory"]);
     let limit = own.or(defaults.pointer("/resources/limits/memory"))?.as_str()?;
-    Some(format!(" and at most {limit} of memory"))
+    Some(format!(" and up to {limit} of memory"))
 }
 
 /// The state of both releases before the old one is retired.
@@ -372,35 +372,39 @@ pub struct RetirementCheck<'a> {
     pub new: &'a ClusterInventory,
 }
 
-/// Plans the retirement of the old release: both releases are counted once more, then the old one
-/// is stopped, and uninstalled if it has a profile. `deletion` is the plan for the latter.
+/// Plans to retire the old release. After a final count of both releases, `deletion` stops the old
+/// one, and uninstalls it if it has a profile.
 pub fn retire(deletion: Plan, profile: &Profile, check: Option<&RetirementCheck<'_>>) -> Plan {
-    let summary = "retire; keeps volumes, Secret and profile".to_owned();
+    let summary = "Retire the release, keeping its volumes, Secret and profile".to_owned();
     let mut plan = Plan { command: "migrate", summary, ..deletion };
     let name = &profile.name;
     if let Some(live) = &profile.discovered {
-        "retire; deletes no object and no volume".clone_into(&mut plan.summary);
+        "Retire the release without deleting any objects or volumes".clone_into(&mut plan.summary);
         plan.next_steps.push(text![format!(
-            "{name} is retired.   {} still exists; remove it with the tool that installed it",
+            "{name} is retired. {} still exists; remove it with the tool that installed it.",
             live.object()
         )]);
     } else {
         plan.next_steps.truncate(1);
         plan.next_steps.push(text![
             name,
-            " is retired.   delete all data: ",
+            " is retired. To delete its data, run ",
             mqctl!["delete", name, "--purge"]
         ]);
     }
 
     let Some(RetirementCheck { transfer, old, new }) = check else { return plan };
     let mut first = vec![
-        Step::reads("count messages", format!("{name} must have no messages and no clients"))
-            .action(transfer.clone())
-            .done(format!("{name} has no messages left")),
+        Step::reads(
+            Verb::COUNT,
+            "the messages",
+            format!("{name} must have no messages or clients"),
+        )
+        .action(transfer.clone())
+        .done(format!("{name} has no messages left")),
     ];
     if has_shovels(old, Some(new)) {
-        let step = Step::changes("delete the shovels", "and their user");
+        let step = Step::changes(Verb::DELETE, "the shovels", "and their user");
         first.push(delete_shovels(step, &transfer.old, &transfer.new));
     }
     first.push(mark_retired(name, &transfer.old.target, &transfer.new.name));
@@ -408,17 +412,17 @@ pub fn retire(deletion: Plan, profile: &Profile, check: Option<&RetirementCheck<
 
     let streams = old.streams();
     if !streams.is_empty() {
-        let warning = "streams were not moved and stay on the old volumes: ";
+        let warning = "streams weren't moved and will remain on the old volumes: ";
         plan.warnings.push(text![warning, named(&streams)]);
     }
     plan
 }
 
-/// Returns the step that marks the old release as retired. It must run before the first broker
-/// stops, because the remaining brokers cannot report the messages of the stopped ones.
+/// This step must run before the first broker stops, because the remaining brokers can't count the
+/// messages on stopped ones.
 pub fn mark_retired(name: &str, target: &Target, to: &str) -> Step {
     let retired = Migration { to: to.to_owned(), retired: true, to_quorum: false };
-    Step::changes(format!("mark {name}"), "as retired")
+    Step::changes(Verb::MARK, format!("{name} as retired"), "")
         .record(target, move |journal| journal.migration = Some(retired.clone()))
-        .done(format!("{name} marked"))
+        .internal()
 }

@@ -1,5 +1,5 @@
-//! Checks the messages of a migration: counts them in both clusters, waits until the old cluster is
-//! empty, and counts again.
+//! Verifies a migration by counting the messages in both clusters, waiting for the old one to
+//! drain, and counting again.
 
 use std::time::Duration;
 
@@ -19,14 +19,13 @@ use crate::rabbitmq::inventory::{self, ClientConnection, ClusterInventory};
 use crate::system::units::{count, format_duration, format_number, named};
 use crate::text::mqctl;
 
-/// The time limit for complete answers. A queue whose leader does not answer may be electing a new
-/// one.
+/// How long to wait for a complete response. An unresponsive queue may be electing a new leader.
 const ELECTION: Duration = Duration::from_secs(60);
 
 /// How to reach one of the two clusters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterEndpoint {
-    /// The profile's name.
+    /// The profile name.
     pub name: String,
     pub target: Target,
     pub pod: String,
@@ -41,8 +40,7 @@ impl ClusterEndpoint {
         format!("amqp://{}@{}", self.user, self.host)
     }
 
-    /// Fails unless the leader of every queue has reported its messages, and every broker its
-    /// clients.
+    /// Fails unless every queue leader reported its messages and every broker reported its clients.
     pub(super) fn require_complete(
         &self,
         inventory: Option<ClusterInventory>,
@@ -58,10 +56,10 @@ impl ClusterEndpoint {
         let message = match inventory.map(ClusterInventory::unresponsive_queues) {
             None => format!("`{pod}` did not report its queues"),
             Some(queues) if queues.is_empty() => {
-                format!("a broker of `{name}` did not report its clients")
+                format!("a broker in `{name}` did not report its clients")
             }
             Some(queues) => format!(
-                "no broker reported the messages in {} of `{name}`: {}",
+                "could not get a message count for {} in `{name}`: {}",
                 count(queues.len(), "queue"),
                 named(&queues)
             ),
@@ -69,7 +67,7 @@ impl ClusterEndpoint {
         Failure::new(ErrorKind::TimedOut, message).hint(mqctl!["doctor", name])
     }
 
-    /// Asks the cluster until its answer is complete.
+    /// Polls the cluster until it returns a complete inventory.
     fn wait_for_inventory(&self, run: &Execution<'_>) -> Result<ClusterInventory> {
         let mut last = None;
         wait::poll(run, ELECTION.min(run.plan.timeout), || {
@@ -90,7 +88,6 @@ impl ClusterEndpoint {
     }
 }
 
-/// A check of both clusters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransferCheck {
     pub old: ClusterEndpoint,
@@ -98,18 +95,17 @@ pub struct TransferCheck {
     pub stage: TransferStage,
 }
 
-/// The purpose of the check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransferStage {
     /// Counts the messages. `both` is false if the new release is not installed yet.
     Count { both: bool },
-    /// Waits until the queues of the old cluster are empty.
+    /// Waits for the old cluster's queues to drain.
     Empty,
     /// Checks whether the new cluster has everything.
     Compare,
     /// Checks that no client is connected to the old cluster.
     NoClients,
-    /// Checks that nothing is left in the old cluster, and that the new one lacks nothing.
+    /// Checks that nothing is left in the old cluster or missing from the new one.
     ReadyToRetire,
 }
 
@@ -134,7 +130,7 @@ impl Task for TransferCheck {
 }
 
 impl TransferCheck {
-    /// Asks the new cluster first, so that messages that move between the two requests are not
+    /// Queries the new cluster first, so that messages moving between the two requests aren't
     /// counted twice.
     fn count_before(&self, run: &mut Execution<'_>, both: bool) -> Result<()> {
         let new = if both { Some(self.new.wait_for_inventory(run)?) } else { None };
@@ -157,7 +153,7 @@ impl TransferCheck {
     fn wait_until_empty(&self, run: &mut Execution<'_>) -> Result<()> {
         let limit = run.plan.timeout;
         let before = run.report.output::<TransferResult>().before;
-        let total = before.map_or(0, |before| before.old.messages);
+        let total = format_number(before.map_or(0, |before| before.old.messages));
 
         let mut last: Option<ClusterInventory> = None;
         let is_empty = wait::poll(run, limit, || {
@@ -165,7 +161,7 @@ impl TransferCheck {
 
             let left = inventory.messages();
             if last.as_ref().is_none_or(|last| last.messages() != left) {
-                run.progress.message(&format!("{} of {total} left", count(left, "message")));
+                run.progress.message(&format!("{} left out of {total}", count(left, "message")));
             }
 
             let is_empty = inventory.non_empty_queues().is_empty();
@@ -179,7 +175,7 @@ impl TransferCheck {
         }
         let Some(inventory) = last else { return Err(self.old.incomplete_answer(None).into()) };
         let message = format!(
-            "{} left in `{}` after {}: {}; the shovels continue",
+            "{} left in `{}` after {}: {}; the shovels are still running",
             count(inventory.messages(), "message"),
             self.old.name,
             format_duration(limit),
@@ -190,7 +186,7 @@ impl TransferCheck {
         Err(timed_out(message).hint(status.comment("shows the state of each shovel")).into())
     }
 
-    /// Missing queues are no error here: the report at the end names them.
+    /// Missing queues aren't an error here, because the final report lists them.
     fn count_after(&self, run: &mut Execution<'_>) -> Result<()> {
         let new = self.new.wait_for_inventory(run)?;
         let old = self.old.wait_for_inventory(run)?;
@@ -214,7 +210,8 @@ impl TransferCheck {
         }
 
         let message = format!(
-            "all messages of `{}` are in `{}`, but {}; the shovels continue to move new messages",
+            "all messages from `{}` are in `{}`, but {}; the shovels will keep moving new \
+             messages",
             self.old.name,
             self.new.name,
             still_connected(&self.old.name, clients)
@@ -250,19 +247,19 @@ impl TransferCheck {
         let missing = missing_queues(old, new);
 
         let reason = if !non_empty.is_empty() {
-            format!("{} in `{name}`: {}", count(old.messages(), "message"), named(&non_empty))
+            format!("{} left in `{name}`: {}", count(old.messages(), "message"), named(&non_empty))
         } else if !clients.is_empty() {
             still_connected(name, clients)
         } else if !missing.is_empty() {
             let queues = count(missing.len(), "queue");
-            format!("`{}` does not have {queues} of `{name}`: {}", self.new.name, named(&missing))
+            format!("`{}` is missing {queues} from `{name}`: {}", self.new.name, named(&missing))
         } else {
             return Ok(());
         };
 
         let message = format!("cannot retire `{name}`: {reason}");
         Err(Failure::before_changes(ErrorKind::Mismatch, message)
-            .hint(mqctl!["migrate", name].comment("moves what is left"))
+            .hint(mqctl!["migrate", name].comment("to move the rest"))
             .hint(format!("point its clients to {}", self.new.address()))
             .code(ErrorCode::Migration))
     }
@@ -281,14 +278,14 @@ fn has_clients(inventory: &ClusterInventory) -> bool {
     inventory.clients.as_ref().is_none_or(|clients| !clients.is_empty())
 }
 
-/// Returns the queues that the new cluster lacks. Streams are left out: they are not transferred,
-/// and the plan says so.
+/// Queues missing from the new cluster. Streams don't count, since the plan already says they won't
+/// be moved.
 fn missing_queues(old: &ClusterInventory, new: &ClusterInventory) -> Vec<String> {
     let streams = old.streams();
-    old.lacking_in(new).into_iter().filter(|queue| !streams.contains(queue)).collect()
+    old.missing_from(new).into_iter().filter(|queue| !streams.contains(queue)).collect()
 }
 
-/// Such as "2 clients are still connected to `orders`: 10.0.0.1:5000, 10.0.0.2:5000".
+/// For example, "2 clients are still connected to `orders`: 10.0.0.1:5000, 10.0.0.2:5000".
 fn still_connected(name: &str, clients: &[ClientConnection]) -> String {
     let are = if clients.len() == 1 { "is" } else { "are" };
     let shown: Vec<String> = clients.iter().map(ClientConnection::shown).collect();
@@ -299,7 +296,7 @@ fn still_connected(name: &str, clients: &[ClientConnection]) -> String {
     )
 }
 
-/// The numbers of queues and of messages in a cluster.
+/// A cluster's queue and message counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub(crate) struct Totals {
     pub(crate) queues: usize,
@@ -312,7 +309,7 @@ impl Totals {
     }
 }
 
-/// The totals of the old and of the new cluster of a migration.
+/// Totals for the old and new clusters in a migration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub(crate) struct BothTotals {
     pub(crate) old: Totals,
@@ -334,10 +331,10 @@ impl BothTotals {
 pub(crate) struct TransferResult {
     pub(crate) before: Option<BothTotals>,
     pub(crate) after: Option<BothTotals>,
-    /// The messages in both clusters at the beginning. Messages that a shovel may be moving are
-    /// left out, because they could be counted in both clusters.
+    /// The initial message count across both clusters. Excludes messages that a shovel may have in
+    /// flight, which could be counted twice.
     pub(crate) certain: u64,
-    /// Queues of the old cluster that the new cluster does not have.
+    /// Queues that exist in the old cluster but not in the new one.
     pub(crate) missing: Vec<String>,
     /// Clients may have consumed messages during the migration.
     pub(crate) served: bool,
@@ -349,12 +346,12 @@ impl TransferResult {
     }
 }
 
-/// The queues and messages before and after a migration.
+/// Queue and message counts before and after a migration.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Migrated<'a> {
     before: BothTotals,
     after: Option<BothTotals>,
-    /// Queues of the old cluster that the new cluster does not have.
+    /// Queues that exist in the old cluster but not in the new one.
     missing: &'a [String],
     warnings: Vec<String>,
 }
@@ -364,7 +361,7 @@ impl ReportSection for Migrated<'_> {
 }
 
 impl TaskOutput for TransferResult {
-    /// Returns whether queues are missing, or messages that no client can have consumed.
+    /// Whether any queues are missing, or any messages that clients couldn't have consumed.
     fn has_losses(&self) -> bool {
         !self.missing.is_empty() || (self.has_fewer_messages() && !self.served)
     }
@@ -373,14 +370,14 @@ impl TaskOutput for TransferResult {
         let mut warnings = Vec::new();
         if !self.missing.is_empty() {
             let queues = count(self.missing.len(), "queue");
-            warnings.push(format!("{queues} missing in the new cluster: {}", named(&self.missing)));
+            warnings.push(format!("the new cluster is missing {queues}: {}", named(&self.missing)));
         }
         if let Some(after) = self.after
             && self.has_fewer_messages()
         {
-            let why = if self.served { ": clients may have consumed the others" } else { "" };
+            let why = if self.served { "; clients may have consumed the rest" } else { "" };
             warnings.push(format!(
-                "{} before, {} now{why}",
+                "counted {} before, but {} now{why}",
                 count(self.certain, "message"),
                 format_number(after.messages())
             ));
@@ -417,7 +414,7 @@ mod tests {
         assert!(!moved(9, 9, false).has_losses() && moved(9, 9, false).warnings().is_empty());
         assert!(!moved(9, 12, false).has_losses(), "clients may publish");
         assert!(moved(9, 8, false).has_losses());
-        assert_eq!(moved(9, 8, false).warnings(), ["9 messages before, 8 now"]);
+        assert_eq!(moved(9, 8, false).warnings(), ["counted 9 messages before, but 8 now"]);
         assert!(!moved(9, 8, true).has_losses() && moved(9, 8, true).warnings().len() == 1);
     }
 
@@ -425,7 +422,7 @@ mod tests {
     fn reports_a_missing_queue_as_lost() {
         let lacks = TransferResult { missing: vec!["/ a".to_owned()], ..moved(9, 9, true) };
         assert!(lacks.has_losses());
-        assert_eq!(lacks.warnings(), ["1 queue missing in the new cluster: / a"]);
+        assert_eq!(lacks.warnings(), ["the new cluster is missing 1 queue: / a"]);
         assert_eq!(lacks.section().unwrap().1["missing"], json!(["/ a"]));
         assert!(TransferResult::default().section().is_none());
     }

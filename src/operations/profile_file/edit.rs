@@ -1,15 +1,15 @@
-//! Prepares a change of the profile's file, for the commands that write it.
+//! Prepares edits for the commands that modify the profile file.
 
 use anyhow::Result;
 
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::context::Context;
-use crate::engine::{LocalChange, Step};
+use crate::engine::{LocalChange, Step, Verb};
 use crate::profile::{self, Profile};
 use crate::system::input_file;
 
-/// Returns the file's text after the edit, and the profile that this text describes. Returns `None`
-/// if the edit is not possible or makes the profile invalid.
+/// Returns the edited profile and file contents, or `None` if the edit isn't possible or would make
+/// the profile invalid.
 pub(crate) fn preview(
     context: &Context,
     profile: &Profile,
@@ -27,11 +27,8 @@ pub(crate) fn preview(
     Ok(edited.ok().map(|profile| (profile, new)))
 }
 
-/// Replaces the profile's file with this text. `line` describes what is different.
+/// Overwrites the profile file with `text`. `line` describes the change.
 pub(crate) fn write_profile(profile: &Profile, line: String, text: String) -> Step {
-    let title = profile.path.display().to_string();
-
-    Step::changes(&title, line)
+    Step::changes(Verb::UPDATE, profile.path.display().to_string(), line)
         .action(LocalChange::WriteFile { path: profile.path.clone(), text })
-        .done(format!("{title} written"))
 }

@@ -1,8 +1,9 @@
-//! Finds the local files and variables that a profile from the cluster or a backup would use.
+//! Finds the local files and environment variables that a profile from the cluster or a backup
+//! would use.
 //!
-//! Once its file is written, mqctl treats the profile as the user's own. Even `status` would then
-//! send the value of any variable to the brokers, as their password. So the user approves these
-//! fields before the profile is parsed, which already reads files and looks up the chart.
+//! Once the profile is written to disk, mqctl treats it as the user's own. Even `status` would then
+//! send any variable it specifies to the brokers as a password. The user must approve these fields
+//! before the profile is parsed, because parsing already reads files and looks up the chart.
 
 use anyhow::Result;
 use serde_json::Value;
@@ -15,11 +16,10 @@ use crate::profile::{Profile, SecretSource};
 use crate::system::yaml;
 use crate::text::{Text, printable};
 
-/// `destination` is the namespace and the release. `own_fields` are those that the user has
-/// chosen.
+/// `destination` is the namespace and release. `own_fields` are the fields the user chose.
 ///
 /// # Errors
-/// The profile has such fields, and the user declines or can't be asked.
+/// Fails if approval is needed and the user declines or can't be prompted.
 pub(crate) fn require_approval(
     context: &Context,
     text: &str,
@@ -38,19 +38,20 @@ pub(crate) fn require_approval(
     let listing = lines.collect::<Vec<_>>().join("\n");
     let approval = Approval::of(["recorded profile", destination, listing.as_str()]);
     let problem = format!(
-        "the profile of {destination} comes from outside and could expose your files or credentials"
+        "the profile for {destination} comes from an untrusted source and could expose your \
+         files or credentials"
     );
     let request = Request {
         heading: &problem,
         listing,
         question: "Do you recognize these settings? [y/N]",
         refusal: &problem,
-        hint: "run the same command at a terminal to approve these settings".into(),
+        hint: "run the same command in a terminal to approve these settings".into(),
     };
     approval.require(context, request)
 }
 
-/// Each as `FIELD: VALUE`.
+/// Lists the settings that need approval, as `FIELD: VALUE`.
 fn inputs(fields: &Value, own_fields: &[&str]) -> Vec<String> {
     let mut sensitive = vec![
         "extends",
@@ -67,8 +68,8 @@ fn inputs(fields: &Value, own_fields: &[&str]) -> Vec<String> {
         sensitive.push("backup.repository");
     }
 
-    // A chart can read any Secret that the user may read. References without `oci://` lead to a
-    // repository or a folder that the user has set up.
+    // A chart can read any Secret that the user can. References without `oci://` point to a
+    // repository or directory that the user set up.
     let chart = fields["chart"]["ref"].as_str().unwrap_or("builtin");
     let is_public = ChartFamily::ALL.iter().any(|family| family.public_reference("") == chart);
     if chart.starts_with("oci://") && !is_public {
@@ -98,7 +99,7 @@ fn has_template(value: &Value) -> bool {
     }
 }
 
-/// Names the settings that can run a command. Each needs its own approval when it's used.
+/// Warns about settings that can run a command. Each needs its own approval when it's used.
 pub(crate) fn command_warnings(profile: &Profile) -> Vec<Text> {
     let sources = [&profile.credentials.password, &profile.credentials.erlang_cookie];
     let commands =
@@ -111,7 +112,8 @@ pub(crate) fn command_warnings(profile: &Profile) -> Vec<Text> {
     let warning = |setting: &String| {
         let setting = printable::one_line(setting);
         format!(
-            "the profile comes from outside and uses {setting}: check that before you approve it"
+            "the profile comes from an untrusted source and uses {setting}; review it before \
+             you approve it"
         )
         .into()
     };

@@ -1,4 +1,4 @@
-//! Creates and edits the file of a profile.
+//! Creates and edits profile files.
 
 use crate::profile::Profile;
 use crate::system::units;

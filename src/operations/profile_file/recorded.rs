@@ -12,7 +12,7 @@ use crate::profile;
 use crate::profile::draft::ProfileDraft;
 use crate::ui::prompt::Interactivity;
 
-/// Parses a profile whose file isn't written yet.
+/// Parses a profile that hasn't been written to disk yet.
 pub(crate) fn parse(
     context: &Context,
     text: String,
@@ -25,7 +25,7 @@ pub(crate) fn parse(
     let lookup = |request: &ChartRequest| {
         let mut request = request.clone();
         if let ChartLocation::Local(chart) = &mut request.location {
-            *chart = bypass_profiles_folder(chart);
+            *chart = bypass_profiles_dir(chart);
         }
         helm.metadata(&request)
     };
@@ -33,12 +33,12 @@ pub(crate) fn parse(
     let profile = profile::read_with(&text, path, &lookup).map_err(|error| {
         let message = format!("the recorded profile cannot be used here: {error}");
         Failure::before_changes(ErrorKind::Mismatch, message)
-            .hint("if its chart is in another place, name that with --chart")
+            .hint("if the chart has moved, pass its location with --chart")
     })?;
     Ok(ProfileDraft { profile, text })
 }
 
-/// The folder `profiles` may not exist yet, in which case a path through it can't be resolved.
-pub(crate) fn bypass_profiles_folder(chart: &Path) -> PathBuf {
+/// The `profiles` directory may not exist yet, in which case a path through it can't be resolved.
+pub(crate) fn bypass_profiles_dir(chart: &Path) -> PathBuf {
     chart.strip_prefix("profiles/..").map_or(chart.to_owned(), |rest| Path::new(".").join(rest))
 }

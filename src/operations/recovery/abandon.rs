@@ -1,5 +1,5 @@
-//! Gives up a recovery that cannot finish because of another problem, such as an image that no
-//! registry has any more, or a memory limit. Only then can an upgrade apply a corrected profile.
+//! Abandons a recovery that is blocked by another problem, such as an image that is no longer
+//! available or a low memory limit. Until then, an upgrade can't apply a corrected profile.
 
 use super::{Recovery, RecoveryInput};
 use crate::diagnosis::strategy::{Strategy, evaluate};
@@ -7,11 +7,11 @@ use crate::engine::{Action, Impact, Plan};
 use crate::error::Failure;
 use crate::text::{Text, mqctl, text};
 
-/// Plans to revert what an interrupted recovery has changed. All brokers start, and the plan does
-/// not wait for them.
+/// Plans to revert the changes made by an interrupted recovery. It starts all brokers but doesn't
+/// wait for them.
 ///
 /// # Errors
-/// As `recover`.
+/// The same as for `recover`.
 pub fn abandon(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
     let recovery = Recovery::new(input)?;
 
@@ -35,7 +35,7 @@ pub fn abandon(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
     }
 
     let mut plan = Plan {
-        summary: "abandon the interrupted recovery".to_owned(),
+        summary: "Abandon the interrupted recovery".to_owned(),
         warnings,
         next_steps: next_steps(input),
         ..recovery.into_plan(steps)
@@ -57,9 +57,9 @@ fn next_steps(input: &RecoveryInput<'_>) -> Vec<Text> {
         mqctl!["status", name]
     };
 
-    let mut lines = vec![text!["Abandoned. Next: ", next]];
+    let mut lines = vec![Text::from("Abandoned the recovery."), text!["Next: ", next]];
     if !input.evidence.healthy() && input.release.profile.discovered.is_none() {
-        lines.push(text!["If the profile has to change first: ", mqctl!["upgrade", name]]);
+        lines.push(text!["To apply a profile change first: ", mqctl!["upgrade", name]]);
     }
     lines
 }
@@ -72,10 +72,10 @@ fn loss_warning(input: &RecoveryInput<'_>) -> Option<Text> {
     }
 
     if input.strategy == Strategy::Replace {
-        let warning =
-            "a broker that was forgotten cannot start with its data; `replace` then helps";
+        let warning = "a broker that the cluster has forgotten cannot start with its old data; if that \
+             happens, use the `replace` strategy";
         return Some(warning.into());
     }
     let why = evaluate(Strategy::Together, input.evidence, None).details.err()?;
-    Some(format!("all brokers start at once, which can lose data: {why}").into())
+    Some(format!("all brokers will start together, which can lose data: {why}").into())
 }

@@ -1,5 +1,5 @@
-//! Copies the brokers' data folders before one of the brokers loads metadata that may not be the
-//! newest. Brokers that join it remove the folders of queues that it does not know.
+//! Copies the brokers' data directories before one of them loads metadata that may be stale.
+//! Brokers that join it delete the directories of any queues it doesn't know about.
 
 use std::time::Duration;
 
@@ -8,23 +8,22 @@ use crate::diagnosis::evidence::Conclusion;
 use crate::diagnosis::evidence::broker_reading::MetadataStore;
 use crate::diagnosis::evidence::shutdown_order::Confidence;
 use crate::diagnosis::strategy::Strategy;
-use crate::engine::{Condition, Step};
+use crate::engine::{Condition, Step, Verb};
 use crate::kube::helper_pod::{self, HelperPod};
 use crate::kube::objects::Kind;
 use crate::kube::{kubectl, recovery};
 use crate::system::process::StdinPart;
 use crate::text::{Text, shell, text};
 
-/// The time limit for a copy. Copying a large volume takes minutes.
+/// Copying a large volume takes minutes.
 pub(super) const COPY_SECONDS: u32 = 3600;
-/// Additional time to schedule a helper pod and to pull its image.
+/// Extra time to schedule a helper pod and pull its image.
 const START_SECONDS: u32 = 60;
 
 impl Recovery<'_> {
-    /// Returns the step that copies the folders. It comes before the note of the recovery: a run
-    /// that finishes an interrupted recovery has the copies already, and would copy data that has
-    /// changed since.
-    pub(super) fn copy_folders(&self) -> Option<Step> {
+    /// This step runs before the recovery is recorded in the journal. A resumed run therefore
+    /// already has the copies, and doesn't copy data that has changed since.
+    pub(super) fn copy_dirs(&self) -> Option<Step> {
         if self.is_resumed() || !self.wants_copies() {
             return None;
         }
@@ -32,23 +31,23 @@ impl Recovery<'_> {
         let pods = self.pods_to_copy();
         let mut scripts = Vec::new();
         for pod in &pods {
-            let script = recovery::copy_folder(&self.names.data_dir, &self.evidence.name_of(pod));
+            let script = recovery::copy_dir(&self.names.data_dir, &self.evidence.name_of(pod));
             scripts.push((pod.clone(), script));
         }
 
         let step = Step::changes(
-            format!("copy the folders of {}", pods.join(", ")),
-            "to their own volumes, because it is not certain which broker is newest",
+            Verb::BACK_UP,
+            format!("the data on {}", pods.join(", ")),
+            "to the same volumes, since it's unclear which broker is newest",
         );
-        Some(self.run_in_helper_pods(step, &scripts, COPY_SECONDS).done("folders copied"))
+        Some(self.run_in_helper_pods(step, &scripts, COPY_SECONDS))
     }
 
     pub(super) fn wants_copies(&self) -> bool {
         self.should_copy() && self.unreachable_volume().is_none()
     }
 
-    /// Returns whether copies are needed. A force boot of the broker that certainly has the newest
-    /// metadata loses nothing.
+    /// No copies are needed to force-boot a broker that is known to have the newest metadata.
     fn should_copy(&self) -> bool {
         let Conclusion::Mnesia(order) = &self.evidence.conclusion else { return false };
         let is_certain = order.confidence == Confidence::Certain
@@ -76,21 +75,22 @@ impl Recovery<'_> {
 
         let why = self.unreachable_volume()?;
         Some(text![
-            "it is not certain which broker is newest, and mqctl cannot copy the folders first: ",
+            "it's unclear which broker is newest, and mqctl cannot back up the data \
+             directories first: ",
             why
         ])
     }
 
-    /// Lines that say where the copies are and how to remove them. Only the user can decide that
-    /// they are not needed any more.
+    /// Explains where the copies are and how to remove them. Only the user can decide that they're
+    /// no longer needed.
     pub(super) fn backup_notice(&self) -> Vec<Text> {
         let copied_earlier = self.input.in_progress.is_some_and(|earlier| earlier.copies);
         if !copied_earlier && !self.wants_copies() {
             return Vec::new();
         }
 
-        let notice = "copies of the old folders are on the volumes; \
-                      if no data is missing, delete them in each pod:";
+        let notice = "The volumes still hold copies of the old data. If nothing is missing, delete \
+             them in each pod:";
         let remove = format!("rm -r {}/mqctl-copy-of-*", shell::quote(&self.names.data_dir));
         vec![
             notice.into(),
@@ -98,9 +98,8 @@ impl Recovery<'_> {
         ]
     }
 
-    /// Adds actions that run each script in a helper pod with access to the broker's volume.
-    /// `scripts` are pairs of a broker's pod and a script. The helper pods run at the same time and
-    /// are deleted afterwards.
+    /// Runs each script in a helper pod that mounts the broker's volume. `scripts` holds (broker
+    /// pod, script) pairs. The helper pods run concurrently and are deleted afterward.
     pub(super) fn run_in_helper_pods(
         &self,
         mut step: Step,
@@ -115,7 +114,7 @@ impl Recovery<'_> {
         let delete = helper_pod::delete(self.target, &names);
         let timeout = Duration::from_secs((seconds + START_SECONDS).into());
 
-        // A helper pod that an earlier run has left would not run again.
+        // A helper pod left over from an earlier run wouldn't run again.
         step = step.run(delete.clone());
         for (name, manifest) in &helpers {
             step = step.run(kubectl::apply(
@@ -130,7 +129,7 @@ impl Recovery<'_> {
         step.run(delete)
     }
 
-    /// The name and the manifest of the helper pod for the volume of this pod.
+    /// The name and manifest of the helper pod for this pod's volume.
     fn helper_pod(&self, pod: &str, script: &str, seconds: u32) -> Option<(&str, StdinPart)> {
         let ordinal = self.ordinal(pod)?;
         let claim = &self.names.claims[ordinal];

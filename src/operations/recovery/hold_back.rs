@@ -1,12 +1,12 @@
-//! Holds brokers back during a recovery: by the start gate of the built-in chart, or by ordinals
-//! that the StatefulSet leaves out.
+//! Holds brokers back during a recovery, either with the built-in chart's start gate or by leaving
+//! their ordinals out of the StatefulSet.
 
 use serde_json::{Value, json};
 
 use super::{Recovery, RecoveryInput};
 use crate::chart::ChartRef;
 use crate::diagnosis::strategy::{self, Strategy};
-use crate::engine::{Impact, Loss, Step};
+use crate::engine::{Impact, Loss, Step, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::Kind;
 use crate::kube::op::Op;
@@ -39,10 +39,8 @@ impl Recovery<'_> {
         let held = self.held_pods();
         let list = held.join(", ");
 
-        let detail = format!("at the start gate, by ConfigMap {}", self.names.start_gate);
-        let step = Step::changes(format!("hold back {list}"), detail)
-            .run(self.close_start_gate(&held))
-            .done(format!("{list} held back"));
+        let detail = format!("at the start gate (ConfigMap {})", self.names.start_gate);
+        let step = Step::changes(Verb::HOLD_BACK, list, detail).run(self.close_start_gate(&held));
         let step = self.delete_separate_volumes(step);
 
         if self.state.stateful_set.as_ref().is_some_and(|set| set.parallel) {
@@ -52,8 +50,9 @@ impl Recovery<'_> {
         }
     }
 
-    /// Recreates the StatefulSet with another first ordinal. At first it has no replicas: an API
-    /// server that does not know the field `ordinals` would start the pods that must be held back.
+    /// Recreates the StatefulSet with a different start ordinal. It begins with zero replicas,
+    /// because an API server that doesn't support `ordinals` would start the pods that must be held
+    /// back.
     fn hold_back_by_ordinals(&self) -> Result<Step, Failure> {
         let OrdinalRange { start, count } = self.first_ordinals()?;
         let mut without_replicas = self.without_held_pods()?;
@@ -61,12 +60,12 @@ impl Recovery<'_> {
 
         let set = &self.names.stateful_set;
         let list = self.held_pods().join(", ");
-        let detail = format!("StatefulSet {set} recreated from ordinal {start} on");
-        let step = Step::changes(format!("hold back {list}"), detail);
+        let detail = format!("recreates StatefulSet {set}, starting at ordinal {start}");
+        let step = Step::changes(Verb::HOLD_BACK, list, detail);
         let step = self
             .recreate_statefulset(step, &without_replicas, |_| false)
             .run(recovery::require_ordinals(self.target, set, start));
-        Ok(start::start_first(self.state, step, count).done(format!("{list} held back")))
+        Ok(start::start_first(self.state, step, count))
     }
 
     /// Returns the step that holds lost members back until the cluster has forgotten them. The
@@ -76,17 +75,16 @@ impl Recovery<'_> {
         let names = lost.join(", ");
         if !self.has_gate() {
             let step = Step::changes(
-                format!("hold back {names}"),
-                "the StatefulSet is absent until it is forgotten",
-            )
-            .done(format!("{names} held back"));
+                Verb::HOLD_BACK,
+                names,
+                "until forgotten, by temporarily deleting the StatefulSet",
+            );
             let step = statefulset::remove(self.state, step);
             return roll::delete_stuck_pods(self.state, self.delete_separate_volumes(step), &lost);
         }
 
-        let step = Step::changes(format!("hold back {names}"), "until it is forgotten")
-            .run(self.close_start_gate(&lost))
-            .done(format!("{names} held back"));
+        let step = Step::changes(Verb::HOLD_BACK, names, "until forgotten by the cluster")
+            .run(self.close_start_gate(&lost));
         let step = self.delete_separate_volumes(step);
 
         let past_the_gate =
@@ -94,7 +92,7 @@ impl Recovery<'_> {
         roll::delete_stuck_pods(self.state, step, &past_the_gate)
     }
 
-    /// Returns the pods that are held back, in the order of their ordinals.
+    /// The pods that are held back, sorted by ordinal.
     pub(super) fn held_pods(&self) -> Vec<String> {
         self.names.pods.iter().filter(|pod| !self.details.first.contains(pod)).cloned().collect()
     }
@@ -103,8 +101,8 @@ impl Recovery<'_> {
         self.pod_spec.init_containers.iter().any(|container| container.name == "start-gate")
     }
 
-    /// Returns the ordinals of the pods that start first. They must be consecutive, because a
-    /// StatefulSet cannot leave out others.
+    /// The ordinals of the pods that start first. They must be consecutive, because a StatefulSet
+    /// can't have gaps.
     fn first_ordinals(&self) -> Result<OrdinalRange, Failure> {
         let ordinals: Vec<usize> =
             self.details.first.iter().filter_map(|pod| self.ordinal(pod)).collect();
@@ -113,7 +111,7 @@ impl Recovery<'_> {
 
         if count != ordinals.len() {
             let message = format!(
-                "{} cannot be held back: this chart has no start gate, and only the first or the \
+                "cannot hold back {}: this chart has no start gate, so only the first or \
                  last pods can be left out",
                 self.held_pods().join(", ")
             );
@@ -122,9 +120,10 @@ impl Recovery<'_> {
         Ok(OrdinalRange { start, count })
     }
 
-    /// Returns whether blank Khepri members start together with the others because they cannot be
-    /// held back. Without a start gate, only pods at one end of the ordinals can be left out. It is
-    /// safe if the first pod has data: only that pod begins a new cluster if it finds none.
+    /// Whether blank Khepri members have to start with the others because they can't be held back.
+    /// Without a start gate, only pods at either end of the ordinal range can be left out. This is
+    /// safe as long as the first pod has data, since it's the only one that forms a new cluster
+    /// when it can't find one.
     pub(super) fn cannot_hold_blank_back(&self) -> bool {
         self.input.strategy == Strategy::Together
             && self.details.first.contains(&self.names.pods[0])
@@ -141,8 +140,8 @@ impl Recovery<'_> {
         )
     }
 
-    /// Adds the deletion of pods that have already started, so that their successors stop at the
-    /// closed gate. Pods that start first are deleted only if they are in back-off or cannot run.
+    /// Deletes pods that have already started, so that their replacements stop at the closed gate.
+    /// Pods that start first are only deleted if they're in back-off or can't run.
     fn recreate_pods(&self, step: Step) -> Step {
         let recreated = self.pods_where(|pod| {
             let starts_first = self.details.first.contains(&pod.name);
@@ -157,8 +156,8 @@ impl Recovery<'_> {
         step
     }
 
-    /// Returns the lost members that the cluster still has to forget. Those that an interrupted run
-    /// has already let join again are left out.
+    /// The lost members that the cluster still has to forget, excluding any that already rejoined
+    /// during an interrupted run.
     pub(super) fn still_lost(&self) -> Vec<String> {
         if self.is_resumed() {
             strategy::still_missing(self.evidence, &self.details.lost)
@@ -167,12 +166,12 @@ impl Recovery<'_> {
         }
     }
 
-    /// Adds the deletion of the volumes of brokers that started as separate clusters: their data is
-    /// not part of this cluster. The claim is deleted first, and Kubernetes removes it when its pod
-    /// is gone.
+    /// Deletes the volumes of brokers that started as separate clusters, since their data isn't
+    /// part of this one. The claim is deleted first, and Kubernetes removes it once its pod is
+    /// gone.
     fn delete_separate_volumes(&self, mut step: Step) -> Step {
         for pod in &self.details.separate_brokers {
-            // If an interrupted run has already replaced a volume, the new one stays.
+            // If an interrupted run already replaced the volume, keep the new one.
             if self.evidence.is_separate_broker(pod)
                 && let Some(ordinal) = self.ordinal(pod)
             {
@@ -180,7 +179,8 @@ impl Recovery<'_> {
                 step.impact = Impact::Destructive;
                 step.effects.push(
                     format!(
-                        "claim {claim} is deleted, with all that {pod} got as a cluster of its own"
+                        "PVC {claim} will be deleted, along with everything {pod} received \
+                         as a separate cluster"
                     )
                     .into(),
                 );
@@ -191,7 +191,7 @@ impl Recovery<'_> {
         step
     }
 
-    /// Returns the step that starts those of the first pods that are waiting at the start gate.
+    /// Starts any pods that should go first but are waiting at the start gate.
     fn let_first_through(&self) -> Option<Step> {
         let pods = self.pods_where(|pod| {
             pod.state == PodState::HeldBack && self.details.first.contains(&pod.name)
@@ -201,12 +201,12 @@ impl Recovery<'_> {
         }
 
         let list = pods.join(", ");
-        let step = Step::changes(format!("start {list}"), "through the start gate");
-        Some(self.release_pods(step, &pods).done(format!("{list} started")))
+        let step = Step::changes(Verb::START, list, "currently held back at the start gate");
+        Some(self.release_pods(step, &pods))
     }
 
-    /// Returns the StatefulSet for the time in which brokers are held back. Without a start gate it
-    /// only has the ordinals of the pods that start first.
+    /// The StatefulSet to use while brokers are held back. Without a start gate, it only covers the
+    /// ordinals of the pods that start first.
     pub(super) fn without_held_pods(&self) -> Result<Value, Failure> {
         let mut set = self.desired.clone();
         if !self.has_gate() {
@@ -219,13 +219,13 @@ impl Recovery<'_> {
 
     pub(super) fn open_gate(&self) -> Step {
         let gate = &self.names.start_gate;
-        let step = Step::changes("open the start gate", format!("ConfigMap {gate} is deleted"))
+        let step = Step::changes(Verb::OPEN, "the start gate", format!("deletes ConfigMap {gate}"))
             .run(kubectl::delete(self.target, &[Kind::ConfigMap.named(gate)]));
-        self.release_pods(step, &self.held_pods()).done("the start gate is open")
+        self.release_pods(step, &self.held_pods())
     }
 
-    /// Adds actions that open the start gate in each of these pods. Without them the pods would
-    /// wait for up to a minute, until the kubelet shows them the change of the ConfigMap.
+    /// Opens the start gate from inside each of these pods. Otherwise, they'd wait up to a minute
+    /// for the kubelet to sync the ConfigMap.
     pub(super) fn release_pods(&self, mut step: Step, pods: &[String]) -> Step {
         for pod in pods {
             step = step.try_run(recovery::open_start_gate(self.target, pod));
@@ -236,16 +236,14 @@ impl Recovery<'_> {
     pub(super) fn restore_ordinals(&self) -> Step {
         let mut manifest = self.desired.clone();
         if self.uses_force_boot() {
-            // The pod with the force boot must not be replaced before the others have joined its
-            // broker.
+            // The force-booted pod must not be replaced until the others have joined its broker.
             manifest["spec"]["updateStrategy"] = json!({"type": "OnDelete"});
         }
 
         let set = &self.names.stateful_set;
-        let detail = "recreated with all its ordinals; running pods stay";
-        let step = Step::changes(format!("StatefulSet {set}"), detail);
+        let detail = "with all its replicas; running pods are kept";
+        let step = Step::changes(Verb::RECREATE, format!("StatefulSet {set}"), detail);
         statefulset::recreate(self.state, step, &[], &manifest)
-            .done(format!("StatefulSet {set} has all its ordinals"))
     }
 }
 
@@ -262,7 +260,8 @@ pub(super) fn missing_statefulset_error(input: &RecoveryInput<'_>) -> Failure {
             .hint(mqctl!["install", name].comment("creates it and starts all brokers together"));
     };
 
-    let message = format!("{missing}, and an installation {why}");
+    let message =
+        format!("{missing}; installing would start all brokers together, which is unsafe: {why}");
     let failure = Failure::before_changes(ErrorKind::Mismatch, message);
     let install_and_recover =
         text![mqctl!["install", name, "--timeout", "1m"], "; ", mqctl!["recover", name]];
@@ -276,7 +275,7 @@ pub(super) fn missing_statefulset_error(input: &RecoveryInput<'_>) -> Failure {
             .hint(text![print_pods, " | ", close_gate].comment("holds all brokers back"))
             .hint(install_and_recover.comment("starts the newest first"))
     } else {
-        let effect = format!("in the profile: then only {} starts", names.pods[0]);
+        let effect = format!("set this in the profile so that only {} starts", names.pods[0]);
         failure
             .hint(Text::setting(profile.in_order_setting()).comment(effect))
             .hint(install_and_recover)

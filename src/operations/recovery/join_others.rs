@@ -1,10 +1,10 @@
-//! The second half of a recovery: the cluster forgets lost members, the force boot is switched off,
-//! and all other brokers join those that serve clients.
+//! The second half of a recovery: the cluster forgets lost members, force boot is turned off, and
+//! the remaining brokers join the ones that are serving clients.
 
 use super::Recovery;
 use super::start_first::ForceBootMethod;
 use crate::diagnosis::strategy::{self, Strategy};
-use crate::engine::{Condition, Loss, Step};
+use crate::engine::{Condition, Loss, Step, Verb};
 use crate::kube::recovery;
 use crate::live::state::PodState;
 use crate::operations::brokers::statefulset;
@@ -27,7 +27,11 @@ impl Recovery<'_> {
 
         // The others join.
         steps.extend(self.start_brokers_with_data());
-        steps.push(if self.has_gate() { self.open_gate() } else { self.restore_ordinals() });
+        steps.push(if self.has_gate() {
+            self.open_gate().internal()
+        } else {
+            self.restore_ordinals()
+        });
         if self.uses_force_boot() {
             steps.extend(self.remove_force_boot());
         }
@@ -36,15 +40,14 @@ impl Recovery<'_> {
         }
         steps.push(self.all_ready());
 
-        // The lost members get their copies of the messages again.
+        // Replicate the messages back to the lost members.
         steps.extend(self.details.lost.iter().map(|pod| self.grow_quorum_queues(pod)));
         steps.extend(self.grow_streams());
         steps
     }
 
-    /// Returns the steps that start brokers with data before blank ones. In RabbitMQ 3.10, a broker
-    /// that meets a blank member during its boot exits, with the message that the cluster
-    /// disagrees.
+    /// Starts brokers that have data before blank ones. In RabbitMQ 3.10, a broker that encounters
+    /// a blank member while booting exits with an error saying that the cluster disagrees.
     fn start_brokers_with_data(&self) -> Vec<Step> {
         let lost = &self.details.lost;
         let mut blank = lost.clone();
@@ -59,28 +62,27 @@ impl Recovery<'_> {
         }
 
         let names = with_data.join(", ");
-        let detail = "through the start gate, before the blank ones";
-        let start = Step::changes(format!("start {names}"), detail)
-            .run(self.close_start_gate(&blank))
-            .done(format!("{names} started"));
+        let detail = "before the brokers that have no data";
+        let start = Step::changes(Verb::START, &names, detail).run(self.close_start_gate(&blank));
         let start = self.release_pods(start, &with_data);
-        let wait = Step::reads(format!("clients are served by {names} too"), "")
-            .wait(Condition::Ready(with_data));
+        let wait = Step::reads(Verb::WAIT_FOR, format!("{names} to serve clients"), "")
+            .wait(Condition::Ready(with_data))
+            .done(format!("Clients can also connect to {names}"));
         vec![start, wait]
     }
 
-    /// A forgotten broker may begin a cluster of its own. Since RabbitMQ 4.1, peer discovery lets a
-    /// blank first pod do that. In 3.10, a peer can start a stream member on it during its boot, and
-    /// it then skips peer discovery because its directory isn't empty.
+    /// A forgotten broker may form its own cluster. Since RabbitMQ 4.1, peer discovery lets a blank
+    /// first pod do that. In 3.10, a peer can start a stream member on it while it boots, and it
+    /// then skips peer discovery because its directory isn't empty.
     fn join(&self, pod: &str) -> Step {
         let peer = self.evidence.name_of(self.serving_pod());
-        Step::changes(format!("join {pod} to the cluster"), "if it has started alone")
+        Step::changes(Verb::JOIN, format!("{pod} to the cluster"), "if it started on its own")
             .wait(Condition::Booted(vec![pod.to_owned()]))
             .repeat(membership::join(&peer).op(self.target, pod))
-            .done(format!("{pod} has joined"))
+            .done(format!("{pod} joined the cluster"))
     }
 
-    /// The pod of a broker that serves clients now, or will after the first half of the recovery.
+    /// A pod that is serving clients now, or will be after the first half of the recovery.
     fn serving_pod(&self) -> &str {
         let serving = self.details.first.iter().find(|pod| self.serves_clients(pod));
         serving.map_or(self.first_pod(), String::as_str)
@@ -89,15 +91,14 @@ impl Recovery<'_> {
     fn forget(&self, pod: &str) -> Step {
         let through = self.serving_pod();
         let broker = self.evidence.name_of(pod);
-        Step::destroys(format!("forget {pod}"), "deletes its classic queues; then it can rejoin")
+        Step::destroys(Verb::FORGET, pod, "deletes its classic queues and lets it rejoin")
             .loses([Loss::Broker(pod.to_owned())])
             .try_run(membership::forget(&broker).op(self.target, through))
             .repeat(membership::require_forgotten(&broker).op(self.target, through))
-            .done(format!("{pod} forgotten"))
     }
 
-    /// Returns whether the recovery goes on without half of the brokers or more. Quorum queues and
-    /// streams then have no leader that could remove the lost members.
+    /// Whether at least half of the brokers are lost. If so, quorum queues and streams have no
+    /// leader to remove the lost members.
     fn majority_lost(&self) -> bool {
         match self.input.strategy {
             Strategy::KhepriStandalone => true,
@@ -106,9 +107,9 @@ impl Recovery<'_> {
         }
     }
 
-    /// Returns the steps that shrink quorum queues and streams to the member that is left. There
-    /// are none if an interrupted run has let lost members join again: they may have confirmed
-    /// messages that this member lacks.
+    /// Shrinks quorum queues and streams to the surviving member. Skipped if lost members rejoined
+    /// during an interrupted run, because they may have confirmed messages that the survivor
+    /// doesn't have.
     fn shrink_queues_and_streams(&self) -> Vec<Step> {
         let lost = &self.details.lost;
         let has_rejoined = lost.iter().any(|pod| strategy::has_rejoined(self.evidence, pod));
@@ -116,34 +117,34 @@ impl Recovery<'_> {
             return Vec::new();
         }
 
-        // RabbitMQ 3.10 has no such call and needs none. The check of the queues at the end shows
-        // whether it worked.
+        // RabbitMQ 3.10 doesn't have or need this call. The final queue check shows whether it
+        // worked.
         let pod = self.first_pod();
         let detail = format!("to their member on {pod}, the only one with data");
-        let queues = Step::destroys("shrink quorum queues", detail)
+        let queues = Step::destroys(Verb::SHRINK, "quorum queues", detail)
             .loses([Loss::ReplicatedMessages])
-            .try_run(membership::shrink_quorum_queues().op(self.target, pod))
-            .done("quorum queues shrunk");
+            .try_run(membership::shrink_quorum_queues().op(self.target, pod));
 
         let lost_brokers: Vec<String> = lost.iter().map(|pod| self.evidence.name_of(pod)).collect();
-        let detail = format!("they keep the messages that {pod} has");
-        let streams = Step::destroys("shrink streams", detail)
-            .notes([format!("streams with members only on {} come back empty", lost.join(", "))])
-            .repeat(membership::shrink_streams(&lost_brokers).op(self.target, pod))
-            .done("streams shrunk");
+        let detail = format!("keeps the messages stored on {pod}");
+        let streams = Step::destroys(Verb::SHRINK, "streams", detail)
+            .notes([format!(
+                "Streams with members only on {} will come back empty",
+                lost.join(", ")
+            )])
+            .repeat(membership::shrink_streams(&lost_brokers).op(self.target, pod));
 
         vec![queues, streams]
     }
 
     fn grow_quorum_queues(&self, pod: &str) -> Step {
         let broker = self.evidence.name_of(pod);
-        Step::changes(format!("quorum queues on {pod}"), "adds it as a member again")
+        Step::changes(Verb::ADD, format!("{pod} back to quorum queues"), "")
             .run(recovery::grow_queues(self.target, self.serving_pod(), &broker))
-            .done(format!("quorum queues have {pod} again"))
     }
 
-    /// Returns the steps that give the shrunk streams their members again, and read back that they
-    /// have their messages.
+    /// Adds members back to the shrunken streams, and verifies that the streams kept their
+    /// messages.
     fn grow_streams(&self) -> Vec<Step> {
         if !self.majority_lost() {
             return Vec::new();
@@ -153,20 +154,22 @@ impl Recovery<'_> {
         let place =
             membership::place_members(self.state.size(), Placement::QueuesWithTooFewMembers)
                 .op(self.target, pod);
-        let detail = "one at a time, each after the one before has all messages";
-        let grow = Step::changes("add stream members", detail)
-            .repeat(place)
-            .done("streams have their members again");
+        let detail = "one at a time, waiting for each to catch up";
+        let grow = Step::changes(Verb::ADD, "stream members", detail).repeat(place);
 
-        let verify = Step::reads("no stream is shorter", "than before the blank brokers joined")
-            .run(membership::verify_streams().op(self.target, pod))
-            .done("streams have kept their messages");
+        let verify = Step::reads(
+            Verb::CHECK,
+            "the streams",
+            "none may be shorter than before the blank brokers joined",
+        )
+        .run(membership::verify_streams().op(self.target, pod))
+        .done("The streams kept their messages");
 
         vec![grow, verify]
     }
 
-    /// Returns the step that removes a `force_load` file of an interrupted run. The next start of
-    /// that broker is not the one that the file was meant for.
+    /// Removes a `force_load` file left by an interrupted run. It wasn't meant for the broker's
+    /// next start.
     pub(super) fn remove_leftover_force_load(&self) -> Option<Step> {
         let earlier =
             self.input.in_progress.filter(|earlier| earlier.strategy == Strategy::ForceBoot)?;
@@ -176,32 +179,31 @@ impl Recovery<'_> {
         runs.then(|| self.remove_force_load(forced))
     }
 
-    /// Returns the step that removes the `force_load` file. A boot removes it, but the broker may
-    /// have come up in another way. The file would then do harm at a later start.
+    /// Booting normally removes the `force_load` file, but the broker may have come up some other
+    /// way. The file would then cause damage on a later start.
     fn remove_force_load(&self, pod: &str) -> Step {
         let broker = self.evidence.name_of(pod);
         let remove = recovery::remove_force_load(self.target, pod, &self.names.data_dir, &broker);
-        Step::changes(format!("delete file force_load in {pod}"), "in case no start has used it")
+        Step::changes(Verb::DELETE, format!("the force_load file in {pod}"), "if it's still there")
             .repeat(remove)
-            .done(format!("no force_load left in {pod}"))
+            .done(format!("No force_load file is left in {pod}"))
     }
 
-    /// Returns whether this run or an earlier one forces a boot by the StatefulSet or by a value of
-    /// the chart.
+    /// Whether this run or an earlier one forces a boot through the StatefulSet or a chart value.
     pub(super) fn uses_force_boot(&self) -> bool {
         let is_requested = self.input.strategy == Strategy::ForceBoot
             && self.input.force_boot_method == ForceBootMethod::StatefulSet;
         is_requested || self.has_earlier_run_changed("/spec/template") || self.uses_chart_value()
     }
 
-    /// Returns whether the chart's value for a force boot is on, or will be.
+    /// Whether the chart's force boot value is on, or will be.
     pub(super) fn uses_chart_value(&self) -> bool {
         self.input.force_boot_method == ForceBootMethod::Chart
             || self.input.in_progress.is_some_and(|earlier| earlier.by_chart)
     }
 
-    /// Returns the steps that switch the chart's force boot off. A run that ends a recovery needs
-    /// them even if it uses another strategy than the run that switched it on.
+    /// Whichever run finishes a recovery needs these steps, even if it uses a different strategy
+    /// than the run that turned force boot on.
     pub(super) fn disable_chart_force_boot(&self) -> Vec<Step> {
         if !self.uses_chart_value() {
             return Vec::new();
@@ -209,20 +211,22 @@ impl Recovery<'_> {
         vec![self.switch_chart_value_off(), self.all_ready()]
     }
 
-    /// Afterwards the Helm release matches its StatefulSet again.
+    /// Afterward, the Helm release matches its StatefulSet again.
     fn switch_chart_value_off(&self) -> Step {
-        let detail = "switches the chart's force boot off; all brokers may restart, one by one";
-        let step = Step::changes("helm upgrade", detail);
-        self.add_revision(step, self.names.pods.len(), false).done("the chart's force boot is off")
+        let detail = "runs helm upgrade; all brokers may restart, one at a time";
+        let step = Step::changes(Verb::DISABLE, "force boot in the chart", detail);
+        self.add_revision(step, self.names.pods.len(), false)
     }
 
     fn remove_force_boot(&self) -> Vec<Step> {
-        let wait = Step::reads("all pods ready", "before the broker with the force boot restarts")
-            .wait(Condition::Ready(self.names.pods.clone()));
+        let wait =
+            Step::reads(Verb::WAIT_FOR, "all pods", "before restarting the force-booted broker")
+                .done("All pods are ready")
+                .wait(Condition::Ready(self.names.pods.clone()));
 
-        let title = format!("StatefulSet {}", self.names.stateful_set);
-        let restore = Step::changes(&title, "removes the force boot; its pod restarts once")
-            .done(format!("{title} is as it was"));
+        let object = format!("StatefulSet {}", self.names.stateful_set);
+        let restore =
+            Step::changes(Verb::REVERT, object, "turns force boot off; that pod restarts once");
         let restore = statefulset::apply(self.state, restore, &self.desired);
 
         let mut steps = vec![wait, restore];

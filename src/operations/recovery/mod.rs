@@ -1,8 +1,8 @@
-//! Plans a recovery strategy. The same plan finishes what an interrupted run has left.
+//! Plans a recovery strategy. The same plan also finishes an interrupted run.
 //!
-//! In the first half, the brokers that may have the newest data start, and all others are held
-//! back. In the second half, the others join. If one of the first brokers already serves clients,
-//! only the second half is left to do.
+//! The first half starts the brokers that may have the newest data and holds all others back. In
+//! the second half, the others join. If one of the first brokers is already serving clients, only
+//! the second half remains.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::diagnosis::evidence::broker_reading::MetadataStore;
 use crate::diagnosis::evidence::{BrokerEvidence, Evidence};
 use crate::diagnosis::strategy::{Strategy, StrategyDetails};
 use crate::engine::health::{self, VerifyHealth};
-use crate::engine::{Condition, ExpectedHealth, Plan, Step, StepId};
+use crate::engine::{Condition, ExpectedHealth, Plan, Step, StepId, Verb};
 use crate::error::Failure;
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::{self, stateful_set};
@@ -23,7 +23,7 @@ use crate::live::Live;
 use crate::live::credentials::UnfinishedRotation;
 use crate::live::journal::{RecoveryInProgress, SavedStatefulSet};
 use crate::live::state::{BrokerPod, ClusterState, PodState};
-use crate::operations::brokers::statefulset;
+use crate::operations::brokers::{start, statefulset};
 use crate::operations::credentials::rotate;
 use crate::profile::{Profile, Release};
 use crate::system::units::{count, format_duration};
@@ -54,7 +54,7 @@ pub(crate) mod volume_reader;
 const SAVE_PROGRESS: StepId = StepId("save the progress");
 
 pub struct RecoveryInput<'a> {
-    /// The name of the command: `recover` or `force-boot`.
+    /// The command name: `recover` or `force-boot`.
     pub command: &'static str,
     pub release: &'a Release,
     pub state: &'a Live,
@@ -64,18 +64,18 @@ pub struct RecoveryInput<'a> {
     pub force_boot_method: ForceBootMethod,
     /// Whether mqctl may create helper pods, which read and change the volumes.
     pub helper_pods: bool,
-    /// The note of an interrupted run.
+    /// The journal record of an interrupted run.
     pub in_progress: Option<&'a RecoveryInProgress>,
-    /// Secrets that the pods refer to and that do not exist.
+    /// Secrets that the pods refer to but that don't exist.
     pub missing_secrets: &'a [String],
     /// Secrets that the pods refer to and that a Helm revision within this recovery would delete.
     pub outgoing: &'a [String],
     pub rotation: Option<UnfinishedRotation>,
-    /// The time limit for each wait.
+    /// The timeout for each wait.
     pub timeout: Duration,
 }
 
-/// What the steps are planned from: the input, and shortcuts to the parts that most steps need.
+/// The planner's input, with shortcuts to the parts that most steps need.
 struct Recovery<'a> {
     input: &'a RecoveryInput<'a>,
     profile: &'a Profile,
@@ -84,7 +84,7 @@ struct Recovery<'a> {
     state: &'a Live,
     evidence: &'a Evidence,
     details: &'a StrategyDetails,
-    /// The StatefulSet as it has to be at the end.
+    /// The StatefulSet as it should be after the recovery.
     desired: Value,
     /// The pod template of `desired`.
     pod_spec: PodSpec,
@@ -150,7 +150,7 @@ impl<'a> Recovery<'a> {
         Ok(steps)
     }
 
-    /// What is left to do until the first brokers serve clients and the others are held back.
+    /// The remaining steps to get the first brokers serving clients while the others are held back.
     fn first_half(&self) -> Result<Vec<Step>, Failure> {
         let mut steps = Vec::new();
         steps.extend(publish(self.input.release, self.state));
@@ -163,7 +163,7 @@ impl<'a> Recovery<'a> {
             }
             steps.extend(self.repair_volumes()?);
         } else {
-            steps.extend(self.copy_folders());
+            steps.extend(self.copy_dirs());
             steps.push(self.save_progress());
             steps.extend(self.hold_back()?);
             steps.extend(self.repair_volumes()?);
@@ -173,7 +173,7 @@ impl<'a> Recovery<'a> {
     }
 
     fn into_plan(self, steps: Vec<Step>) -> Plan {
-        let RecoveryInput { command, release, strategy, timeout, .. } = *self.input;
+        let RecoveryInput { command, release, timeout, .. } = *self.input;
         let name = &self.profile.name;
 
         let mut warnings: Vec<Text> = Vec::new();
@@ -181,20 +181,20 @@ impl<'a> Recovery<'a> {
         warnings.extend(self.image_tag_warning());
         warnings.extend(self.no_backup_warning());
 
-        let mut next_steps = vec![text![name, " is back.   ", mqctl!["status", name]]];
+        let mut next_steps = vec![text![name, " is back up."]];
         next_steps.extend(self.backup_notice());
 
         if self.input.rotation.is_some() {
             let rotate = mqctl!["credentials", "rotate", name];
             warnings.push(text![
-                "a rotation of the password is unfinished; after the recovery, run: ",
+                "a password rotation is unfinished; after the recovery, run: ",
                 rotate.clone()
             ]);
-            next_steps.push(text!["finish the rotation of the password: ", rotate]);
+            next_steps.push(text!["To finish the password rotation: ", rotate]);
         }
 
         Plan {
-            summary: format!("{command} ({})", strategy.word()),
+            summary: format!("Recovery: {}", self.describe_strategy()),
             warnings,
             next_steps,
             timeout,
@@ -202,54 +202,73 @@ impl<'a> Recovery<'a> {
         }
     }
 
+    fn describe_strategy(&self) -> String {
+        let first = self.earliest_pod();
+        let lost = self.details.lost.join(", ");
+        match self.input.strategy {
+            Strategy::Together => "start all brokers together".to_owned(),
+            Strategy::NewestFirst => "start the newest broker first".to_owned(),
+            Strategy::Forget => format!("forget {lost}"),
+            Strategy::Replace => format!("replace {lost}"),
+            Strategy::ForceBoot => format!("force-boot {first}"),
+            Strategy::KhepriStandalone => format!("continue from {first} alone"),
+            Strategy::Repair => "repair the metadata".to_owned(),
+        }
+    }
+
     fn interruption_warning(&self) -> Option<Text> {
         let earlier = self.input.in_progress?.strategy;
         let effect = if earlier == self.input.strategy {
-            "this finishes it; another `--strategy` replaces it, and `mqctl abandon` reverts it"
+            "this plan finishes it; use a different `--strategy` to replace it, or `mqctl \
+             abandon` to revert it"
         } else {
-            "this replaces it"
+            "this plan replaces it"
         };
-        Some(format!("an earlier {} was interrupted: {effect}", earlier.word()).into())
+        Some(
+            format!("an earlier `{}` recovery was interrupted, and {effect}", earlier.word())
+                .into(),
+        )
     }
 }
 
 /// The steps and actions that all strategies share.
 impl Recovery<'_> {
-    /// Counts the messages if a broker serves clients. The messages of stopped brokers can only be
-    /// counted afterwards.
+    /// Counts the messages if a broker is serving clients. Messages on stopped brokers can only be
+    /// counted afterward.
     fn count_messages(&self) -> Option<Step> {
         let serving =
             self.evidence.nodes.iter().find(|node| node.runs && !node.runs_without_metadata())?;
-        let step = Step::reads("count messages", format!("through {}", serving.pod))
-            .action(CountQueueMessages { pod: serving.pod.clone() })
-            .done("messages counted");
+        let step = Step::reads(Verb::COUNT, "messages", format!("via {}", serving.pod))
+            .action(CountQueueMessages { pod: serving.pod.clone() });
         Some(step)
     }
 
     fn all_ready(&self) -> Step {
-        let title = format!("{} ready", count(self.state.size(), "broker"));
+        let size = self.state.size();
         let detail = format!("up to {}", format_duration(self.input.timeout));
-        Step::reads(title, detail).wait(Condition::AllReady)
+        Step::reads(Verb::WAIT_FOR, count(size, "broker"), detail)
+            .listed()
+            .wait(Condition::AllReady)
+            .done(start::brokers_ready(size))
     }
 
     fn verify_brokers(&self) -> Step {
         let mut expected = ExpectedHealth::of(self.input.release);
         expected.any_password |= self.input.rotation.is_some();
 
-        let detail = "asks each broker for members, alarms and cookie";
+        let detail = "checks membership, alarms and Erlang cookies";
         let step = if expected.any_password {
-            Step::reads("all brokers agree", detail)
+            Step::reads(Verb::CHECK, "cluster health", detail)
         } else {
-            Step::reads(format!("login as {}", expected.username), detail)
-                .done(format!("all brokers agree, logged in as {}", expected.username))
+            Step::reads(Verb::TEST, format!("the login as {}", expected.username), detail)
+                .done(format!("The cluster is healthy, and `{}` can log in", expected.username))
         };
         step.id(health::STEP).action(VerifyHealth(expected))
     }
 
     fn verify_queues(&self) -> Step {
-        Step::reads("a leader for every queue", "asks every queue")
+        Step::reads(Verb::CHECK, "all queues", "each must have a leader")
             .action(WaitForQueueLeaders { pod: self.earliest_pod().to_owned() })
-            .done("all queues checked")
     }
 
     fn save_progress(&self) -> Step {
@@ -264,18 +283,22 @@ impl Recovery<'_> {
             },
         };
 
-        Step::changes("save the progress", "with the final StatefulSet, in the journal")
-            .id(SAVE_PROGRESS)
-            .record(self.target, move |journal| {
-                journal.recovery = Some(progress.clone());
-            })
-            .done("progress saved in the journal")
+        Step::changes(
+            Verb::RECORD,
+            "the recovery",
+            "in the journal, along with the final StatefulSet",
+        )
+        .id(SAVE_PROGRESS)
+        .record(self.target, move |journal| {
+            journal.recovery = Some(progress.clone());
+        })
+        .internal()
     }
 
     fn delete_progress(&self) -> Step {
-        Step::changes("delete the saved progress", "")
+        Step::changes(Verb::CLEAR, "the recovery record", "")
             .record(self.target, |journal| journal.recovery = None)
-            .done("saved progress deleted")
+            .internal()
     }
 
     /// Adds the actions that recreate the StatefulSet. Pods that are not ready are recreated too,
@@ -291,15 +314,13 @@ impl Recovery<'_> {
     }
 }
 
-/// Questions about the input.
 impl Recovery<'_> {
     /// Whether an earlier run was interrupted.
     fn is_resumed(&self) -> bool {
         self.input.in_progress.is_some()
     }
 
-    /// Whether an interrupted run has left this field of the StatefulSet changed. `field` is a JSON
-    /// pointer.
+    /// Whether an interrupted run left this StatefulSet field modified. `field` is a JSON pointer.
     fn has_earlier_run_changed(&self, field: &str) -> bool {
         let Some(live) = &self.state.stateful_set else { return false };
         self.is_resumed() && live.manifest.pointer(field) != self.desired.pointer(field)
@@ -318,7 +339,7 @@ impl Recovery<'_> {
         self.evidence.readings().any(|reading| reading.store == MetadataStore::Khepri)
     }
 
-    /// Whether the broker that is to continue alone runs, but still counts the lost members.
+    /// Whether the broker that should continue alone is running but still counts the lost members.
     fn lacks_majority(&self) -> bool {
         let is_counted = |pod: &String| {
             self.evidence.known_as_member_by(pod).is_some_and(|peers| !peers.is_empty())
@@ -337,7 +358,7 @@ impl Recovery<'_> {
     }
 }
 
-/// The StatefulSet as it has to be after the recovery.
+/// The StatefulSet as it should be after the recovery.
 fn desired_statefulset(input: &RecoveryInput<'_>) -> Result<Value, Failure> {
     let Some(set) = original_statefulset(input) else {
         return Err(hold_back::missing_statefulset_error(input));
@@ -360,25 +381,25 @@ fn original_statefulset(input: &RecoveryInput<'_>) -> Option<Value> {
         return Some(live.manifest.clone());
     }
 
-    // An upgrade that was interrupted while it recreated the StatefulSet has saved it. Without pods
-    // the saved one is not used: an installation then recreates the StatefulSet.
+    // An upgrade that was interrupted while recreating the StatefulSet saved a copy. Ignore it if
+    // there are no pods, because an install will recreate the StatefulSet in that case.
     if input.state.pods.is_empty() {
         return None;
     }
     input.state.manifest()
 }
 
-/// Returns the step that makes the headless Service publish pods that are not ready, because
-/// waiting brokers must find each other. The setting stays, as the next full shutdown needs it too.
+/// Makes the headless Service publish unready pods, so that waiting brokers can find each other.
+/// The setting is left on, because the next full shutdown will need it too.
 pub(crate) fn publish(release: &Release, state: &ClusterState) -> Option<Step> {
     if !state.hides_not_ready_pods {
         return None;
     }
 
     let headless = release.names.headless_service();
-    let detail = "publishes pods that are not ready, so that waiting brokers find each other";
-    let step = Step::changes(format!("Service {headless}"), detail)
+    let detail = "publishes unready pods so that waiting brokers can find each other";
+    let step = Step::changes(Verb::UPDATE, format!("Service {headless}"), detail)
         .run(recovery::publish_not_ready_addresses(&release.target, headless))
-        .done(format!("Service {headless} publishes pods that are not ready"));
+        .done(format!("Service {headless} now publishes unready pods"));
     Some(step)
 }

@@ -42,16 +42,16 @@ use crate::system::timestamp::Timestamp;
 
 /// The state of a release whose brokers may have stopped.
 pub(crate) struct Outage {
-    /// The release of `state`. A recovery through the chart may adjust its version.
+    /// The release that `state` describes. A recovery through the chart may adjust its version.
     pub(crate) release: Release,
     pub(crate) state: Live,
     pub(crate) readings: BrokerReadings,
     /// mqctl may create helper pods.
     pub(crate) helper_pods: bool,
-    /// Secrets that the pods cannot start without, and that do not exist.
+    /// Missing Secrets that the pods need in order to start.
     pub(crate) missing_secrets: Vec<String>,
     pub(crate) rotation: Option<UnfinishedRotation>,
-    /// Empty unless all brokers run: a stopped one is the problem then.
+    /// Empty unless all brokers are running, since otherwise the stopped broker is the problem.
     pub(crate) health: HealthReport,
     /// Empty unless a broker can be replaced.
     queues: ClusterQueues,
@@ -133,11 +133,11 @@ impl Outage {
         })
     }
 
-    /// Reads the volumes that only helper pods can read. The user has to confirm their creation. If
-    /// `is_optional` and the user cannot confirm it, these volumes stay unread.
+    /// Reads the volumes that require helper pods, after the user agrees to create them. If
+    /// `is_optional` is set and the user can't be asked, these volumes are skipped.
     ///
     /// # Errors
-    /// The errors of `read_unread_volumes`.
+    /// See `read_unread_volumes`.
     pub(crate) fn read_volumes(&mut self, context: &Context, is_optional: bool) -> Result<()> {
         if self.helper_pods {
             let request = ReadRequest {
@@ -152,10 +152,10 @@ impl Outage {
         Ok(())
     }
 
-    /// Asks a broker that would stay for the queues, if another one can be replaced.
+    /// If a broker can be replaced, lists the queues on one of the others.
     ///
     /// # Errors
-    /// That broker does not answer.
+    /// That broker doesn't respond.
     pub(crate) fn read_queues(
         &mut self,
         context: &Context,
@@ -171,28 +171,27 @@ impl Outage {
 
         let reply = context.tools.run(&queues::list(&self.release.target, peer))?;
         self.queues = queues::read(&reply).map_err(|reason| {
-            let message = format!("`{peer}` did not report its queues: {reason}");
+            let message = format!("could not list the queues on `{peer}`: {reason}");
             Failure::before_changes(ErrorKind::Unreachable, message)
         })?;
         Ok(())
     }
 
-    /// Replaces the version in the loaded profile by that of the pods, so that a Helm revision of
-    /// the recovery is no version step. The profile may already have the version of the next
-    /// upgrade.
+    /// Pins the loaded profile to the version the pods are running, so that the recovery's Helm
+    /// revision doesn't upgrade RabbitMQ. The profile may already specify the next version.
     pub(crate) fn keep_running_version(&mut self) {
         let desired_tag = &mut self.release.profile.image.tag;
         let desired = Series::parse(desired_tag);
 
-        // A pod with a newer version than the profile is left from a version step that the user has
-        // taken back.
-        let of_pods = self
+        // A pod that is newer than the profile is left over from an upgrade that the user reverted.
+        let pod_tags = self
             .state
             .pods
             .iter()
             .filter_map(BrokerPod::tag)
             .filter(|tag| Series::parse(tag) <= desired);
-        let running = of_pods.chain(self.state.volume_image()).max_by_key(|tag| Series::parse(tag));
+        let running =
+            pod_tags.chain(self.state.volume_image()).max_by_key(|tag| Series::parse(tag));
 
         if let Some(tag) = running
             && Series::parse(tag) != desired
@@ -201,8 +200,8 @@ impl Outage {
         }
     }
 
-    /// Evaluates each strategy by the evidence. Refuses the one that has already failed, and those
-    /// that mqctl cannot plan for this release.
+    /// Evaluates each strategy against the evidence. Rules out one that already failed, and any
+    /// that mqctl can't plan for this release.
     pub(crate) fn strategies(&self, requested_pod: Option<&str>) -> Vec<StrategyOption> {
         let evidence = &self.readings.evidence;
         let mut options: Vec<StrategyOption> = Strategy::ALL
@@ -221,7 +220,7 @@ impl Outage {
         options
     }
 
-    /// Without a requested pod, `replace` is about the pod whose volume is on a lost node.
+    /// If no pod is requested, `replace` targets the pod whose volume is on a lost node.
     pub(crate) fn evaluate(
         &self,
         strategy: Strategy,
@@ -289,14 +288,14 @@ impl Outage {
         self.state.journal.timed_out_strategy
     }
 
-    /// Returns the recovery that an earlier run has not finished.
+    /// The recovery that an earlier run left unfinished.
     pub(crate) fn recovery_in_progress(&self) -> Option<RecoveryInProgress> {
         self.state.journal.recovery.clone()
     }
 }
 
-/// Returns the missing Secrets without which the pods cannot start, both now and after an
-/// unfinished recovery has ended. If the user may not read a Secret, it counts as existing.
+/// Returns the missing Secrets that the pods need in order to start, either now or once an
+/// unfinished recovery completes. A Secret that the user can't read is assumed to exist.
 fn fetch_missing_secrets(
     context: &Context,
     release: &Release,
@@ -341,9 +340,8 @@ fn required_secrets(pod: &PodSpec) -> Vec<String> {
         .collect()
 }
 
-/// Returns all permissions to check, because mqctl checks them in one call. They include those that
-/// only some recovery strategies need, and those that Helm needs to force a boot through a value of
-/// the chart.
+/// Collects every permission, so that they can be checked in one call. This includes those that
+/// only some strategies need, and those that Helm needs to force a boot through a chart value.
 fn all_permissions(profile: &Profile, permissions: &[Permission]) -> Vec<Permission> {
     match (permissions, &profile.chart) {
         ([], _) => Vec::new(),

@@ -1,5 +1,5 @@
-//! Keeps the profile in step with the StatefulSet, which every recovery but `replace` leaves with
-//! the pod management policy `Parallel`. Otherwise the next upgrade is refused.
+//! Keeps the profile in sync with the StatefulSet. Every strategy except `replace` sets the pod
+//! management policy to `Parallel`, and the next upgrade would be refused if the profile disagreed.
 
 use anyhow::Result;
 
@@ -10,8 +10,8 @@ use crate::profile::{self, Profile};
 use crate::system::atomic_file;
 use crate::text::{Text, text};
 
-/// Adds the step that writes the policy into the profile. If mqctl cannot write it, the plan ends
-/// with the line to add: a read-only profile must not prevent a recovery.
+/// Adds the step that writes the policy to the profile. A read-only profile must not block a
+/// recovery, so in that case mqctl prints the line to add instead.
 pub(super) fn add_to(plan: &mut Plan, context: &Context, profile: &Profile) -> Result<()> {
     if profile.is_parallel() {
         return Ok(());
@@ -20,8 +20,8 @@ pub(super) fn add_to(plan: &mut Plan, context: &Context, profile: &Profile) -> R
     if let Some(discovered) = &profile.discovered {
         let source = discovered.source();
         let line = format!(
-            "set podManagementPolicy to Parallel in {source} too, because Kubernetes \
-                            refuses to change it back"
+            "Set podManagementPolicy to Parallel in {source} too, because Kubernetes won't \
+             allow changing it back."
         );
         plan.next_steps.push(line.into());
         return Ok(());
@@ -32,14 +32,18 @@ pub(super) fn add_to(plan: &mut Plan, context: &Context, profile: &Profile) -> R
     let edited = edit::preview(context, profile, |old| profile::edit::with_setting(old, &line))?;
     match edited.filter(|_| atomic_file::require_writable(&profile.path).is_ok()) {
         Some((_, text)) => {
-            // It comes first, because no later run would be left to do it after an interruption.
+            // Do this first. If it came last and was interrupted, no later run would pick it up.
             plan.begin_with([write_profile(profile, line, text)]);
             plan.next_steps.push(
-                format!("the StatefulSet is Parallel now; commit the change of {path}").into(),
+                format!(
+                    "The StatefulSet now starts pods in parallel. Commit the change to {path}."
+                )
+                .into(),
             );
         }
         None => plan.next_steps.extend([
-            format!("the StatefulSet is Parallel now; to keep it so, add to {path}").into(),
+            format!("The StatefulSet now starts pods in parallel. Add this to {path} to match:")
+                .into(),
             text!["    ", Text::setting(line)],
         ]),
     }

@@ -1,11 +1,11 @@
-//! Repairs a cluster after a refused upgrade to RabbitMQ 4.3. The upgrade has moved the metadata to
-//! Khepri, so all brokers boot on Khepri, with the version from before.
+//! Repairs a cluster after a refused upgrade to RabbitMQ 4.3. The upgrade already moved the
+//! metadata to Khepri, so all brokers boot the previous version on Khepri.
 
 use serde_json::{Value, json};
 
 use super::{Recovery, RecoveryInput};
 use crate::diagnosis::evidence::metadata_repair::MetadataRepair;
-use crate::engine::Step;
+use crate::engine::{Step, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -16,14 +16,13 @@ use crate::rabbitmq::{membership, pod_of};
 use crate::system::process::StdinPart;
 use crate::text::Text;
 
-/// The time limit for writing the feature flags.
+/// The timeout for writing the feature flags.
 const WRITE_SECONDS: u32 = 50;
 /// The first series without Mnesia. It refuses to boot with what such an upgrade leaves behind.
 const KHEPRI_ONLY: Series = Series(4, 3);
 
 impl Recovery<'_> {
-    /// Returns all steps that are left. The files on the volumes show how far an earlier run has
-    /// come.
+    /// Returns the remaining steps. The files on the volumes show how far an earlier run got.
     pub(super) fn repair_metadata(&self, repair: &MetadataRepair) -> Vec<Step> {
         let mut steps = vec![self.save_progress()];
 
@@ -52,12 +51,15 @@ impl Recovery<'_> {
         self.evidence.damaged().any(|damaged| damaged.pod == pod_of(broker))
     }
 
-    /// Returns the step that writes the feature flags through brokers that still run. They continue
-    /// with what they have in memory, and read the file at their next start.
+    /// Writes the feature flags in the pods of brokers that are still running. They keep using the
+    /// flags in memory, and read the file on their next start.
     fn write_flags_in_pods(&self, brokers: &[&String], repair: &MetadataRepair) -> Step {
-        let title = format!("feature flag khepri_db on {}", list_pods(brokers));
-        let mut step =
-            Step::changes(title, "writes the file feature_flags; the old one stays as *.mqctl");
+        let object = format!("khepri_db on {}", list_pods(brokers));
+        let mut step = Step::changes(
+            Verb::ENABLE,
+            object,
+            "rewrites feature_flags, keeping the old file as *.mqctl",
+        );
 
         for broker in brokers {
             let script = vec![StdinPart::Text(self.flags_script(broker, repair))];
@@ -68,27 +70,31 @@ impl Recovery<'_> {
         step
     }
 
-    /// Returns the step that stops all brokers. A broker without its tables does not stop by
-    /// itself, so it gets a grace period of a few seconds.
+    /// A broker without its tables won't stop on its own, so the grace period is only a few
+    /// seconds.
     fn stop_all(&self) -> Step {
         let mut without_replicas = self.desired.clone();
         without_replicas["spec"]["replicas"] = json!(0);
 
-        let detail = format!("sets {} in StatefulSet {}", self.image(), self.names.stateful_set);
-        let step = Step::changes("stop all brokers", detail);
+        let detail = format!(
+            "sets the image to {} in StatefulSet {}",
+            self.image(),
+            self.names.stateful_set
+        );
+        let step = Step::changes(Verb::STOP, "all brokers", detail);
         let step = self.apply_as_parallel(step, &without_replicas);
-        statefulset::clear_pods(self.state, step).done("all brokers stopped")
+        statefulset::clear_pods(self.state, step)
     }
 
-    /// Returns the step that writes the feature flags to the volumes of brokers that do not run.
+    /// Writes the feature flags to the volumes of brokers that aren't running.
     fn write_flags_on_volumes(&self, brokers: &[&String], repair: &MetadataRepair) -> Step {
         let scripts: Vec<(String, String)> = brokers
             .iter()
             .map(|broker| (pod_of(broker), self.flags_script(broker, repair)))
             .collect();
 
-        let title = format!("the same feature flags on {}", list_pods(brokers));
-        let step = Step::changes(title, "through helper pods, deleted afterwards");
+        let object = format!("the feature flags on {}", list_pods(brokers));
+        let step = Step::changes(Verb::WRITE, object, "using temporary helper pods");
         self.run_in_helper_pods(step, &scripts, WRITE_SECONDS)
     }
 
@@ -97,21 +103,28 @@ impl Recovery<'_> {
     }
 
     fn start_on_khepri(&self) -> Step {
-        let step =
-            Step::changes("start all brokers", format!("StatefulSet {}", self.names.stateful_set));
-        self.apply_as_parallel(step, &self.desired).done("all brokers started")
+        let step = Step::changes(
+            Verb::START,
+            "all brokers",
+            format!("StatefulSet {}", self.names.stateful_set),
+        );
+        self.apply_as_parallel(step, &self.desired)
     }
 
-    /// Without this step the brokers look whole, but direct exchanges route no message.
+    /// Without this step the brokers look healthy, but direct exchanges don't route any messages.
     fn restore_routing(&self) -> Step {
         let register = membership::register_projections();
-        Step::changes("routing tables for this version", "4.3 has left only its own")
-            .run(register.op(self.target, self.earliest_pod()))
+        Step::changes(
+            Verb::RESTORE,
+            "the routing tables",
+            "RabbitMQ 4.3 replaced them with its own",
+        )
+        .run(register.op(self.target, self.earliest_pod()))
     }
 
-    /// Adds the actions that apply the StatefulSet. It is recreated if `podManagementPolicy` has to
-    /// change, which is immutable. It is also recreated if an earlier force boot has left out
-    /// ordinals: they are not Helm's field, so an apply would keep them.
+    /// Applies the StatefulSet, recreating it if the immutable `podManagementPolicy` has to change.
+    /// It's also recreated if an earlier force boot set `ordinals`: Helm doesn't own that field, so
+    /// an apply would keep it.
     fn apply_as_parallel(&self, step: Step, manifest: &Value) -> Step {
         if let Some(set) = &self.state.stateful_set
             && set.parallel
@@ -127,8 +140,8 @@ impl Recovery<'_> {
         broker_image(&self.desired, &self.names.container).unwrap_or_default()
     }
 
-    /// Returns a warning if the profile still has the image of the refused upgrade, because the
-    /// next upgrade would try it again.
+    /// Warns if the profile still specifies the refused image, because the next upgrade would try
+    /// it again.
     pub(super) fn image_tag_warning(&self) -> Option<Text> {
         let image = self.image();
         let tag = &self.profile.image.tag;
@@ -137,15 +150,15 @@ impl Recovery<'_> {
         }
 
         let warning = format!(
-            "the profile has `image.tag` {tag}, but {image} runs again: the next upgrade would \
-             repeat the refused one"
+            "the brokers are going back to {image}, but `image.tag` in the profile is still \
+             {tag}, so the next upgrade would repeat the one that failed"
         );
         Some(warning.into())
     }
 }
 
-/// Returns the StatefulSet with the image from before a refused upgrade. Brokers that run without
-/// their metadata still have it.
+/// Returns the StatefulSet with the image from before a refused upgrade. Brokers that are running
+/// without their metadata still use that image.
 pub(super) fn with_previous_image(input: &RecoveryInput<'_>, set: Value) -> Result<Value, Failure> {
     let target = &input.release.target;
 
@@ -161,12 +174,12 @@ pub(super) fn with_previous_image(input: &RecoveryInput<'_>, set: Value) -> Resu
     Ok(set)
 }
 
-/// Returns the StatefulSet with the version that has booted on the volumes, unless it has a version
-/// with Mnesia already. This is for the case that no damaged broker runs any more, which would show
-/// the version.
+/// Returns the StatefulSet with the version that booted on the volumes, unless its version already
+/// supports Mnesia. This is the fallback when there's no damaged broker left running to read the
+/// version from.
 ///
 /// # Errors
-/// No version with Mnesia is noted.
+/// No version that supports Mnesia is recorded.
 fn with_booted_version(
     set: Value,
     booted: Option<&str>,
@@ -191,17 +204,16 @@ fn with_booted_version(
         &format!("statefulset/{name}"),
         &format!("{}=IMAGE", target.container),
     ]);
-    let message = format!("mqctl does not know which version ran before {image}");
+    let message = format!("cannot tell which version was running before {image}");
     Err(Failure::before_changes(ErrorKind::Mismatch, message)
-        .hint(set_image.comment("the version before the upgrade; then run mqctl again")))
+        .hint(set_image.comment("use the image from before the upgrade, then run mqctl again")))
 }
 
 fn has_mnesia(tag: &str) -> bool {
     Series::parse(tag).is_some_and(|series| series < KHEPRI_ONLY)
 }
 
-/// Returns the StatefulSet with another image for the broker. Other containers with the broker's
-/// image get the new one too.
+/// Replaces the broker's image in the StatefulSet, in every container that uses it.
 fn with_image(mut set: Value, container: &str, image: &str) -> Value {
     let refused = broker_image(&set, container);
 

@@ -1,26 +1,27 @@
-//! Removes from the volumes what ends each start of a broker: a damaged file, or the lock file of
-//! an interrupted schema upgrade.
+//! Fixes files that keep a broker from starting: a damaged file, or the lock file from an
+//! interrupted schema upgrade.
 
 use super::Recovery;
 use super::backup_data::COPY_SECONDS;
 use crate::diagnosis::catalog::FileKind;
-use crate::diagnosis::evidence::damage::loss_of_repair;
-use crate::engine::{Impact, Loss, Step};
+use crate::diagnosis::evidence::damage::repair_loss;
+use crate::engine::{Loss, Step, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::recovery;
 use crate::operations::brokers::roll;
 
 impl Recovery<'_> {
-    /// Returns the steps that repair the volumes. They come before the step that waits for these
-    /// brokers, as they cannot start until then.
+    /// These steps must run before the wait for the affected brokers, which can't start without
+    /// them.
     ///
     /// # Errors
-    /// The user does not want helper pods.
+    /// The user disabled helper pods.
     pub(super) fn repair_volumes(&self) -> Result<Vec<Step>, Failure> {
         let mut pods = self.names.pods.clone();
         pods.retain(|pod| self.needs_repair(pod));
         if !pods.is_empty() && !self.input.helper_pods {
-            let message = format!("only a helper pod can repair the volume of {}", pods.join(", "));
+            let message =
+                format!("cannot repair the data on {} without a helper pod", pods.join(", "));
             return Err(Failure::before_changes(ErrorKind::Usage, message)
                 .hint("run the same command without --no-helper-pods"));
         }
@@ -28,7 +29,7 @@ impl Recovery<'_> {
         let mut steps = self.repair_files();
         steps.extend(self.remove_upgrade_locks());
 
-        // The new pods start at once. The old ones would wait for the end of their back-off.
+        // New pods start immediately, whereas the old ones would sit out their back-off.
         pods.retain(|pod| self.details.first.contains(pod));
         let last = steps.pop().map(|step| roll::delete_stuck_pods(self.state, step, &pods));
         steps.extend(last);
@@ -39,36 +40,38 @@ impl Recovery<'_> {
         self.is_locked(pod) || self.evidence.repairable_files().any(|(damaged, _)| damaged == pod)
     }
 
-    /// A repair that can lose data copies the whole folder first: the broker deletes the files of
-    /// queues that it no longer knows.
+    /// A repair that can lose data copies the whole directory first, because the broker deletes the
+    /// files of queues it no longer knows about.
     fn repair_files(&self) -> Vec<Step> {
         let base = &self.names.data_dir;
 
         let mut steps = Vec::new();
         for (pod, file) in self.evidence.repairable_files() {
             let broker = self.evidence.name_of(pod);
-            let title = format!("repair the damaged file of {pod}");
+            let object = format!("the damaged file on {pod}");
             let repair = recovery::repair_file(base, &broker, file.into());
 
-            let loss = loss_of_repair(file, self.evidence.has_intact_majority());
+            let loss = repair_loss(file, self.evidence.has_intact_majority());
             let (step, script) = match loss {
                 Some(loss) => (
-                    Step::new(Impact::Destructive, title, "copies the broker's folder first")
-                        .effects(vec![format!("the repair loses {loss}")])
+                    Step::destroys(Verb::REPAIR, object, "backs up the data directory first")
+                        .effects(vec![format!("The repair will lose {loss}")])
                         .loses([Loss::Broker(pod.to_owned())]),
-                    recovery::copy_folder(base, &broker) + &repair,
+                    recovery::copy_dir(base, &broker) + &repair,
                 ),
                 None if file == FileKind::FeatureFlags && self.names.pods.len() == 1 => (
-                    Step::changes(title, "keeps a copy of the file").effects(vec![
-                        "only the required feature flags stay on; `upgrade` enables the others"
+                    Step::changes(Verb::REPAIR, object, "keeps a copy of the file").effects(vec![
+                        "Only the required feature flags will stay enabled until the next \
+                         `upgrade`"
                             .to_owned(),
                     ]),
                     repair,
                 ),
-                None => (Step::changes(title, "keeps a copy of the file"), repair),
+                None => (Step::changes(Verb::REPAIR, object, "keeps a copy of the file"), repair),
             };
 
-            let step = step.done(format!("file of {pod} repaired; copy in {base}/mqctl-copy-of-*"));
+            let step =
+                step.done(format!("Repaired the file on {pod} (backup in {base}/mqctl-copy-of-*)"));
             steps.push(self.run_in_helper_pods(step, &[(pod.to_owned(), script)], COPY_SECONDS));
         }
         steps
@@ -89,10 +92,9 @@ impl Recovery<'_> {
         }
 
         let list = locked.join(", ");
-        let detail = "an interrupted schema upgrade left it, and it prevents each start; \
-                      RabbitMQ's backup stays";
-        let step = Step::changes(format!("remove the lock file on {list}"), detail)
-            .done(format!("lock file removed on {list}"));
+        let detail =
+            "left by an interrupted schema upgrade, it blocks startup; RabbitMQ's backup is kept";
+        let step = Step::changes(Verb::REMOVE, format!("the lock file on {list}"), detail);
         Some(self.run_in_helper_pods(step, &scripts, COPY_SECONDS))
     }
 

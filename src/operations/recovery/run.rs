@@ -28,7 +28,7 @@ use crate::system::timestamp::Timestamp;
 use crate::text::{mqctl, text};
 use crate::ui::output;
 
-/// Plans the recovery and runs it. `command` is the name of the command that the user has typed.
+/// Plans the recovery and runs it. `command` is the command that the user typed.
 pub(crate) fn run_recovery(
     context: &Context,
     outage: &mut Outage,
@@ -77,7 +77,7 @@ pub(crate) fn run_recovery(
     let is_finished = outcome.is_done() || outcome == ExitCode::PartialFailure;
     if !is_finished && !context.globals.dry_run {
         let recover = mqctl!["recover", outage.release.profile.name];
-        output::print_status(text!["to finish the recovery: ", recover]);
+        output::print_status(text!["To finish the recovery: ", recover]);
     }
     Ok(outcome)
 }
@@ -102,7 +102,7 @@ fn fetch_helm_release(context: &Context, outage: &mut Outage) -> Result<()> {
     Ok(())
 }
 
-/// Returns the Secrets that the next Helm revision would delete although pods refer to them.
+/// Returns the Secrets that the next Helm revision would delete while pods still refer to them.
 fn fetch_outgoing_secrets(
     context: &Context,
     outage: &Outage,
@@ -120,7 +120,7 @@ fn fetch_outgoing_secrets(
     Ok(replaced_secrets::deleted_while_in_use(&changes.objects, &outage.state))
 }
 
-/// Saves a strategy that timed out for the next run. If this one helped, removes an earlier note.
+/// Records a strategy that timed out, so that the next run knows. Success clears the record.
 fn remember_outcome(context: &Context, outage: &Outage, strategy: Strategy, outcome: ExitCode) {
     let timed_out = match outcome {
         ExitCode::TimedOut => {

@@ -2,7 +2,7 @@
 //! that pods still refer to when a recovery creates a revision.
 
 use super::Recovery;
-use crate::engine::Step;
+use crate::engine::{Step, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;
@@ -14,11 +14,10 @@ use crate::system::process::StdinPart;
 use crate::text::text;
 
 impl Recovery<'_> {
-    /// Returns the step that restores missing Secrets. Pods that refer to a missing Secret cannot
-    /// start, so every strategy needs this step.
+    /// Pods that refer to a missing Secret can't start, so every strategy needs this step.
     ///
     /// # Errors
-    /// The pods need other keys from a missing Secret than those of the release's credentials.
+    /// The pods need more from a missing Secret than the release's credentials.
     pub(super) fn restore_secrets(&self) -> Result<Option<Step>, Failure> {
         let missing = self.input.missing_secrets;
         if missing.is_empty() {
@@ -28,9 +27,8 @@ impl Recovery<'_> {
             return Err(unknown_secret(self.target, secret));
         }
 
-        let title = format!("Secret {}", missing.join(", "));
-        let mut step = Step::changes(format!("restore {title}"), "pods cannot start without it")
-            .done(format!("{title} restored"));
+        let object = format!("Secret {}", missing.join(", "));
+        let mut step = Step::changes(Verb::RESTORE, object, "required for the pods to start");
         for secret in missing {
             step = step.run(kubectl::apply(
                 self.target,
@@ -38,26 +36,26 @@ impl Recovery<'_> {
                 self.secret_named(secret),
             ));
         }
-        if let Some(note) = self.note_restored_secrets() {
+        if let Some(note) = self.record_restored_secrets() {
             step.actions.extend(note.actions);
         }
         Ok(Some(step))
     }
 
-    /// Notes the restored Secrets of the chart as outgoing. The next upgrade replaces them by
-    /// mqctl's own Secret, and then deletes them.
-    fn note_restored_secrets(&self) -> Option<Step> {
+    /// Records the chart's restored Secrets as outgoing. The next upgrade switches to mqctl's own
+    /// Secret and then deletes them.
+    fn record_restored_secrets(&self) -> Option<Step> {
         let missing = self.input.missing_secrets;
         let annotations = &self.state.secret_annotations;
 
-        let mut of_chart = missing.to_vec();
-        of_chart.retain(|secret| *secret != self.names.secret);
+        let mut chart_secrets = missing.to_vec();
+        chart_secrets.retain(|secret| *secret != self.names.secret);
         let own_will_exist = annotations.exists || missing.contains(&self.names.secret);
-        if of_chart.is_empty() || !own_will_exist {
+        if chart_secrets.is_empty() || !own_will_exist {
             return None;
         }
 
-        replaced_secrets::keep_these(&of_chart, self.input.release)
+        replaced_secrets::keep_these(&chart_secrets, self.input.release)
     }
 
     fn knows_keys_of(&self, secret: &str) -> bool {
@@ -68,7 +66,7 @@ impl Recovery<'_> {
             || references::needs_only_credentials(self.profile, &self.pod_spec, secret)
     }
 
-    /// Returns the manifest of a Secret with this name and the content of mqctl's own.
+    /// The manifest for a copy of mqctl's own Secret under this name.
     fn secret_named(&self, secret: &str) -> Vec<StdinPart> {
         let mut release = self.input.release.clone();
         secret.clone_into(&mut release.names.secret);
@@ -95,7 +93,8 @@ impl Recovery<'_> {
 
 fn unknown_secret(target: &Target, secret: &str) -> Failure {
     let message = format!(
-        "pods need Secret `{secret}`, which does not exist, and mqctl does not know its content"
+        "the pods need Secret `{secret}`, but it does not exist and mqctl does not know its \
+         contents"
     );
     let create = target.kubectl(&["create", "secret", "generic", secret, "--from-file=KEY=FILE"]);
     Failure::before_changes(ErrorKind::Mismatch, message)

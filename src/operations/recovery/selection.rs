@@ -32,8 +32,8 @@ impl From<RecoveryInProgress> for SelectedStrategy {
     }
 }
 
-/// Selects the strategy and the first broker that the user requests. They replace a recovery in
-/// progress if the evidence allows it. Otherwise that recovery continues.
+/// Selects the strategy and first broker that the user asked for. They replace a recovery in
+/// progress if the evidence allows it. Otherwise, that recovery continues.
 pub(crate) fn select_requested(
     outage: &Outage,
     strategy: Strategy,
@@ -55,9 +55,9 @@ pub(crate) fn select_requested(
         } else if evidence.nodes.iter().any(|node| node.runs) {
             is_same_strategy || is_refused
         } else {
-            // A broker that has loaded its own copy is the newest from then on, even while it still
-            // boots. The evidence may then refuse the strategy that did this, but the strategy can
-            // still be finished.
+            // Once a broker has loaded its own copy, it's the newest, even while it's still
+            // booting. The evidence may then rule out the strategy that got it there, but that
+            // strategy can still be finished.
             is_refused && is_same_strategy && has_requested_pod
         };
         if continues {
@@ -89,7 +89,7 @@ pub(crate) fn select_if_allowed(
     };
 
     let name = &outage.release.profile.name;
-    let message = format!("{} is refused: {why}", option.strategy.word());
+    let message = format!("cannot use the `{}` strategy: {why}", option.strategy.word());
     let mut failure = Failure::before_changes(ErrorKind::Mismatch, message);
     if let Some(best) = recommended(&outage.strategies(None)) {
         let recover = mqctl!["recover", name, "--strategy", best.strategy.word()];
@@ -107,7 +107,7 @@ pub(crate) fn require_recommended<'a>(
         return Ok(best);
     }
 
-    // The planner's error has hints that the table of strategies lacks.
+    // The planner's error has hints that the strategy table doesn't show.
     let by_evidence = evaluate_all(&outage.readings.evidence, None);
     if let Some(failure) = recommended(&by_evidence).and_then(|best| outage.planning_failure(best))
     {
@@ -122,22 +122,22 @@ pub(crate) fn require_recommended<'a>(
 
     if outage.tried().is_some() {
         return Err(failure
-            .hint(mqctl!["doctor", name].comment("why brokers fail to start"))
+            .hint(mqctl!["doctor", name].comment("explains why the brokers won't start"))
             .hint(replace_hint(outage).unwrap_or_else(|| rebuild_hint(name))));
     }
     let mut failure =
-        failure.hint(mqctl!["recover", name, "--evidence-only"].comment("show the evidence"));
+        failure.hint(mqctl!["recover", name, "--evidence-only"].comment("shows the evidence"));
     failure.hints.extend(last_resort(name, &outage.readings.evidence));
     Err(failure)
 }
 
-/// Returns the command that gives up the data of the only broker that does not run. That loses less
-/// than a rebuild. It is never recommended, because the cause may not be in the data.
+/// Returns the command that discards the data of the one broker that is down, which loses less than
+/// a rebuild. It's never recommended, because the data may not be the cause.
 fn replace_hint(outage: &Outage) -> Option<Text> {
     let pod = &outage.readings.evidence.nodes.iter().find(|node| !node.runs)?.pod;
     let option = outage.evaluate(Strategy::Replace, Some(pod));
 
     let name = &outage.release.profile.name;
     let replace = mqctl!["recover", name, "--strategy", "replace", "--broker", pod];
-    option.details.is_ok().then(|| replace.comment(format!("the last resort: {}", option.risk)))
+    option.details.is_ok().then(|| replace.comment(format!("last resort: {}", option.risk)))
 }

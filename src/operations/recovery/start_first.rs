@@ -1,5 +1,5 @@
-//! Starts the first brokers of a recovery: a waiting broker is released, or a setting that is
-//! removed later makes it load its own copy of the metadata.
+//! Starts the first brokers in a recovery, either by releasing a waiting broker or with a temporary
+//! setting that makes it load its own copy of the metadata.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::Recovery;
 use crate::diagnosis::strategy::Strategy;
-use crate::engine::{Condition, Impact, Step};
+use crate::engine::{Condition, Impact, Step, Verb};
 use crate::error::Failure;
 use crate::helm;
 use crate::kube::{kubectl, recovery};
@@ -18,23 +18,23 @@ use crate::rabbitmq::membership;
 
 const ENTRY_POINT: &str = include_str!("entry_point.sh");
 
-/// How a broker is made to load its own copy of the metadata instead of waiting for its peers.
+/// How to make a broker load its own copy of the metadata instead of waiting for its peers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ForceBootMethod {
-    /// By a command in the broker while it waits.
+    /// Run a command in the broker while it's waiting.
     #[default]
     Live,
-    /// By a file on its volume, which the next start reads and removes.
+    /// Write a file to its volume, which the next start reads and removes.
     File,
-    /// By a command that the StatefulSet runs before the server.
+    /// Have the StatefulSet run a command before the server starts.
     StatefulSet,
-    /// By a value of the chart, in a new revision of the release.
+    /// Set a chart value in a new Helm revision.
     Chart,
 }
 
 impl ForceBootMethod {
-    /// Returns how many brokers may restart when the force boot is switched off. A revision of the
-    /// chart also applies the rest of the profile, which can change every pod.
+    /// How many brokers may restart when force boot is turned off. A Helm revision also applies the
+    /// rest of the profile, which can change every pod.
     pub(crate) fn restarts(self, brokers: u32) -> u32 {
         match self {
             Self::Live | Self::File => 0,
@@ -71,38 +71,38 @@ impl Recovery<'_> {
 
     fn first_ready(&self) -> Step {
         let first = &self.details.first;
-        Step::reads(format!("clients are served by {}", first.join(", ")), "")
+        Step::reads(Verb::WAIT_FOR, format!("{} to serve clients", first.join(", ")), "")
             .wait(Condition::Ready(first.clone()))
+            .done(format!("Clients can connect to {}", first.join(", ")))
     }
 
-    /// Returns the step that releases a waiting broker. It first waits until all of the first
-    /// brokers wait, because an earlier release would race with those that are still starting.
+    /// Releases a waiting broker, but only once all of the first brokers are waiting. Doing it
+    /// earlier would race with the ones that are still starting.
     fn release_waiting_broker(&self, impact: Impact) -> Step {
         let pod = self.first_pod();
-        let detail = "without a restart, when it waits for its peers: it loads its own copy";
-        Step::new(impact, format!("release {pod}"), detail)
+        let detail = "loads its own metadata instead of waiting for its peers; no restart";
+        Step::new(impact, Verb::UNBLOCK, pod, detail)
             .wait(Condition::WaitingForPeers(self.details.first.clone()))
             .run(membership::force_load().op(self.target, pod))
-            .done(format!("{pod} released"))
     }
 
-    /// Returns the step that lets one Khepri member continue alone. The command is repeated until
-    /// it succeeds: if it comes too early, it fails and does no harm.
+    /// Lets one Khepri member continue alone. The command is retried until it succeeds, since it
+    /// fails harmlessly if it runs too early.
     pub(super) fn boot_standalone(&self) -> Step {
         let pod = self.first_pod();
-        let detail = "rabbitmqctl force_standalone_khepri_boot, repeated until it succeeds";
-        Step::destroys(format!("{pod} goes on alone"), detail)
+        let detail = "retries rabbitmqctl force_standalone_khepri_boot until it succeeds";
+        Step::destroys(Verb::FORCE_BOOT, format!("{pod} on its own"), detail)
             .repeat(recovery::boot_standalone(self.target, pod))
     }
 
-    /// Returns the step that writes the file `force_load` and restarts the container. If the
-    /// container keeps crashing, mqctl tries until the file is written.
+    /// Writes the `force_load` file and restarts the container. If the container keeps crashing,
+    /// mqctl retries until the file is written.
     fn force_by_file(&self) -> Step {
         let pod = self.first_pod();
         let broker = self.evidence.name_of(pod);
 
-        let detail = "restarts its container, which uses the file once";
-        Step::destroys(format!("file force_load in {pod}"), detail)
+        let detail = "writes a one-time force_load file and restarts the container";
+        Step::destroys(Verb::FORCE_BOOT, pod, detail)
             .wait(Condition::WaitingForPeers(vec![pod.to_owned()]))
             .repeat(recovery::create_force_load_file(
                 self.target,
@@ -111,25 +111,25 @@ impl Recovery<'_> {
                 &broker,
             ))
             .try_run(recovery::restart_container(self.target, pod))
-            .done(format!("force_load written in {pod}, container restarted"))
+            .done(format!("Wrote force_load in {pod} and restarted its container"))
     }
 
     fn force_by_statefulset(&self) -> Result<Step, Failure> {
         let pod = self.first_pod();
         let set = &self.names.stateful_set;
 
-        let detail = format!("writes the file force_load before the next start of {pod}, once");
-        let mut step = Step::destroys(format!("StatefulSet {set}"), detail);
+        let detail = format!("changes StatefulSet {set} to write a one-time force_load file");
+        let mut step = Step::destroys(Verb::FORCE_BOOT, pod, detail);
         if self.desired.pointer("/spec/updateStrategy/rollingUpdate").is_some() {
             step = step.run(recovery::update_on_delete(self.target, set));
         }
         let step = statefulset::apply(self.state, step, &self.statefulset_with_force_boot()?);
         Ok(roll::delete_stuck_pods(self.state, step, &[pod.to_owned()])
-            .done(format!("{pod} starts with a force boot")))
+            .done(format!("{pod} is starting with force boot enabled")))
     }
 
-    /// Returns the StatefulSet with a command that forces the boot of one pod. The update strategy
-    /// `OnDelete` keeps the other pods as they are.
+    /// Returns the StatefulSet with a command that force-boots one pod. The `OnDelete` update
+    /// strategy leaves the other pods alone.
     fn statefulset_with_force_boot(&self) -> Result<Value, Failure> {
         let pod = self.first_pod();
         let write_file =
@@ -154,21 +154,18 @@ impl Recovery<'_> {
         Ok(set)
     }
 
-    /// Returns the step that switches the chart's force boot on. The revision only has the replicas
-    /// that are not held back, because Helm would start the others too.
+    /// Turns on force boot in the chart. The revision leaves out the replicas that are held back,
+    /// because Helm would otherwise start them too.
     fn force_by_chart_value(&self) -> Step {
         let pod = self.first_pod();
         let start = self.ordinal(pod).unwrap_or(0);
 
-        let detail = format!("switches the chart's force boot on, for {pod}");
-        let step = Step::destroys("helm upgrade", detail).run(recovery::own_ordinals_field(
-            self.target,
-            &self.names.stateful_set,
-            start,
-        ));
+        let detail = format!("runs helm upgrade to force-boot {pod}");
+        let step = Step::destroys(Verb::ENABLE, "force boot in the chart", detail)
+            .run(recovery::own_ordinals_field(self.target, &self.names.stateful_set, start));
         let step = self.add_revision(step, self.details.first.len(), true);
         roll::delete_stuck_pods(self.state, step, &[pod.to_owned()])
-            .done(format!("{pod} starts with the chart's force boot"))
+            .done(format!("{pod} is starting with the chart's force boot enabled"))
     }
 
     /// Adds a Helm upgrade that switches the chart's force boot on or off. Charts without such a
@@ -187,20 +184,20 @@ impl Recovery<'_> {
         ))
     }
 
-    /// Returns the step that deletes Helm's record of an interrupted revision, because Helm creates
-    /// no new revision after it. A rollback would start pods that are held back.
+    /// Deletes the record of an interrupted revision, which blocks Helm from creating new ones. A
+    /// rollback isn't an option, because it would start pods that are held back.
     pub(super) fn delete_failed_revision(&self) -> Option<Step> {
         let release =
             self.state.release.get().filter(|release| release.is_interrupted_upgrade())?;
         let revision = &release.revision;
 
-        let detail = format!("of the interrupted revision {revision}; no other object is changed");
-        let step = Step::changes("delete Helm's record", detail)
+        let detail = format!("revision {revision} was interrupted; no other objects change");
+        let step = Step::changes(Verb::DELETE, "the pending Helm revision", detail)
             .run(
                 kubectl::delete(self.target, &[helm::record_name(self.target, revision)])
                     .or_of_chart(),
             )
-            .done(format!("Helm's record of revision {revision} deleted"));
+            .done(format!("Deleted Helm's record of revision {revision}"));
         Some(step)
     }
 }

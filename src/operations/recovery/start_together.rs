@@ -1,9 +1,9 @@
-//! Starts all brokers at once, and recreates the pods that cannot start by themselves.
+//! Starts all brokers together, and recreates pods that can't start on their own.
 
 use super::Recovery;
 use crate::diagnosis::evidence::BrokerEvidence;
 use crate::diagnosis::evidence::broker_reading::MetadataStore;
-use crate::engine::Step;
+use crate::engine::{Step, Verb};
 use crate::live::state::PodState;
 use crate::operations::brokers::{roll, start};
 use crate::rabbitmq::membership;
@@ -16,7 +16,7 @@ impl Recovery<'_> {
 
         let open_gate = self.state.pods_held_back.then(|| self.open_gate());
         match &self.state.stateful_set {
-            Some(set) if set.parallel && !self.is_left_changed() => {
+            Some(set) if set.parallel && !self.has_leftover_changes() => {
                 steps.extend(open_gate);
                 steps.extend(self.recreate_stuck_pods());
                 if set.replicas < self.state.size() {
@@ -24,7 +24,7 @@ impl Recovery<'_> {
                 }
             }
             _ => {
-                // The pods must get rid of a leftover force boot before the gate lets them start.
+                // Remove any leftover force boot from the pods before the gate lets them start.
                 steps.push(self.save_progress());
                 steps.push(self.recreate_as_parallel());
                 steps.extend(open_gate);
@@ -36,8 +36,8 @@ impl Recovery<'_> {
         steps
     }
 
-    /// An idle leader believes that a stopped member still has all entries of the log, and sends it
-    /// nothing. Without a majority there is an election, after which the leader asks each member.
+    /// An idle leader assumes that a stopped member still has the whole log, and sends it nothing.
+    /// This isn't needed without a majority, because a newly elected leader checks every member.
     fn wake_khepri_leader(&self) -> Option<Step> {
         let running = self
             .evidence
@@ -47,15 +47,15 @@ impl Recovery<'_> {
             return None;
         }
 
-        let detail = "a write without effect, so that it sends what the others lack";
-        let step = Step::changes("wake the leader of Khepri", detail)
+        let detail = "a no-op write makes it send what the others are missing";
+        let step = Step::changes(Verb::WAKE, "the Khepri leader", detail)
             .try_run(membership::write_to_khepri().op(self.target, &running[0]))
-            .done("leader of Khepri asked to send its log");
+            .done("Asked the Khepri leader to send its log");
         Some(step)
     }
 
-    /// Whether an earlier run has left a force boot or missing ordinals in the StatefulSet.
-    fn is_left_changed(&self) -> bool {
+    /// Whether an earlier run left a force boot or missing ordinals in the StatefulSet.
+    fn has_leftover_changes(&self) -> bool {
         let fields = ["/spec/template", "/spec/ordinals", "/spec/updateStrategy"];
         fields.iter().any(|field| self.has_earlier_run_changed(field))
     }
@@ -66,40 +66,39 @@ impl Recovery<'_> {
             // Brokers that could not find each other do not try again.
             let is_isolated =
                 self.state.hides_not_ready_pods && matches!(pod.state, PodState::Booting(_));
-            pod.needs_recreation() || is_isolated || self.needs_new_start(&pod.name)
+            pod.needs_recreation() || is_isolated || self.needs_restart(&pod.name)
         });
         if pods.is_empty() {
             return None;
         }
 
         let list = pods.join(", ");
-        let step = Step::changes(format!("recreate {list}"), "starts their brokers; volumes stay")
-            .done(format!("{list} recreated"));
+        let step = Step::changes(Verb::RECREATE, list, "starts RabbitMQ again; volumes are kept");
         Some(roll::delete_stuck_pods(self.state, step, &pods))
     }
 
-    fn needs_new_start(&self, pod: &str) -> bool {
+    fn needs_restart(&self, pod: &str) -> bool {
         self.needs_repair(pod) || self.evidence.node(pod).is_some_and(BrokerEvidence::is_stopped)
     }
 
     fn scale_up(&self) -> Step {
-        let step = Step::changes("start all brokers", "").done("all brokers started");
+        let step = Step::changes(Verb::START, "all brokers", "");
         start::start_first(self.state, step, self.names.pods.len())
     }
 
     /// The StatefulSet is recreated because `podManagementPolicy` is immutable.
     fn recreate_as_parallel(&self) -> Step {
-        let title = format!("StatefulSet {}", self.names.stateful_set);
-        let step = Step::changes(&title, "recreated as Parallel, so that all pods start at once")
-            .done(format!("{title} is Parallel"));
+        let object = format!("StatefulSet {}", self.names.stateful_set);
+        let step =
+            Step::changes(Verb::RECREATE, object, "as Parallel, so that all pods start together");
 
         // A waiting broker continues when the others start. Its pod must be recreated if it has a
-        // leftover force boot, or if the broker cannot find the others any more.
-        let can_continue = !self.is_left_changed() && !self.state.hides_not_ready_pods;
+        // leftover force boot, or if the broker can no longer find its peers.
+        let can_continue = !self.has_leftover_changes() && !self.state.hides_not_ready_pods;
         self.recreate_statefulset(step, &self.desired, |pod| {
             can_continue
                 && matches!(pod.state, PodState::Booting(_))
-                && !self.needs_new_start(&pod.name)
+                && !self.needs_restart(&pod.name)
         })
     }
 }

@@ -1,5 +1,4 @@
-//! Reads the volumes of pods that do not run, each through a helper pod, after the user has
-//! confirmed their creation.
+//! Reads the volumes of pods that aren't running, using one helper pod each, after the user agrees.
 
 use std::time::Duration;
 
@@ -13,7 +12,7 @@ use crate::diagnosis::evidence::probe_script::script;
 use crate::diagnosis::evidence::read_brokers::{BrokerReadings, ReadRequest};
 use crate::engine::execution::Execution;
 use crate::engine::report::TaskOutput;
-use crate::engine::{Plan, Step, Task};
+use crate::engine::{Plan, Step, Task, Verb};
 use crate::kube::helper_pod::{self, HelperPod};
 use crate::kube::kubectl;
 use crate::kube::objects::pod::Pod;
@@ -26,24 +25,24 @@ use crate::live::state::ClusterState;
 use crate::profile::Release;
 use crate::system::clock::interruptible_sleep;
 use crate::system::process::StdinPart;
-use crate::system::yaml;
+use crate::system::{units, yaml};
 use crate::ui::output;
 
-/// The maximum number of reads of the helper pods' output. They usually need three seconds. If the
-/// node of a volume is down, its helper pod never starts.
+/// How many times to poll the helper pods' logs. They usually take three seconds, but if a volume's
+/// node is down, its helper pod never starts.
 const MAX_READS: usize = 120;
 
 const PAUSE: Duration = Duration::from_millis(300);
 
-/// How often the output of the helper pods is read before their state is read once.
+/// How many times to poll the logs for each check of the pod status.
 const READS_PER_STATE: usize = 5;
 
-/// Reads the volumes that mqctl could not read otherwise. If `is_optional` and the user cannot
-/// confirm the helper pods, the volumes stay unread, and the reason names the flag that allows
-/// them.
+/// Reads the volumes that mqctl couldn't read any other way. If `is_optional` is set and the user
+/// can't be asked about helper pods, the volumes are skipped, with a reason that mentions the flag
+/// to allow them.
 ///
 /// # Errors
-/// The user declines or cannot confirm, kubectl cannot be started, or the user presses Ctrl-C.
+/// The user declines or can't be asked, kubectl can't be started, or the user presses Ctrl-C.
 pub(crate) fn read_unread_volumes(
     context: &Context,
     request: &ReadRequest<'_>,
@@ -101,7 +100,7 @@ fn why_skipped(context: &Context) -> &'static str {
     if context.globals.dry_run {
         "--dry-run does not read its volume"
     } else {
-        "pass --yes to read its volume through a helper pod"
+        "pass --yes to read its volume with a helper pod"
     }
 }
 
@@ -113,32 +112,32 @@ fn plan(release: &Release, state: &ClusterState, pods: &[&str], helpers: &[Value
         helpers: helpers.iter().filter_map(name_of).collect(),
     };
 
-    let title = match helpers.len() {
-        1 => "create a helper pod".to_owned(),
-        count => format!("create {count} helper pods"),
+    let object = match helpers.len() {
+        1 => "a helper pod".to_owned(),
+        count => format!("{count} helper pods"),
     };
-    let step = Step::changes(title, "deleted afterwards; no data is changed").action(task);
+    let step = Step::changes(Verb::RUN, object.clone(), "deleted afterward; no data is changed")
+        .action(task);
 
-    // A helper pod of the same name that an earlier run has left would show old data.
+    // A helper pod with the same name, left over from an earlier run, would show stale data.
     let mut steps = Vec::from_iter(delete_leftovers(&release.target, state));
     steps.push(step);
 
     Plan {
-        summary: format!("read the volumes of {} through helper pods", pods.join(", ")),
-        ..Plan::new("reading volumes", release, state, steps)
+        summary: format!("Read the data on {} using {object}", pods.join(", ")),
+        ..Plan::new("recover", release, state, steps)
     }
 }
 
-/// Plans to delete the helper pods of an earlier mqctl process. Only the Lease proves that no
-/// running process still uses them, so this must be a step of a plan.
+/// Plans to delete helper pods left by an earlier mqctl process. Only the Lease guarantees that no
+/// other process is still using them, so this has to be a plan step.
 pub(crate) fn delete_leftovers(target: &Target, state: &ClusterState) -> Option<Step> {
     if state.helper_pods.is_empty() {
         return None;
     }
 
-    let step = Step::changes("delete old helper pods", state.helper_pods.join(", "))
-        .run(helper_pod::delete(target, &state.helper_pods))
-        .done("old helper pods deleted");
+    let step = Step::changes(Verb::DELETE, "old helper pods", state.helper_pods.join(", "))
+        .run(helper_pod::delete(target, &state.helper_pods));
     Some(step)
 }
 
@@ -155,7 +154,7 @@ fn helper_pod(
 ) -> Value {
     let ReadRequest { release, state, .. } = *request;
     let Release { profile, target, names } = release;
-    // The image that has booted on the volumes is used only if the StatefulSet does not name one.
+    // The image that booted on the volumes is only used if the StatefulSet doesn't specify one.
     let tag = state.volume_image().unwrap_or(&profile.image.tag);
     let helper = HelperPod {
         name: &names.volume_readers[ordinal],
@@ -193,8 +192,8 @@ fn render_stateful_set(context: &Context, request: &ReadRequest<'_>) -> Option<V
     Some(set)
 }
 
-/// Creates the helper pods, collects their output and deletes them. A volume that cannot be read is
-/// no error: the result contains the reason.
+/// Creates the helper pods, collects their output and deletes them. An unreadable volume isn't an
+/// error; the result contains the reason instead.
 #[derive(Debug)]
 struct ReadVolumes {
     create: Op,
@@ -223,20 +222,21 @@ impl Task for ReadVolumes {
         let outputs = outputs?;
 
         let read = outputs.iter().filter(|output| output.is_ok()).count();
-        run.done_message = Some(format!("{read} of {} volumes read", self.helpers.len()));
+        run.done_message =
+            Some(format!("Read {read} of {}", units::count(self.helpers.len(), "volume")));
         run.report.set(VolumeOutputs(outputs));
         Ok(())
     }
 }
 
-/// What each helper pod has read, or why it could not.
+/// What each helper pod read, or why it couldn't.
 #[derive(Default)]
 struct VolumeOutputs(Vec<Result<String, String>>);
 
 impl TaskOutput for VolumeOutputs {}
 
 /// Waits until the helper pods have printed everything. Their output is complete a second or two
-/// before Kubernetes reports that they have ended.
+/// before Kubernetes reports that they've exited.
 fn collect_output(
     context: &Context,
     target: &Target,
@@ -244,8 +244,8 @@ fn collect_output(
 ) -> Result<Vec<Result<String, String>>> {
     let mut texts = Vec::new();
     for count in 1..=MAX_READS {
-        // Read the state before the output: a pod that has ended by now has printed everything.
-        let ended = count % READS_PER_STATE == 0 && have_all_ended(context, target, helpers)?;
+        // Read the status before the output, so that a pod seen as exited has printed everything.
+        let ended = count % READS_PER_STATE == 0 && have_all_exited(context, target, helpers)?;
         let logs = context.tools.run(&kubectl::reader_logs(target))?;
         texts = helpers
             .iter()
@@ -265,29 +265,28 @@ fn collect_output(
 
     let pods = fetch_pods(context, target, helpers)?;
     let outputs = helpers.iter().zip(texts).map(|(helper, text)| {
-        if text.is_empty() { Err(why_silent(helper, &pods)) } else { Ok(text) }
+        if text.is_empty() { Err(explain_no_output(helper, &pods)) } else { Ok(text) }
     });
     Ok(outputs.collect())
 }
 
-/// Returns whether all helper pods have ended. A pod that failed does not print the last line, so
-/// its output alone is not enough.
-fn have_all_ended(context: &Context, target: &Target, helpers: &[String]) -> Result<bool> {
+/// A failed pod doesn't print the end marker, so the output alone can't tell whether it exited.
+fn have_all_exited(context: &Context, target: &Target, helpers: &[String]) -> Result<bool> {
     let pods = fetch_pods(context, target, helpers)?;
     Ok(pods.len() == helpers.len()
         && pods.iter().all(|pod| pod.status.phase == "Succeeded" || pod.status.phase == "Failed"))
 }
 
-fn why_silent(helper: &str, pods: &[Pod]) -> String {
+fn explain_no_output(helper: &str, pods: &[Pod]) -> String {
     let pod = pods.iter().find(|pod| pod.metadata.name == helper);
     if let Some(condition) = pod.and_then(|pod| pod.status.condition("PodScheduled", "False")) {
-        return format!("the helper pod {helper} cannot be scheduled: {}", condition.message);
+        return format!("helper pod `{helper}` cannot be scheduled: {}", condition.message);
     }
 
-    // If the node has no resources for the pod, the reason is here.
+    // This is where the kubelet reports that the node doesn't have enough resources for the pod.
     match pod.and_then(|pod| pod.status.message.as_ref()) {
-        Some(why) => format!("the helper pod {helper} did not run: {why}"),
-        None => format!("the helper pod {helper} printed nothing"),
+        Some(why) => format!("helper pod `{helper}` did not run: {why}"),
+        None => format!("helper pod `{helper}` produced no output"),
     }
 }
 
@@ -305,7 +304,9 @@ fn delete_helper_pods(context: &Context, target: &Target, helpers: &[String]) ->
     let deletion = helper_pod::delete(target, helpers);
     let command = deletion.command();
     if !context.tools.run(command)?.success() {
-        output::print_warning(format!("helper pods may be left; delete them with: {command}"));
+        output::print_warning(format!(
+            "some helper pods may be left over; delete them with: {command}"
+        ));
     }
     Ok(())
 }

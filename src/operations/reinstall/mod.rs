@@ -1,4 +1,4 @@
-//! Replaces a release with a new installation: the common part of a rebuild and a restore.
+//! Replaces a release with a fresh installation. Shared by rebuild and restore.
 
 use anyhow::{Result, bail};
 
@@ -18,7 +18,7 @@ use crate::profile::{Profile, Release};
 
 pub mod rebuild;
 
-/// Applies what is left of the profile after the main part of a rebuild or a restore.
+/// Applies the rest of the profile once the main part of a rebuild or restore is done.
 pub(crate) fn finish(context: &Context, release: &Release) -> Result<ExitCode> {
     let local = credentials::local(context, &release.profile)?;
     let mut state = fetch_release(context, release)?;
@@ -28,8 +28,8 @@ pub(crate) fn finish(context: &Context, release: &Release) -> Result<ExitCode> {
     context.run_plan_with_secrets(&installation.to_plan(), &mut credentials.secrets)
 }
 
-/// Reads the release with all its pods and volumes, also those beyond the profile's `replicas`, and
-/// checks that Helm can delete it.
+/// Reads the release with all its pods and volumes, including any beyond the profile's `replicas`,
+/// and checks that Helm can delete it.
 pub(crate) fn fetch_release(context: &Context, release: &Release) -> Result<Live> {
     let opt_ins = OptIns { replaces_release: true, ..OptIns::default() };
     let state = prepare::read_to_change(context, release, false, opt_ins)?;
@@ -43,7 +43,7 @@ pub(crate) fn fetch_release(context: &Context, release: &Release) -> Result<Live
     Ok(state)
 }
 
-/// Plans the installation on `state`, from which the caller has removed what it will delete.
+/// Plans the installation. The caller must first remove from `state` anything it's going to delete.
 pub(crate) fn plan_installation(
     context: &Context,
     release: &Release,
@@ -52,8 +52,8 @@ pub(crate) fn plan_installation(
     replaces_release: bool,
 ) -> Result<DeployPlan> {
     state.users = users::fetch(&context.tools, release, &state)?;
-    // The import may give the profile's `users` old passwords, so the plan writes all of them
-    // afterwards.
+    // The import may reset the profile's `users` to old passwords, so rewrite all of them
+    // afterward.
     if let Some(report) = state.users.as_mut().and_then(|users| users.report.as_mut().ok()) {
         report.existing.clear();
     }
@@ -63,12 +63,13 @@ pub(crate) fn plan_installation(
     match prepare::plan_change(context, release, &state, credentials, install, opt_ins)? {
         PlannedChange::Change(installation) => Ok(*installation),
         // Without opt-ins, a missing prerequisite is refused before it gets here.
-        PlannedChange::Prerequisite(plan) => bail!("this has to be done first: {}", plan.summary),
+        PlannedChange::Prerequisite(plan) => {
+            bail!("another change is required first: {}", plan.summary)
+        }
     }
 }
 
-/// Refuses to delete a release that the profile does not describe, or that Helm could not install
-/// again.
+/// Refuses to delete a release that doesn't match the profile, or that Helm couldn't reinstall.
 pub(crate) fn require_own_release(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
     if state.release.is_missing() && state.stateful_set.is_some() {
         return Err(delete::not_adopted(profile));

@@ -1,15 +1,14 @@
 //! Plans a rebuild: save the definitions, delete the release and its volumes, install, import and
 //! compare.
 //!
-//! The journal names the backup and the old volumes before anything is deleted. A run
-//! after an interruption therefore imports the same backup, and neither exports nor deletes the new
-//! cluster.
+//! The backup and the old volumes are recorded in the journal before anything is deleted. That way,
+//! a resumed run imports the same backup, and doesn't export or delete the new cluster.
 
 use std::path::PathBuf;
 
 use crate::definitions::Import;
 use crate::engine::lost_messages::LostMessages;
-use crate::engine::{Plan, Step};
+use crate::engine::{Plan, Step, Verb};
 use crate::live::Live;
 use crate::live::journal::{Operation, Rebuild};
 use crate::live::state::ClusterState;
@@ -17,27 +16,26 @@ use crate::operations::brokers::removal;
 use crate::operations::definitions::backup::backup_step;
 use crate::operations::definitions::tasks::CompareDefinitions;
 use crate::operations::deploy::phases::{DeployPlan, Phases};
+use crate::operations::profile_file::about;
 use crate::operations::recovery::queues::check::WaitForQueueLeaders;
 use crate::profile::Release;
 use crate::rabbitmq::inventory::ClusterInventory;
 use crate::text::Text;
 
-/// The input of the planner.
 pub(crate) struct RebuildInput<'a> {
     pub(crate) release: &'a Release,
-    /// All objects of the old cluster. `None` if an interrupted rebuild has already installed the
-    /// new one.
+    /// The old cluster's objects. `None` if an interrupted rebuild already installed the new one.
     pub(crate) old: Option<&'a Live>,
-    /// The queues of the old cluster, if a broker has listed them.
+    /// The old cluster's queues, if any broker could list them.
     pub(crate) inventory: Option<&'a ClusterInventory>,
-    /// The pod whose definitions are saved first, and the file.
+    /// The pod to export the definitions from first, and the file to save them to.
     pub(crate) export: Option<(&'a str, PathBuf)>,
     pub(crate) import: Option<Import>,
-    /// Names the entries of `import` for which the profile's `definitions` have other values.
+    /// The entries in `import` that the profile's `definitions` override.
     pub(crate) overridden: Option<String>,
-    /// The note for this rebuild.
+    /// The journal entry for this rebuild.
     pub(crate) note: &'a Rebuild,
-    /// The installation on the cluster as the deletion leaves it, or the rest of it.
+    /// The installation that follows the deletion, or what's left of it.
     pub(crate) install: DeployPlan,
 }
 
@@ -55,9 +53,9 @@ pub(crate) fn rebuild(input: RebuildInput<'_>) -> Plan {
     }
     let rebuild = Operation::Rebuild(input.note.clone());
     steps.push(
-        Step::changes("note the rebuild", "so that the same command can finish it")
+        Step::changes(Verb::RECORD, "the rebuild", "so that it can be resumed")
             .record(&release.target, move |journal| journal.operation = Some(rebuild.clone()))
-            .done("rebuild noted"),
+            .internal(),
     );
     if let Some(old) = old {
         steps.extend(removal::discard(old));
@@ -68,8 +66,8 @@ pub(crate) fn rebuild(input: RebuildInput<'_>) -> Plan {
     steps.extend(helm);
     steps.extend(boot);
 
-    // The backup comes before the profile's file, because the first import decides the type of a
-    // queue. The profile's `users` come later still, and so get their current passwords.
+    // Import the backup before the profile's file, because the first import determines a queue's
+    // type. The profile's `users` come after both, so they end up with their current passwords.
     let import_backup = input.import.iter().flat_map(|import| restore(release, import));
     if import.is_some() {
         steps.extend(import_backup);
@@ -81,12 +79,12 @@ pub(crate) fn rebuild(input: RebuildInput<'_>) -> Plan {
     }
     steps.extend(configure);
 
-    // A difference from the profile must not leave the rebuild unfinished, because that blocks the
-    // upgrade that fixes it. So the comparison comes last.
+    // Compare last. A mismatch with the profile must not leave the rebuild unfinished, because that
+    // would block the upgrade that fixes it.
     steps.push(
-        Step::changes("finish the rebuild", "")
+        Step::changes(Verb::FINISH, "the rebuild", "")
             .record(&release.target, |journal| journal.operation = Some(Operation::Rebuilt))
-            .done("rebuild finished"),
+            .internal(),
     );
     steps.extend(compare);
 
@@ -96,20 +94,20 @@ pub(crate) fn rebuild(input: RebuildInput<'_>) -> Plan {
     if let Some(import) = &input.import {
         describe_import(&mut outline, release, import, input.overridden.as_deref());
     }
-    Plan { command: "rebuild", summary: format!("rebuild: {}", outline.summary), steps, ..outline }
+    let summary = format!("Rebuild: {}", about(&release.profile));
+    Plan { command: "rebuild", summary, steps, ..outline }
 }
 
-/// Adds the warnings of the import, and the line that reports its result.
+/// Adds the import's warnings and result line to the plan.
 fn describe_import(plan: &mut Plan, release: &Release, import: &Import, overridden: Option<&str>) {
     plan.warnings.extend(import.warnings.iter().map(Text::from));
     plan.warnings.extend(import.left_out.lines().into_iter().map(Text::from));
 
     let file = import.definitions.file.display();
     let mut result =
-        format!("{} has the definitions of {file}: {}", release.name(), import.summary);
+        format!("{} has the definitions from {file}: {}", release.name(), import.summary);
     if let Some(names) = overridden {
-        let warning =
-            format!("`definitions` of the profile replaces the values of the backup for {names}");
+        let warning = format!("the profile's `definitions` override the backup for {names}");
         result.push_str(&format!("; {warning}"));
         plan.warnings.push(warning.into());
     }
@@ -120,25 +118,24 @@ fn restore(release: &Release, import: &Import) -> [Step; 2] {
     let pod = &release.names.pods[0];
 
     let import_backup = Step {
-        title: "import the backup".to_owned(),
+        object: "the backup".to_owned(),
         detail: import.summary.clone(),
-        done: format!("imported {}", import.summary),
+        done: Some(format!("Imported {}", import.summary)),
         notes: Vec::new(),
         ..import.step(&release.target, pod, false)
     };
     let compare =
-        Step::reads("compare", "the brokers with the backup; each queue must have a leader")
+        Step::reads(Verb::COMPARE, "the brokers with the backup", "every queue must have a leader")
             .action(CompareDefinitions {
                 definitions: import.definitions.clone(),
                 pod: pod.clone(),
             })
-            .action(WaitForQueueLeaders { pod: pod.clone() })
-            .done("brokers compared with the backup");
+            .action(WaitForQueueLeaders { pod: pod.clone() });
 
     [import_backup, compare]
 }
 
-/// Returns what identifies the StatefulSet and the volumes that exist now.
+/// Identifiers for the current StatefulSet and volumes.
 pub(crate) fn identities(state: &ClusterState) -> Vec<String> {
     let claims = state.claims.iter().map(|claim| claim.metadata.uid.clone());
     claims
@@ -147,7 +144,7 @@ pub(crate) fn identities(state: &ClusterState) -> Vec<String> {
         .collect()
 }
 
-/// Returns whether the StatefulSet and the volumes are already those of the new cluster.
+/// Whether the StatefulSet and the volumes already belong to the new cluster.
 pub(crate) fn is_replaced(state: &ClusterState, note: &Rebuild) -> bool {
     state.has_existing_data() && !identities(state).iter().any(|id| note.old_objects.contains(id))
 }

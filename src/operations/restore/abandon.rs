@@ -1,10 +1,10 @@
-//! Gives up a restore, and brings back the release that it was replacing.
+//! Abandons a restore and brings back the release it was replacing.
 
 use anyhow::Result;
 
 use super::old_release::{OldVolumes, delete_command, has_unused_volumes};
 use crate::context::Context;
-use crate::engine::{Condition, Plan, Step};
+use crate::engine::{Condition, Plan, Step, Verb};
 use crate::error::exit_code::ExitCode;
 use crate::kube::annotations::BOOTED_TAG;
 use crate::kube::kubectl;
@@ -18,10 +18,10 @@ use crate::operations::brokers::volumes::{BringBack, BrokerVolume};
 use crate::operations::reinstall;
 use crate::profile::Release;
 use crate::system::units::count;
-use crate::text::{mqctl, text};
+use crate::text::{Text, mqctl, text};
 
-/// Returns `None` if there is nothing to undo: no restore is unfinished, and the volumes from before
-/// the last one are gone.
+/// Returns `None` if there's nothing to undo, meaning that no restore is in progress and the
+/// volumes from before the last one are gone.
 pub(crate) fn run(context: &Context, release: &Release) -> Result<Option<ExitCode>> {
     let mut live = reinstall::fetch_release(context, release)?;
 
@@ -50,7 +50,7 @@ fn plan_return(context: &Context, live: &Live) -> Result<Option<Plan>> {
 fn is_untouched(live: &Live, old: &ReplacedRelease) -> bool {
     let deployed = live.release.get().filter(|release| release.deployed());
     let revision = deployed.and_then(|release| release.revision.parse().ok());
-    let is_whole = live.stateful_set.as_ref().is_some_and(|set| set.replicas == live.size());
+    let is_complete = live.stateful_set.as_ref().is_some_and(|set| set.replicas == live.size());
     let is_in_place = |volume: &String| {
         let mut claims = live.claims.iter().filter(|it| it.metadata.deletion_timestamp.is_none());
         claims.any(|claim| claim.spec.volume_name == *volume)
@@ -58,7 +58,7 @@ fn is_untouched(live: &Live, old: &ReplacedRelease) -> bool {
 
     revision.is_some()
         && revision == old.revision
-        && is_whole
+        && is_complete
         && old.volumes.iter().all(is_in_place)
 }
 
@@ -68,14 +68,17 @@ fn keep_running(live: &Live, old: &ReplacedRelease) -> Plan {
     steps.extend(wait_for_brokers(live, old));
 
     Plan {
-        summary: "abandon the restore, which hasn't stopped any broker".to_owned(),
-        next_steps: vec![text!["Abandoned. Next: ", mqctl!["status", live.release().profile.name]]],
+        summary: "Abandon the restore, which hasn't stopped any brokers".to_owned(),
+        next_steps: vec![
+            "Abandoned the restore.".into(),
+            text!["Next: ", mqctl!["status", live.release().profile.name]],
+        ],
         ..Plan::new("abandon", live.release(), live, steps)
     }
 }
 
-/// `in_place` are the volumes that the brokers have now. They are set aside, because clients may
-/// have published to them.
+/// `in_place` are the brokers' current volumes. They're set aside rather than deleted, because
+/// clients may have published to them.
 fn bring_back(
     live: &Live,
     old: &ReplacedRelease,
@@ -91,19 +94,19 @@ fn bring_back(
     steps.extend(removal::replace(live, &kept));
 
     let volumes = count(old_volumes.len(), "old volume");
-    let mut step = Step::changes(format!("bring back {volumes}"), "under their original names");
-    step.needs_release_name = Some("this goes back to the data from before the restore");
+    let mut step = Step::changes(Verb::RESTORE, volumes, "under their original names");
+    step.needs_release_name = Some("this reverts to the data from before the restore");
     for volume in old_volumes {
         step = step.action(BringBack(volume.clone()));
     }
-    steps.push(step.done(format!("{volumes} brought back")));
+    steps.push(step);
 
     if let Some(revision) = old.revision {
-        let step = Step::changes("helm rollback", format!("to revision {revision}"));
-        steps.push(removal::reinstate(live, step, revision).done("release rolled back"));
+        let step = Step::changes(Verb::ROLL_BACK, "the release", format!("to revision {revision}"));
+        steps.push(removal::reinstate(live, step, revision));
     }
 
-    // The restore ends before the wait, so that `mqctl recover` can help if the brokers don't start.
+    // End the restore before waiting, so that `mqctl recover` can help if the brokers don't start.
     steps.push(forget_restore(live, old));
 
     let next = if old.revision.is_some() {
@@ -113,19 +116,19 @@ fn bring_back(
         mqctl!["install", profile.name]
     };
 
-    let mut next_steps = vec![text!["The data from before the restore is back. Next: ", next]];
+    let mut next_steps = vec![Text::from("The data from before the restore is back.")];
     next_steps.push(text![
         "If you changed the profile for the restore, change it back and run: ",
         mqctl!["upgrade", profile.name]
     ]);
     if !restored.is_empty() {
-        let kept =
-            "The restored volumes are kept, in case clients have used them. To delete them: ";
+        let kept = "The restored volumes were kept in case clients used them. To delete them: ";
         next_steps.push(text![kept, delete_command(target, &restored)]);
     }
+    next_steps.push(text!["Next: ", next]);
 
     Plan {
-        summary: format!("go back to the data from before the restore of {}", old.backup.id),
+        summary: format!("Undo the restore of backup {}", old.backup.id),
         next_steps,
         ..Plan::new("abandon", live.release(), live, steps)
     }
@@ -135,13 +138,15 @@ fn bring_back(
 fn wait_for_brokers(live: &Live, old: &ReplacedRelease) -> Vec<Step> {
     let Some(brokers) = old.ready_brokers else { return Vec::new() };
 
-    let wait = Step::reads("wait for the old brokers", "")
+    let are = if brokers == 1 { "is" } else { "are" };
+    let wait = Step::reads(Verb::WAIT_FOR, "the old brokers", "")
         .wait(Condition::AllReady)
-        .done(format!("{} ready", count(brokers, "broker")));
+        .done(format!("{} {are} ready", count(brokers, "broker")));
     vec![wait, log_in(&live.release().with_size(brokers))]
 }
 
-/// If mqctl is killed while it swaps the volumes, no command may start brokers on what is in place.
+/// If mqctl is killed while swapping volumes, other commands must not start brokers on a
+/// half-swapped set.
 fn block_other_commands(live: &Live, old: &ReplacedRelease) -> Option<Step> {
     let stage = live.journal.restore().map(|restore| restore.stage);
     if matches!(stage, Some(RestoreStage::Clearing | RestoreStage::Filling)) {
@@ -153,16 +158,16 @@ fn block_other_commands(live: &Live, old: &ReplacedRelease) -> Option<Step> {
         stage: RestoreStage::Clearing,
         starts_links: false,
     });
-    let step = Step::changes("note the return", "so that the same command can finish it")
+    let step = Step::changes(Verb::RECORD, "the rollback", "so that it can be resumed")
         .record(live.target(), move |journal| journal.operation = Some(restore.clone()));
-    Some(step.done("return noted"))
+    Some(step.internal())
 }
 
-/// Also records the version of the old volumes again, which protects them from a downgrade.
+/// Also restores the old volumes' recorded version, which protects them from a downgrade.
 fn forget_restore(live: &Live, old: &ReplacedRelease) -> Step {
     let Release { target, names, .. } = live.release();
 
-    let mut step = Step::changes("end the restore", "in the journal");
+    let mut step = Step::changes(Verb::END, "the restore", "in the journal");
     for (key, tag) in [(IMAGE_TAG, &old.image_tag), (BOOTED_TAG, &old.booted_tag)] {
         if let Some(tag) = tag {
             step = step.run(kubectl::annotate_secret(target, &names.secret, key, tag));
@@ -174,12 +179,12 @@ fn forget_restore(live: &Live, old: &ReplacedRelease) -> Step {
         journal.replaced = None;
         journal.size_before_shutdown = None;
     };
-    step.record(target, forget).done("restore ended")
+    step.record(target, forget)
 }
 
-/// For a restore with nothing to go back to. Its volumes stay if a broker has started on them.
-/// Otherwise they are deleted even if they are filled, because any other command would start their
-/// brokers together.
+/// For a restore with nothing to go back to. Its volumes are kept if a broker has started on them.
+/// Otherwise they're deleted even if they already hold the data, because any other command would
+/// start all the brokers together.
 fn end_restore(context: &Context, live: &Live) -> Result<Plan> {
     let release = live.release();
 
@@ -189,13 +194,16 @@ fn end_restore(context: &Context, live: &Live) -> Result<Plan> {
             Kept { volumes: OldVolumes::fetch(context, live)?.in_place, helm_history: false };
         steps.extend(removal::replace(live, &kept));
     }
-    let end = Step::changes("end the restore", "in the journal")
+    let end = Step::changes(Verb::END, "the restore", "in the journal")
         .record(&release.target, |journal| journal.replaced = None);
-    steps.push(end.done("restore ended"));
+    steps.push(end);
 
     Ok(Plan {
-        summary: "abandon the restore".to_owned(),
-        next_steps: vec![text!["Abandoned. Next: ", mqctl!["install", release.profile.name]]],
+        summary: "Abandon the restore".to_owned(),
+        next_steps: vec![
+            "Abandoned the restore.".into(),
+            text!["Next: ", mqctl!["install", release.profile.name]],
+        ],
         ..Plan::new("abandon", release, live, steps)
     })
 }

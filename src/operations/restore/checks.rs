@@ -8,7 +8,7 @@ use semver::Version;
 
 use crate::chart::ChartRef;
 use crate::context::Context;
-use crate::engine::{Plan, Step};
+use crate::engine::{Plan, Step, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::live::state::ClusterState;
 use crate::live::state::backup::BackupId;
@@ -34,7 +34,7 @@ fn needs_setting(message: &str, setting: String) -> Result<(), Failure> {
     Err(refusal(message).hint(Text::setting(setting).comment("in the profile")))
 }
 
-pub(crate) fn require_fitting(
+pub(crate) fn require_compatible(
     release: &Release,
     backup: &Backup,
     rendered: &str,
@@ -45,7 +45,7 @@ pub(crate) fn require_fitting(
     let brokers = manifest.copies.len();
     if names.pods.len() != brokers {
         let message = format!(
-            "the backup has {}, and the profile {}",
+            "the backup has {}, but the profile has {}",
             count(brokers, "broker"),
             names.pods.len()
         );
@@ -58,7 +58,7 @@ pub(crate) fn require_fitting(
     if profile.storage.size.bytes() < needed {
         let size = &profile.storage.size;
         let message =
-            format!("`storage.size`: {size} is too small, a broker needs {}", format_bytes(needed));
+            format!("`storage.size`: {size} is too small; a broker needs {}", format_bytes(needed));
         return needs_setting(
             &message,
             format!("storage: {{size: {}Gi}}", needed.div_ceil(1 << 30)),
@@ -66,7 +66,7 @@ pub(crate) fn require_fitting(
     }
 
     if profile.credentials.username != manifest.username {
-        let message = format!("the first user of the backup is `{}`", manifest.username);
+        let message = format!("the backup has a different administrator, `{}`", manifest.username);
         let username = yaml::scalar(&manifest.username);
         return needs_setting(&message, format!("credentials: {{username: {username}}}"));
     }
@@ -75,7 +75,7 @@ pub(crate) fn require_fitting(
         object["kind"] == "StatefulSet" && object["spec"]["podManagementPolicy"] != "Parallel"
     });
     if starts_in_order && manifest.newest().khepri && brokers > 1 {
-        let message = "the pods would start in order, but Khepri boots only with a majority";
+        let message = "the pods would start one at a time, but Khepri needs a majority to boot";
         return needs_setting(message, profile.parallel_setting());
     }
     Ok(())
@@ -98,10 +98,10 @@ pub(crate) fn require_own(
         entry.namespace
     );
     let restore = mqctl!["backup", "restore", release.profile.name, entry.id].args(flags);
-    Err(refusal(&message).hint(restore.comment("replaces the data with it anyway")))
+    Err(refusal(&message).hint(restore.comment("to restore it anyway")))
 }
 
-/// After a loss of data, the newest backup lacks just what the user probably wants back.
+/// After data loss, the newest backup is missing exactly what the user probably wants back.
 pub(crate) fn require_no_recent_loss(
     context: &Context,
     release: &Release,
@@ -111,7 +111,8 @@ pub(crate) fn require_no_recent_loss(
     let Backup { repository, entry, manifest } = newest;
     let mut losses = manifest.lineage.losses.clone();
     if !losses.is_empty() {
-        // The backup from before a loss may be in another repository, or deleted by hand.
+        // The backup from before a loss may be in another repository, or may have been deleted
+        // manually.
         let entries = repository.entries(release.name())?;
         losses.retain(|loss| entries.iter().any(|it| it.id == loss.backup.id && it.is_complete()));
     }
@@ -123,36 +124,35 @@ pub(crate) fn require_no_recent_loss(
         let command = mqctl!["backup", "restore", release.profile.name, id].args(flags);
         command.comment(format!("{moment} the loss, {}", count(messages, "message")))
     };
-    let message = format!(
-        "the newest backup was made after {}, so name the one that you want to restore",
-        loss.cause
-    );
+    let message =
+        format!("the newest backup was made after {}, so specify which one to restore", loss.cause);
     Err(refusal(&message)
         .hint(restore(&loss.backup.id, "before", loss.backup.messages))
         .hint(restore(&entry.id, "after", manifest.messages()))
         .into())
 }
 
-/// RabbitMQ cannot rename a broker. Under another name it starts empty, beside the data.
+/// RabbitMQ can't rename a broker. Under a different name, it ignores the data and starts empty.
 fn require_same_names(release: &Release, backup: &Backup, rendered: &str) -> Result<(), Failure> {
     let Release { profile, target, names } = release;
     let node = &backup.manifest.newest().node;
-    // `rabbit@POD.SERVICE.NAMESPACE.svc.DOMAIN`, which may end after each of the first three parts.
+    // `rabbit@POD.SERVICE.NAMESPACE.svc.DOMAIN`, which may end after any of the first three parts.
     let parts: Vec<&str> = node.splitn(5, '.').collect();
     let is_builtin = profile.chart == ChartRef::Builtin && !profile.uses_operator();
 
-    // The rest of the volume is the broker's home folder, in which Erlang looks for code to run.
-    let is_in_data_folder =
-        |copy: &BrokerCopy| Path::new(&copy.folder).starts_with(&names.data_dir);
+    // The rest of the volume is the broker's home directory, where Erlang looks for code to run.
+    let is_in_data_dir = |copy: &BrokerCopy| Path::new(&copy.dir).starts_with(&names.data_dir);
     let has_same_chart = names.pods == backup.manifest.pods()
         && names.volume == backup.manifest.mount
-        && backup.manifest.copies.iter().all(is_in_data_folder)
+        && backup.manifest.copies.iter().all(is_in_data_dir)
         && parts.get(1).is_none_or(|service| *service == names.headless_service())
         && (is_builtin || backup.manifest.claim_annotations.is_empty() || profile.uses_operator());
     if !has_same_chart {
         let message =
-            format!("the data belongs to `{node}`, and this chart has other names or paths");
-        return Err(refusal(&message).hint("use the `chart` and the `values` that the release had"));
+            format!("the data belongs to `{node}`, but this chart uses different names or paths");
+        return Err(
+            refusal(&message).hint("use the same `chart` and `values` as the original release")
+        );
     }
 
     let needed = if parts.len() > 2 { "full" } else { "portable" };
@@ -166,9 +166,9 @@ fn require_same_names(release: &Release, backup: &Backup, rendered: &str) -> Res
     }
     if let Some(namespace) = parts.get(2).filter(|namespace| **namespace != target.namespace) {
         let message =
-            format!("the data belongs to `{node}`, so it runs only in namespace `{namespace}`");
+            format!("the data belongs to `{node}`, so it can only run in namespace `{namespace}`");
         return Err(refusal(&message)
-            .hint(format!("pass -n {namespace}; the Kubernetes cluster may be another")));
+            .hint(format!("pass -n {namespace}, in this or any other Kubernetes cluster")));
     }
     if let Some(domain) = parts.get(4).filter(|domain| !rendered.contains(**domain)) {
         let message =
@@ -180,7 +180,7 @@ fn require_same_names(release: &Release, backup: &Backup, rendered: &str) -> Res
     Ok(())
 }
 
-/// A newer series needs the checks and the steps of `upgrade`.
+/// Moving to a newer series has to go through `upgrade` and its checks.
 fn require_version(release: &Release, saved: &str) -> Result<(), Failure> {
     let tag = &release.profile.image.tag;
     let (number, variant) = tag.split_at(tag.find(['-', '@']).unwrap_or(tag.len()));
@@ -191,18 +191,18 @@ fn require_version(release: &Release, saved: &str) -> Result<(), Failure> {
     }
 
     let message = format!(
-        "the backup is from RabbitMQ {saved}, and the profile has {number}; a restore needs that \
-         version or a later patch of it"
+        "the backup is from RabbitMQ {saved}, but the profile specifies {number}; a restore \
+         needs the same version or a later patch release"
     );
     let variant = variant.split('@').next().unwrap_or_default();
     needs_setting(&message, release.profile.line_for_tag(&format!("{saved}{variant}")))
 }
 
-/// Returns the warning about the links that will start. They log in to other brokers with their
-/// stored passwords, and take messages there.
+/// Returns a warning about the shovels and federation links that will start. They log in to other
+/// brokers with stored passwords and consume messages there.
 ///
 /// # Errors
-/// The user does not agree, or cannot be asked.
+/// The user declines or can't be prompted.
 pub(crate) fn starting_links(
     context: &Context,
     release: &Release,
@@ -214,7 +214,7 @@ pub(crate) fn starting_links(
         return Ok(None);
     }
 
-    // Other charts may have their plugins in a Secret or in the image.
+    // Other charts may enable plugins in a Secret or in the image.
     let shows_plugins = release.profile.uses_embedded_chart();
     let links = backup.manifest.newest().links.iter();
     let names: Vec<String> = links
@@ -226,12 +226,12 @@ pub(crate) fn starting_links(
     }
 
     let warning = format!(
-        "these links start with the brokers, and may take messages from other clusters: {}",
+        "these links will start with the brokers and may consume messages from other clusters: {}",
         named(&names)
     );
     let is_allowed = has_agreed
         || context.globals.dry_run
-        || (context.may_ask() && prompt::agrees(&format!("{warning}. Let them start?"))?);
+        || (context.can_prompt() && prompt::confirm(&format!("{warning}. Let them start?"))?);
     if is_allowed {
         return Ok(Some(warning.into()));
     }
@@ -240,14 +240,14 @@ pub(crate) fn starting_links(
     if !shows_plugins {
         return Err(failure.into());
     }
-    Err(failure.hint("or remove their plugins from the profile; the links then stay off").into())
+    Err(failure.hint("or remove their plugins from the profile to keep them off").into())
 }
 
 pub(crate) fn check_archives(release: &Release, backup: &Arc<Backup>) -> Plan {
     let size = format_bytes(backup.manifest.bytes());
-    let step = Step::reads("check the backup", &size)
+    let step = Step::reads(Verb::CHECK, "the backup", &size)
         .action(CheckArchives(Arc::clone(backup)))
-        .done(format!("backup {} has its checksums ({size})", backup.entry.id));
+        .done(format!("Verified the checksums for backup {} ({size})", backup.entry.id));
     Plan {
         lease: None,
         ..Plan::new("backup restore", release, &ClusterState::default(), vec![step])

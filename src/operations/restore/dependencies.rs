@@ -1,12 +1,12 @@
-//! What the profile needs in the cluster before it can be installed. A restore creates what is
-//! missing from the backup's attachments, and never replaces an object: it may be newer.
+//! Objects that must exist before the profile can be installed. A restore creates missing ones from
+//! the backup's attachments, but never replaces an existing object, which may be newer.
 
 use anyhow::Result;
 use serde_json::Value;
 
 use super::rehearsal;
 use crate::context::Context;
-use crate::engine::{Plan, Step};
+use crate::engine::{Plan, Step, Verb};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::helm;
@@ -29,13 +29,13 @@ use crate::system::{secrets_file, yaml};
 use crate::text::Text;
 
 pub(crate) struct Dependencies {
-    /// The release to install. It knows the objects that the restore will create.
+    /// The release to install, including the objects that the restore will create.
     pub(crate) release: Release,
     attachments: Attachments,
     warnings: Vec<Text>,
 }
 
-/// Reads the release without the checks of an installation, which need the dependencies.
+/// Reads the release without the install checks, which would fail on missing dependencies.
 pub(crate) fn observe(context: &Context, release: &Release) -> Result<Live> {
     let storage_class = release.profile.storage.class.as_deref();
     Live::observe(&context.tools, &StateQuery { storage_class, ..StateQuery::new(release, &[]) })
@@ -43,7 +43,8 @@ pub(crate) fn observe(context: &Context, release: &Release) -> Result<Live> {
 
 impl Dependencies {
     /// # Errors
-    /// Several things are neither in the cluster nor in the backup, or a rehearsal isn't isolated.
+    /// Fails if several dependencies are missing from both the cluster and the backup, or a
+    /// rehearsal isn't isolated.
     pub(crate) fn resolve(
         context: &Context,
         original: &Release,
@@ -61,7 +62,7 @@ impl Dependencies {
         // The messages can be restored without the attachments if the cluster has the objects.
         let mut warnings = Vec::new();
         let attachments = Attachments::read(backup).unwrap_or_else(|error| {
-            warnings.push(format!("{error:#}; the restore does without it").into());
+            warnings.push(format!("{error:#}; restoring without it").into());
             Attachments::default()
         });
         let mut dependencies = Self { release, attachments, warnings };
@@ -77,7 +78,8 @@ impl Dependencies {
         Ok(dependencies)
     }
 
-    /// Chooses the objects to create. Returns those that neither the cluster nor the backup has.
+    /// Chooses the objects to create, and returns any that are missing from both the cluster and
+    /// the backup.
     fn select_objects(
         &mut self,
         context: &Context,
@@ -111,7 +113,8 @@ impl Dependencies {
         Ok(unavailable)
     }
 
-    /// The checks of an installation stop at the first problem, which wastes time in a disaster.
+    /// Reports everything that's missing. The install checks stop at the first problem, which
+    /// wastes time in a disaster.
     fn require_complete(
         &self,
         context: &Context,
@@ -147,25 +150,25 @@ impl Dependencies {
         }
         if state.storage_class == Existence::Missing {
             let class = profile.storage.class.as_deref().unwrap_or_default();
-            missing.push(format!("`storage.class` is StorageClass `{class}`"));
+            missing.push(format!("`storage.class` refers to StorageClass `{class}`"));
         }
 
-        // For a single one, the installation has a refusal with the exact command.
+        // If only one is missing, the install check gives a better error, with the exact command.
         missing.dedup();
         if missing.len() < 2 {
             return Ok(());
         }
 
         let message = format!(
-            "the profile needs things that are in neither the cluster nor the backup: {}",
+            "the profile has dependencies that aren't in the cluster or the backup: {}",
             missing.join("; ")
         );
-        let hint = format!("create them for namespace `{}`, and try again", target.namespace);
+        let hint = format!("create them for namespace `{}`, then try again", target.namespace);
         let failure = Failure::before_changes(ErrorKind::Mismatch, message);
         Err(failure.code(ErrorCode::MissingObject).hint(hint).into())
     }
 
-    /// The local credentials. Those that the cluster doesn't have either come from the backup.
+    /// The local credentials, falling back to the backup for any that aren't in the cluster either.
     pub(crate) fn credentials(
         &self,
         context: &Context,
@@ -208,8 +211,8 @@ fn own_secrets(release: &Release, local: &SecretStore) -> Result<Vec<ObjectName>
     Ok(secrets.iter().map(|name| Kind::Secret.named(name)).collect())
 }
 
-/// The objects that the profile refers to and that its chart doesn't create. A forged backup can
-/// add no others.
+/// Objects that the profile refers to but its chart doesn't create. A forged backup can't add any
+/// others.
 fn foreign_objects(release: &Release, rendered: &[Value]) -> Vec<ObjectName> {
     let set = rendered_stateful_set(rendered, &release.names.stateful_set).unwrap_or_default();
 
@@ -231,7 +234,8 @@ fn schedule_secret(release: &Release) -> Option<ObjectName> {
     settings.schedule.as_ref().and(settings.secret.as_deref()).map(|it| Kind::Secret.named(it))
 }
 
-/// The applications may be deployed only after the restore, and then find their Secrets.
+/// Applications may not be deployed until after the restore, but their Secrets need a namespace
+/// now.
 fn binding_namespaces(context: &Context, release: &Release) -> Result<Vec<Value>> {
     let Release { profile, target, .. } = release;
     let bindings = profile.users.iter().filter_map(|user| user.binding.as_ref());
@@ -253,7 +257,7 @@ fn in_namespace(target: &Target, namespace: &str) -> Target {
     Target { namespace: namespace.to_owned(), ..target.clone() }
 }
 
-/// An object that the user may not read counts as present.
+/// Objects that the user isn't allowed to read count as present.
 fn find_absent(context: &Context, target: &Target, names: &[String]) -> Result<Vec<String>> {
     let (found, mut present) = references::fetch(&context.tools, target, names)?;
     for object in &found {
@@ -273,8 +277,5 @@ fn create(target: &Target, object: &Value) -> Step {
         }
         None => (kubectl::create_namespace(&in_namespace(target, name)), "for a binding"),
     };
-    Step::changes(&title, "")
-        .effects(vec![format!("+ {title} {origin}")])
-        .run(op)
-        .done(format!("{title} created"))
+    Step::changes(Verb::CREATE, title, origin).run(op)
 }

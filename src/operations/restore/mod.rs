@@ -1,4 +1,4 @@
-//! Restores a backup, and keeps the old release until that has succeeded.
+//! Restores a backup, keeping the old release until the restore succeeds.
 
 pub(crate) mod abandon;
 pub(crate) mod checks;

@@ -1,5 +1,5 @@
-//! The release that a restore replaces. Its volumes and its Helm revision are kept until the
-//! message counts agree, so that `mqctl abandon` can bring it back.
+//! The release that a restore replaces. Its volumes and Helm revision are kept until the message
+//! counts match, so that `mqctl abandon` can bring it back.
 
 use anyhow::Result;
 
@@ -7,7 +7,7 @@ use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::engine::execution::Execution;
 use crate::engine::report::TaskOutput as _;
-use crate::engine::{Step, Task};
+use crate::engine::{Step, Task, Verb};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
@@ -29,20 +29,21 @@ use crate::system::units::count;
 use crate::text::{Command, Text, mqctl, text};
 use crate::ui::output;
 
-/// In seconds. A release that has run on restored data for longer has data of its own to go back to.
+/// In seconds. After running this long on restored data, a release has data of its own to go back
+/// to.
 const SAME_INCIDENT: i64 = 24 * 3600;
 
 /// The volumes that exist before a restore, or before it's abandoned.
 pub(super) struct OldVolumes {
-    /// Those of the present brokers that may have data.
+    /// The current brokers' volumes that may hold data.
     pub(super) in_place: Vec<BrokerVolume>,
-    /// Those that a restore or a move has set aside earlier.
+    /// Volumes set aside by an earlier restore or move.
     set_aside: Vec<BrokerVolume>,
 }
 
 impl OldVolumes {
     /// # Errors
-    /// The user may not set the volumes aside.
+    /// The user isn't allowed to set the volumes aside.
     pub(super) fn fetch(context: &Context, live: &Live) -> Result<Self> {
         let old_claims = volumes::fetch_old_claims(context, live.target())?;
         let set_aside =
@@ -67,7 +68,7 @@ impl OldVolumes {
     }
 }
 
-/// Whether an interrupted restore has created the volumes, and no broker has started on them.
+/// Whether the volumes were created by an interrupted restore, and no broker has started on them.
 pub(super) fn has_unused_volumes(state: &ClusterState) -> bool {
     let Some(restore) = state.journal.restore() else { return false };
     let is_waiting = state.stateful_set.as_ref().is_some_and(|set| set.replicas == 0);
@@ -83,7 +84,7 @@ pub(super) fn has_unused_volumes(state: &ClusterState) -> bool {
     is_early && secret.exists && secret.booted.is_none() && state.ready().next().is_none()
 }
 
-/// Leaves out the claims whose volume has been deleted, which may be the reason for the restore.
+/// Drops claims whose volume was deleted, which may be the reason for the restore.
 fn retain_existing(
     context: &Context,
     live: &Live,
@@ -116,8 +117,8 @@ fn retain_existing(
 }
 
 fn missing_permission(release: &Release) -> Failure {
-    let message = "mqctl keeps the old volumes until a restore has succeeded, but you may not \
-                   get and patch PersistentVolumes";
+    let message = "mqctl keeps the old volumes until a restore succeeds, but you are not allowed to \
+         get and patch PersistentVolumes";
     Failure::before_changes(ErrorKind::PermissionDenied, message)
         .code(ErrorCode::Rights)
         .hint("ask an administrator for these cluster-wide permissions")
@@ -131,9 +132,9 @@ fn require_quota(context: &Context, release: &Release, live: &Live, kept: &Kept)
     let outcome = quota::require_room_to_replace(&context.tools, release, &deleted, &set_aside);
     outcome.map_err(|error| match error.downcast::<Failure>() {
         Ok(mut failure) if !set_aside.is_empty() => {
-            failure.message += ", because the old ones are kept until the restore has succeeded";
+            failure.message += ", because the old ones are kept until the restore succeeds";
 
-            // With its code, the hints would be replaced by the advice to use smaller volumes.
+            // Drop the code, or the hints would be replaced with advice to use smaller volumes.
             failure.code = None;
             failure.hint(give_up_hint(release)).into()
         }
@@ -145,25 +146,25 @@ fn require_quota(context: &Context, release: &Release, live: &Live, kept: &Kept)
 /// The way out if the old volumes can't be kept.
 fn give_up_hint(release: &Release) -> Text {
     mqctl!["delete", release.profile.name, "--purge"]
-        .comment("or give up the present data, and then restore")
+        .comment("or discard the current data, then restore")
 }
 
-/// What a restore does with the release that it finds.
+/// What a restore does with the existing release.
 pub(crate) struct OldRelease {
     /// What `mqctl abandon` needs. `None` if there is no data to go back to.
     pub(super) record: Option<ReplacedRelease>,
     pub(super) kept: Kept,
-    /// The claims that are deleted once the restore has succeeded.
+    /// The claims to delete once the restore succeeds.
     obsolete: Vec<String>,
-    /// The volumes of the old release that an earlier run has set aside.
+    /// Old volumes that an earlier run already set aside.
     pub(super) already_aside: Vec<BrokerVolume>,
 }
 
 impl OldRelease {
-    /// For a restore that starts from the beginning, and installs `release`.
+    /// For a fresh restore that installs `release`.
     ///
     /// # Errors
-    /// The old volumes can't be kept, for lack of permissions or of quota.
+    /// Fails if permissions or quota don't allow keeping the old volumes.
     pub(crate) fn fetch(
         context: &Context,
         release: &Release,
@@ -197,7 +198,7 @@ impl OldRelease {
         Ok(Self { record, kept, obsolete, already_aside })
     }
 
-    /// For a restore whose new volumes are already filled.
+    /// For a resumed restore whose new volumes already hold the data.
     pub(crate) fn fetch_recorded(context: &Context, live: &Live) -> Result<Self> {
         let record = live.journal.replaced.clone();
 
@@ -210,16 +211,15 @@ impl OldRelease {
         Ok(Self { record, kept: Kept::default(), obsolete, already_aside: Vec::new() })
     }
 
-    /// This step has to follow the count of the messages.
+    /// This step must run after the messages are counted.
     pub(super) fn delete_volumes(&self) -> Option<Step> {
         if self.obsolete.is_empty() {
             return None;
         }
 
         let volumes = count(self.obsolete.len(), "old volume");
-        let step = Step::destroys(format!("delete {volumes}"), "only if no message is missing")
-            .action(DeleteOldVolumes(self.obsolete.clone()))
-            .done(format!("{volumes} deleted"));
+        let step = Step::destroys(Verb::DELETE, volumes, "only if no messages are missing")
+            .action(DeleteOldVolumes(self.obsolete.clone()));
         Some(step)
     }
 }
@@ -234,7 +234,7 @@ fn describe(
         return None;
     }
 
-    // A failed or half-applied revision may not be what the brokers ran.
+    // A failed or half-applied revision may not be what the brokers were running.
     let deployed = live.release.get().filter(|release| release.deployed());
     let ready = live.stateful_set.as_ref().filter(|set| set.replicas > 0 && set.all_ready());
     Some(ReplacedRelease {
@@ -266,7 +266,8 @@ impl Task for DeleteOldVolumes {
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         if run.report.output::<CountComparison>().has_losses() {
-            run.done_message = Some("old volumes kept, because messages are missing".to_owned());
+            run.done_message =
+                Some("Kept the old volumes, because messages are missing".to_owned());
             return Ok(());
         }
 
@@ -282,9 +283,9 @@ pub(super) fn delete_command(target: &Target, volumes: &[BrokerVolume]) -> Comma
     target.kubectl(&["delete", "pvc"]).args(&claims)
 }
 
-/// Tells the user about the volumes that are still set aside when a restore ends, however it ends.
+/// Reports any volumes that are still set aside after a restore, whether or not it succeeded.
 pub(crate) fn report_kept_volumes(context: &Context, release: &Release) {
-    // If this fails, so has the restore, and its error matters more.
+    // If this fails, the restore failed too, and its error matters more.
     if !context.globals.dry_run {
         try_to_report(context, release).ok();
     }
@@ -301,14 +302,14 @@ fn try_to_report(context: &Context, release: &Release) -> Result<()> {
     let query = StateQuery { asks_helm: false, ..StateQuery::new(release, &[]) };
     let live = Live::observe(&context.tools, &query)?;
     let Some(replaced) = &live.journal.replaced else {
-        let warning = "volumes from an earlier restore or move are still kept; to delete them: ";
+        let warning = "volumes from an earlier restore or move still exist. To delete them: ";
         output::print_warning(text![warning, delete_command(target, &kept)]);
         return Ok(());
     };
 
     let abandon = mqctl!["abandon", release.profile.name];
-    output::print_warning("the volumes from before the restore are kept");
-    output::print_hint(abandon.comment("brings the old cluster back"));
+    output::print_warning("the volumes from before the restore were kept");
+    output::print_hint(abandon.comment("to bring the old cluster back"));
     if live.journal.restore().is_none() {
         kept.retain(|it| replaced.volumes.contains(&it.volume));
         output::print_hint(delete_command(target, &kept).comment("or accept the restore"));

@@ -1,6 +1,6 @@
-//! Plans a restore: an installation that fills its volumes before the brokers boot.
+//! Plans a restore, which is an installation that populates its volumes before the brokers boot.
 //!
-//! The StatefulSet creates the claims, so that Kubernetes places the volumes as it places the pods.
+//! The claims are created by the StatefulSet, so that volume placement follows pod scheduling.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use super::trial_pod;
 use crate::chart::{ChartRef, ResourceNames};
 use crate::engine::execution::Execution;
 use crate::engine::journal::record;
-use crate::engine::{Action, Condition, Plan, Step, Task};
+use crate::engine::{Action, Condition, Plan, Step, Task, Verb};
 use crate::error::Failure;
 use crate::kube::annotations::BOOTED_TAG;
 use crate::kube::objects::stateful_set::{StatefulSet, StatefulSetSpec};
@@ -41,13 +41,13 @@ use crate::text::{Text, mqctl, text};
 pub(crate) struct RestorePlanner<'a> {
     pub(crate) release: &'a Release,
     pub(crate) backup: &'a Arc<Backup>,
-    /// The first user had another password than the profile has now.
+    /// The administrator's password in the backup differs from the profile's.
     pub(crate) sets_password: bool,
 }
 
 impl RestorePlanner<'_> {
-    /// `install` is the installation on the cluster without the objects in `old`. `new_set` is the
-    /// StatefulSet that it creates.
+    /// `install` was planned as if the objects in `old` didn't exist. `new_set` is the StatefulSet
+    /// that it creates.
     pub(crate) fn plan(
         &self,
         install: DeployPlan,
@@ -88,7 +88,7 @@ impl RestorePlanner<'_> {
         steps.extend(old_release.delete_volumes());
         steps.push(self.finish(note));
 
-        // What remains is an ordinary installation.
+        // The rest is an ordinary installation.
         steps.extend(boot);
         steps.extend(import);
         steps.extend(log_in);
@@ -106,7 +106,7 @@ impl RestorePlanner<'_> {
         })
     }
 
-    /// Plans what is left of the restore itself when all volumes are filled. An installation follows.
+    /// Plans the rest of a restore whose volumes already hold the data. An installation follows.
     pub(crate) fn resume(
         &self,
         state: &Live,
@@ -118,7 +118,8 @@ impl RestorePlanner<'_> {
         steps.push(counts::compare(self.backup));
         steps.extend(old_release.delete_volumes());
         steps.push(self.finish(note));
-        steps.push(Step::reads("all brokers ready", "").wait(Condition::AllReady));
+        let wait = Step::reads(Verb::WAIT_FOR, "all brokers", "").wait(Condition::AllReady);
+        steps.push(wait.done("All brokers are ready"));
         steps.push(log_in(self.release));
 
         Plan {
@@ -132,11 +133,12 @@ impl RestorePlanner<'_> {
         let operation = Operation::Restore(note.clone());
         let replaced = old_release.record.clone();
 
-        let mut step = Step::changes("note the restore", "so that it can be finished or abandoned");
+        let mut step =
+            Step::changes(Verb::RECORD, "the restore", "so that it can be resumed or abandoned");
         if replaced.is_some() {
             step.warnings.push(text![
-                "the old volumes are kept until the message counts agree; until then, this brings \
-                 the old cluster back: ",
+                "the old volumes are kept until the message counts match. Until then, you \
+                 can bring the old cluster back with ",
                 mqctl!["abandon", self.release.profile.name]
             ]);
         }
@@ -145,7 +147,7 @@ impl RestorePlanner<'_> {
             journal.operation = Some(operation.clone());
             journal.replaced.clone_from(&replaced);
         };
-        step.record(&self.release.target, begin).done("restore noted")
+        step.record(&self.release.target, begin).internal()
     }
 
     /// Removes the old release. Any volume that appears after these steps belongs to the restore.
@@ -158,7 +160,7 @@ impl RestorePlanner<'_> {
         let Release { target, names, .. } = self.release;
 
         let mut steps = Vec::new();
-        let mut last = Step::changes("note the progress", "in the journal").done("progress noted");
+        let mut last = Step::changes(Verb::RECORD, "progress", "in the journal").internal();
         if old.release.is_present() || old.has_existing_data() {
             steps = removal::replace(old, &old_release.kept);
         } else {
@@ -175,32 +177,37 @@ impl RestorePlanner<'_> {
 
     fn summary(&self) -> String {
         let Backup { entry, manifest, .. } = &**self.backup;
-        format!("restore {} from `{}`: {}", entry.id, entry.namespace, manifest.summary())
+        format!("Restore {} from `{}`: {}", entry.id, entry.namespace, manifest.summary())
     }
 
     pub(crate) fn result(&self) -> String {
-        format!("{} has the data of backup {}.", self.release.name(), self.backup.entry.id)
+        format!("Restored {} from backup {}.", self.release.name(), self.backup.entry.id)
     }
 
     fn warnings(&self) -> Vec<Text> {
-        let mut warnings =
-            vec!["messages that were consumed since the backup are delivered again; expired ones are gone".into()];
+        let mut warnings = vec![
+            "messages consumed since the backup will be redelivered, and expired ones \
+                 will be gone"
+                .into(),
+        ];
         let origin = &self.backup.entry.namespace;
         let namespace = &self.release.target.namespace;
         if origin != namespace {
-            let risk = format!("anyone with access to `{namespace}` can then read its messages");
+            let risk =
+                format!("anyone with access to `{namespace}` will be able to read its messages");
             warnings.push(format!("the backup comes from namespace `{origin}`; {risk}").into());
         }
         if self.sets_password {
             let user = &self.backup.manifest.username;
             warnings.push(text![
-                format!("`{user}` gets the password of this profile, which is not the backup's; "),
-                "to keep that one, put the old secrets file beside the profile"
+                format!("`{user}` will get this profile's password instead of the backup's. "),
+                "To keep the backup's, put the old secrets file next to the profile"
             ]);
         }
         if !self.has_start_gate() {
-            let why = "this chart starts empty brokers for a moment, whose messages are deleted";
-            warnings.push(format!("keep publishers stopped until the end: {why}").into());
+            let why = "this chart briefly starts empty brokers, and messages sent to them are lost";
+            warnings
+                .push(format!("keep publishers stopped until the restore finishes: {why}").into());
         }
         warnings
     }
@@ -217,33 +224,35 @@ impl RestorePlanner<'_> {
     fn hold_back(&self) -> Option<Step> {
         let Release { target, names, .. } = self.release;
         let gate = recovery::start_gate_config_map(&names.start_gate, target, &names.pods);
-        let step = Step::changes("close the start gate", "so that no empty broker accepts clients")
-            .run(kubectl::apply(
-                target,
-                &[Kind::ConfigMap.named(&names.start_gate)],
-                vec![StdinPart::Text(gate.to_string())],
-            ))
-            .done("start gate closed");
+        let step = Step::changes(
+            Verb::CLOSE,
+            "the start gate",
+            "so that empty brokers don't accept clients",
+        )
+        .run(kubectl::apply(
+            target,
+            &[Kind::ConfigMap.named(&names.start_gate)],
+            vec![StdinPart::Text(gate.to_string())],
+        ))
+        .internal();
         self.has_start_gate().then_some(step)
     }
 
     fn create_volumes(&self, spec: &StatefulSetSpec) -> Result<Step, Failure> {
         let Release { target, names, .. } = self.release;
-        let step = Step::changes("create the volumes", "and remove the empty pods")
+        let step = Step::changes(Verb::CREATE, "the volumes", "and remove the empty pods")
             .wait(Condition::Started(names.pods.clone()));
 
         Ok(shutdown::stop_new_brokers(self.release, spec, step)?
-            .run(kubectl::delete(target, &[Kind::ConfigMap.named(&names.start_gate)]))
-            .done("volumes created"))
+            .run(kubectl::delete(target, &[Kind::ConfigMap.named(&names.start_gate)])))
     }
 
     fn fill_volumes(&self, note: &journal::Restore) -> Vec<Step> {
         let Self { release, backup, .. } = *self;
 
         let mut steps = vec![
-            Step::changes("start helper pods", "one for each volume")
-                .action(CreateHelperPods(release.clone()))
-                .done("helper pods created"),
+            Step::changes(Verb::START, "the helper pods", "one per volume")
+                .action(CreateHelperPods(release.clone())),
         ];
         for ordinal in 0..release.names.pods.len() {
             let mount = volumes::helper_mount(release, ordinal);
@@ -253,15 +262,14 @@ impl RestorePlanner<'_> {
         }
 
         steps.push(
-            Step::changes("delete the helper pods", "")
+            Step::changes(Verb::DELETE, "the helper pods", "")
                 .run(helper_pod::delete(&release.target, &release.names.volume_readers))
-                .action(self.record(note, RestoreStage::Filled))
-                .done("helper pods deleted"),
+                .action(self.record(note, RestoreStage::Filled)),
         );
         steps
     }
 
-    /// `running` is the number of replicas that an interrupted restore has reached.
+    /// `running` is the number of replicas that an interrupted restore already started.
     fn start(&self, live: &Live, running: usize) -> Vec<Step> {
         let Release { target, names, .. } = self.release;
         let manifest = &self.backup.manifest;
@@ -274,15 +282,15 @@ impl RestorePlanner<'_> {
             let list = pods.join(", ");
             let detail =
                 if started == 0 { "with the newest data" } else { "once each queue has a leader" };
-            let step = Step::changes(format!("start {list}"), detail);
+            let step = Step::changes(Verb::START, list, detail);
             let mut step = start::start_first(live, step, size);
 
-            // An interrupted count has left the ports closed, so no pod would become ready.
+            // An interrupted count leaves the ports closed, so the pods would never become ready.
             if running == names.pods.len() {
                 step = holds.admit_clients(target).into_iter().fold(step, Step::try_run);
             }
 
-            // The probes of some charts log in, and the next pod may wait for that.
+            // Some charts' probes log in, and the next pod may be waiting for them to pass.
             if self.sets_password && started == 0 {
                 let change = login::change_password(&manifest.username, SecretKind::Password);
                 step = step
@@ -293,24 +301,25 @@ impl RestorePlanner<'_> {
             step = step
                 .wait(Condition::Booted(pods))
                 .repeat(backup::await_leaders(size).op(target, &manifest.newest().pod));
-            steps.push(step.done(format!("{list} started")));
+            steps.push(step);
             started = size;
         }
         steps.extend(holds.release_step(target));
         steps
     }
 
-    /// What remains afterwards is an ordinary installation.
+    /// Everything after this step is an ordinary installation.
     fn finish(&self, note: &journal::Restore) -> Step {
         let backup = self.backup.note();
-        Step::changes("finish the restore", "")
+        Step::changes(Verb::FINISH, "the restore", "")
             .record(&self.release.target, move |journal| journal.last_backup = Some(backup.clone()))
             .action(self.record(note, RestoreStage::Counted))
-            .done("restore finished")
+            .internal()
     }
 }
 
-/// Helper pods copy fields of the StatefulSet, which an operator creates only during the plan.
+/// Helper pods copy fields from the StatefulSet, which the operator doesn't create until the plan
+/// is running.
 #[derive(Debug)]
 struct CreateHelperPods(Release);
 

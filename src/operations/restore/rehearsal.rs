@@ -12,11 +12,11 @@ use crate::system::units::named;
 use crate::system::yaml;
 use crate::text::mqctl;
 
-/// A new release outside the backup's namespace is a rehearsal. An existing one stays what it is:
-/// production must not lose its addresses because it gets the data of staging.
+/// A new release outside the backup's namespace is a rehearsal. An existing release keeps its role,
+/// because production must not lose its addresses just for restoring data from staging.
 ///
 /// # Errors
-/// The namespace has only the leftovers of a release, so the user could mean either.
+/// Fails if the namespace only contains a deleted release's leftovers, which is ambiguous.
 pub(super) fn adapt(
     release: &Release,
     state: &ClusterState,
@@ -36,8 +36,8 @@ pub(super) fn adapt(
 
     let name = &release.profile.name;
     let message = format!(
-        "the backup comes from namespace `{origin}`, and `{}` has the leftovers of a deleted \
-         release, so mqctl can't tell whether this is a rehearsal",
+        "cannot tell whether this is a rehearsal: the backup comes from namespace \
+         `{origin}`, but `{}` contains leftovers from a deleted release",
         release.target.namespace
     );
     Err(Failure::before_changes(ErrorKind::Mismatch, message)
@@ -55,7 +55,8 @@ pub(super) fn require_isolated(
 ) -> Result<(), Failure> {
     let links = &backup.manifest.newest().links;
     if starts_links && !links.is_empty() {
-        let message = "a rehearsal starts no links, because they would take production's messages";
+        let message =
+            "cannot start links in a rehearsal, because they would consume production's messages";
         return Err(Failure::before_changes(ErrorKind::Usage, message).hint("remove --start-links"));
     }
 
@@ -69,7 +70,7 @@ pub(super) fn require_isolated(
     for link in links {
         let plugin = format!("rabbitmq_{}", link.plugin);
         let is_under_control =
-            original.profile.uses_embedded_chart() || original.names_plugin(&plugin);
+            original.profile.uses_embedded_chart() || original.mentions_plugin(&plugin);
         if !is_under_control || rendered.contains(&plugin) {
             leaks.push(format!("{} `{}`", link.plugin, link.name));
         }
@@ -87,7 +88,7 @@ pub(super) fn require_isolated(
     ))
 }
 
-/// Whether the object asks for a host name, an IP address or a node port that production may have.
+/// Whether the object requests a hostname, IP address or node port that production may be using.
 fn claims_address(object: &Value) -> bool {
     let kind = objects::kind(object);
     if kind == "Ingress" || kind.contains("Route") || kind == "VirtualService" {

@@ -1,11 +1,12 @@
-//! Proves that a pod with the new images and placement can start, while the old brokers still run.
+//! Checks that a pod with the new images and placement can start, while the old brokers are still
+//! running.
 
 use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 
 use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
-use crate::engine::{Condition, Step, Task, wait};
+use crate::engine::{Condition, Step, Task, Verb, wait};
 use crate::kube::helper_pod::{self, HelperPod};
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;
@@ -17,7 +18,7 @@ use crate::profile::Release;
 use crate::system::process::StdinPart;
 use crate::system::units::parse_thousandths;
 
-/// The pod's time limit in seconds, which has to cover the pull of its images.
+/// The pod's time limit in seconds, which has to cover image pulls.
 const LIFETIME: u32 = 3600;
 
 /// `next` is the StatefulSet that the restore creates. Returns `None` if the old release has none,
@@ -42,8 +43,8 @@ pub(super) fn step(release: &Release, old: &ClusterState, next: &Value) -> Optio
     }
     .manifest();
 
-    // A new volume might use up one that the restore needs. The chart's service account may not
-    // exist yet, if it gets another name.
+    // A new claim might use up a volume that the restore needs. The chart's service account may not
+    // exist yet if its name is changing.
     let spec = &mut pod["spec"];
     spec["volumes"] = json!([{"name": "data", "emptyDir": {}}]);
     spec["serviceAccountName"] = pod_spec(current)["serviceAccountName"].clone();
@@ -53,9 +54,9 @@ pub(super) fn step(release: &Release, old: &ClusterState, next: &Value) -> Optio
     let [before, after] = [current, next].map(|set| container(set, &release.names.container));
     request_increase(&mut spec["containers"][0], before, after);
 
-    let step = Step::changes("start a trial pod", "with the profile's image and placement")
-        .action(TrialPod { name, manifest: pod })
-        .done("a pod with the profile's image and placement has started");
+    let step =
+        Step::changes(Verb::START, "a trial pod", "to test the profile's image and placement")
+            .action(TrialPod { name, manifest: pod });
     Some(step)
 }
 
@@ -63,7 +64,7 @@ fn pod_spec(set: &Value) -> &Value {
     &set["spec"]["template"]["spec"]
 }
 
-/// Rules about other pods are left out, because the old brokers would be in the way.
+/// Skips inter-pod rules, because the old brokers would be in the way.
 fn copy_placement(trial: &mut Value, next: &Value) {
     for key in ["nodeSelector", "runtimeClassName", "schedulerName"] {
         trial[key] = next[key].clone();
@@ -134,10 +135,11 @@ impl Task for TrialPod {
         let target = &run.plan.target;
         run.require(self.delete(target).command())?;
 
-        // The new brokers will get the old ones' share of the quota, so this proves nothing.
+        // A quota error proves nothing, because the new brokers will get the old ones' share.
         let reply = run.run(self.create(target).command())?;
         if reply.stderr.contains("exceeded quota") {
-            run.done_message = Some("no trial pod: the quota has no room for one".to_owned());
+            run.done_message =
+                Some("Skipped the trial pod, which would exceed the quota".to_owned());
             return Ok(());
         }
         if !reply.success() {
@@ -146,6 +148,6 @@ impl Task for TrialPod {
 
         let outcome = wait::wait_for(run, &Condition::Running(self.name.clone()));
         run.context.tools.run(self.delete(target).command()).ok();
-        outcome.context("the release was left as it is")
+        outcome.context("the release was left untouched")
     }
 }

@@ -1,4 +1,4 @@
-//! The text of a new profile: the user's answers, and a comment on each field.
+//! Generates a new profile from the user's answers, with a comment on each field.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -14,77 +14,80 @@ use crate::profile::{
 };
 use crate::system::yaml;
 
-/// The column of comments begins after this many characters.
+/// Fields are padded to this width, which leaves 41 of 80 columns for the comment.
 const CODE_WIDTH: usize = 36;
 
-/// The lines of a new profile, each with a comment. NAME stands for the name of the profile.
+/// The lines of a new profile, each with its comment. NAME is replaced with the profile name.
 const LINES: [(&str, &str); 42] = [
-    ("format: 1", "version of the file format"),
-    ("# release: NAME", "Helm release; StatefulSet, Services and pods are named after it"),
-    ("namespace: rabbitmq", "mqctl creates it if it does not exist"),
-    ("# context: prod-eu1", "the only kube context that mqctl may use; default: any"),
+    ("format: 1", "file format version"),
+    ("# release: NAME", "Helm release name, used in object names"),
+    ("namespace: rabbitmq", "created if it doesn't exist"),
+    ("# context: prod-eu1", "refuse to use any other kube context"),
     (
         "# protected: false",
-        "true: before mqctl deletes data, you type the release name at a terminal",
+        "if true, deleting data requires typing\nthe release name in a terminal",
     ),
-    ("# chart:", "the chart that mqctl installs"),
-    ("#   ref: builtin", "builtin is the chart inside mqctl; operator uses the Cluster Operator"),
+    ("# chart:", "Helm chart to install"),
+    ("#   ref: builtin", "builtin is mqctl's own chart;\noperator uses the Cluster Operator"),
     ("#   version: 1.0.0", "exact version"),
-    ("#   dialect: bitnami", "family of the chart"),
-    ("# image:", "container image of the brokers"),
+    ("#   dialect: bitnami", "chart family"),
+    ("# image:", "broker container image"),
     (
         "#   repository: rabbitmq",
-        "without the tag; the built-in chart needs the layout of the official image",
+        "without the tag; the built-in chart\nneeds the official image's layout",
     ),
-    ("#   tag: 4.0.5", "RabbitMQ 3.10 to 4.3; takes the place of `version`"),
-    (
-        "# version: 4.3.6",
-        "RabbitMQ version, 3.10 to 4.3; for other image tags, set image.tag instead",
-    ),
-    ("# replicas: 3", "number of brokers, 1 to 9; use an odd number"),
-    ("# resources:", "CPU and memory of each broker"),
+    ("#   tag: 4.0.5", "RabbitMQ 3.10 to 4.3; replaces `version`"),
+    ("# version: 4.3.6", "RabbitMQ 3.10 to 4.3; or set image.tag"),
+    ("# replicas: 3", "1 to 9 brokers; use an odd number"),
+    ("# resources:", "CPU and memory per broker"),
     ("#   requests: {cpu: 100m}", "reserved on the node"),
-    ("#   limits:", "the most that a broker may use"),
-    ("#     memory: 1Gi", "a broker blocks publishers at about half of this"),
+    ("#   limits:", "the most a broker can use"),
+    ("#     memory: 1Gi", "publishers block at about half of this"),
     (
         "# plugins: [rabbitmq_mqtt]",
-        "in addition to management and Prometheus; the Service gets their ports",
+        "in addition to management and Prometheus;\ntheir ports are added to the Service",
     ),
-    (
-        "# configuration: heartbeat = 30",
-        "lines of rabbitmq.conf; write several lines below `configuration: |`",
-    ),
+    ("# configuration: heartbeat = 30", "rabbitmq.conf; use `|` for several lines"),
     (
         "# defaultQueueType: classic",
-        "for durable queues that clients declare without a type\n\
-         classic: stored on one broker, and unavailable while that broker is down\n\
-         quorum: replicated, but drops a message after 20 redeliveries, and refuses\n\
-         x-max-priority, a global prefetch, and MQTT QoS 1 with a clean session",
+        "for durable queues declared with no type\nclassic: stored on one broker, and\n  \
+         unavailable while that broker is down\nquorum: replicated across brokers, but\n  \
+         drops a message after 20 redeliveries\n  and rejects x-max-priority, global\n  \
+         prefetch, and clean-session MQTT QoS 1",
     ),
-    ("# tls:", "TLS listeners beside the plain ones; default: none"),
-    ("#   secret: rabbitmq-tls", "Secret of type kubernetes.io/tls; or instead generate: true"),
-    ("#   generate: true", "mqctl creates the certificate; for your own, set secret instead"),
-    ("# storage:", "volume of each broker"),
-    ("#   class: standard", "StorageClass; default: the default class of the cluster"),
+    ("# tls:", "adds TLS listeners (off by default)"),
+    (
+        "#   secret: rabbitmq-tls",
+        "kubernetes.io/tls Secret; to have mqctl\ncreate one, use `generate: true` instead",
+    ),
+    (
+        "#   generate: true",
+        "mqctl creates the certificate; to bring\nyour own, use `secret` instead",
+    ),
+    ("# storage:", "each broker's volume"),
+    ("#   class: standard", "omit to use the default StorageClass"),
     ("#   size: 8Gi", "at least 64Mi"),
-    ("# credentials:", "sources of the secrets, never the secrets themselves"),
-    ("#   username: user", "first user of the brokers"),
-    ("#   password: {env: PASSWORD}", "or file, command, secret; default: NAME.secrets.yaml"),
-    ("#   erlangCookie: {env: COOKIE}", "the same for the Erlang cookie"),
-    ("# expose:", "separate Service for clients outside the cluster; default: none"),
-    ("#   type: LoadBalancer", "or NodePort; more: mqctl expose --help"),
-    ("#   sourceRanges: [10.0.0.0/8]", "networks that may connect"),
-    ("# users: []", "logins and Secrets for applications; see: mqctl help profile"),
+    ("# credentials:", "secret sources, never the actual secrets"),
+    ("#   username: user", "the initial administrator"),
+    (
+        "#   password: {env: PASSWORD}",
+        "env, file, command or secret;\ndefaults to NAME.secrets.yaml",
+    ),
+    ("#   erlangCookie: {env: COOKIE}", "same options as the password"),
+    ("# expose:", "adds an external Service (off by default)"),
+    ("#   type: LoadBalancer", "or NodePort; see mqctl expose --help"),
+    ("#   sourceRanges: [10.0.0.0/8]", "networks allowed to connect"),
+    ("# users: []", "application users; see mqctl help profile"),
     ("# definitions: definitions.json", "users, queues and policies to import"),
-    ("# values: {}", "other values of the chart"),
-    ("# backup: {repository: ../backups}", "a folder or a restic repository for backups"),
-    ("# doctor: {ignoreQueues: []}", "queues that may fill up without a warning"),
+    ("# values: {}", "additional chart values"),
+    ("# backup: {repository: ../backups}", "a directory or a restic repository"),
+    ("# doctor: {ignoreQueues: []}", "don't warn when these queues fill up"),
     ("# timeouts:", "how long mqctl waits"),
     ("#   install: 10m", "for Helm"),
-    ("#   boot: 10m", "until the started brokers form one cluster"),
+    ("#   boot: 10m", "for the brokers to form a cluster"),
 ];
 
-/// A field that `mqctl init` asks for or has a flag for.
+/// A field that `mqctl init` sets from a prompt or a flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, VariantArray)]
 pub enum InitField {
     Namespace,
@@ -124,7 +127,7 @@ impl InitField {
         }
     }
 
-    /// `None` if only a question sets the field.
+    /// `None` if the field can only be set interactively.
     pub fn flag(self) -> Option<&'static str> {
         match self {
             Self::Namespace => Some("--namespace"),
@@ -140,7 +143,7 @@ impl InitField {
         }
     }
 
-    /// The value that applies without an answer, if there is one to show.
+    /// The default value, if there is one to show.
     pub fn default(self) -> Option<&'static str> {
         match self {
             Self::Namespace => Some("rabbitmq"),
@@ -160,7 +163,7 @@ impl InitField {
         }
     }
 
-    /// The answer as YAML. With quotes, a number or a boolean would be a string.
+    /// Formats the answer as YAML. Numbers and booleans stay unquoted so they keep their type.
     fn to_yaml(self, answer: &str) -> String {
         match self {
             Self::Replicas if answer.parse::<i64>().is_ok() => answer.to_owned(),
@@ -170,15 +173,15 @@ impl InitField {
     }
 }
 
-/// A profile that is not written to a file yet.
+/// A profile that hasn't been written to disk yet.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ProfileDraft {
     pub profile: Profile,
-    /// The complete text of the file.
+    /// The complete file contents.
     pub text: String,
 }
 
-/// The answers for one profile. A field without an answer keeps its default.
+/// The answers for one profile. Unanswered fields keep their defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct InitAnswers {
     fields: BTreeMap<InitField, String>,
@@ -186,17 +189,16 @@ pub struct InitAnswers {
     last_lines: String,
 }
 
-/// The part of a profile that does not come from answers. It describes an existing Helm release, or
-/// the new release of a migration.
+/// The part of a profile that doesn't come from answers. It describes an existing Helm release or
+/// the target of a migration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ImportedRelease {
     pub release: String,
     /// The value of `chart.ref`.
     pub chart: String,
-    /// The value of `chart.version`. The built-in chart needs none.
+    /// The value of `chart.version`. The built-in chart doesn't need one.
     pub version: Option<String>,
-    /// The value of `chart.dialect`, which is set only if the chart itself does not show its
-    /// family.
+    /// The value of `chart.dialect`, set only if the chart family can't be detected.
     pub dialect: Option<&'static str>,
     pub values: Map<String, Value>,
 }
@@ -212,7 +214,6 @@ impl InitAnswers {
         self
     }
 
-    /// Adds the part of the profile that describes a release.
     #[must_use]
     pub fn with_release(mut self, mut imported: ImportedRelease) -> Self {
         if EmbeddedChart::from_reference(&imported.chart).is_some()
@@ -230,17 +231,17 @@ impl InitAnswers {
         self.with(InitField::QueueType, queue_type.as_str())
     }
 
-    /// Adds lines to the end of the profile.
+    /// Appends lines to the profile.
     #[must_use]
     pub fn with_lines(mut self, lines: &str) -> Self {
         self.last_lines.push_str(lines);
         self
     }
 
-    /// Creates the profile from the answers, and checks it like any other profile.
+    /// Builds the profile from the answers and validates it like any other.
     ///
     /// # Errors
-    /// Some answers are not valid. The error lists all of them.
+    /// Fails with a list of all invalid answers.
     pub fn draft(
         &self,
         path: &Path,
@@ -251,18 +252,18 @@ impl InitAnswers {
         Ok(ProfileDraft { profile, text })
     }
 
-    /// Returns why the field cannot have this answer, or `None` if it can.
+    /// Returns why this answer is invalid for the field, or `None` if it's valid.
     pub fn refusal(field: InitField, text: &str) -> Option<String> {
         let text = Self::default().with(field, text).text("draft");
         let error = read(&text, Path::new("draft.yaml")).err()?;
         error
-            .mistakes
+            .errors
             .into_iter()
-            .find(|mistake| mistake.path == field.path())
-            .map(|mistake| mistake.message)
+            .find(|diagnostic| diagnostic.path == field.path())
+            .map(|diagnostic| diagnostic.message)
     }
 
-    /// Returns the beginnings of the commented lines that would be mistakes in this profile.
+    /// Returns the prefixes of the examples that would be errors if uncommented in this profile.
     fn hidden_examples(&self) -> Vec<&'static str> {
         let mut hidden = vec!["#   version", "#   dialect"];
         hidden.push(if self.get(InitField::Tag).is_some() { "# version" } else { "#   tag" });
@@ -272,7 +273,7 @@ impl InitAnswers {
             hidden.push("# defaultQueueType");
         }
 
-        // The values of an imported release may contain the same settings.
+        // An imported release may already have these settings in its values.
         if self.imported.is_some() {
             hidden.extend([
                 "# resources",
@@ -288,16 +289,14 @@ impl InitAnswers {
         hidden
     }
 
-    /// Returns the text of the file. To set a field that is commented out, the user removes `# `
-    /// from the beginning of its line.
+    /// Renders the file. Removing the leading `# ` is all it takes to enable a commented-out field.
     pub(super) fn text(&self, name: &str) -> String {
         let mut template = Template::new(name);
         self.fill_in(&mut template, name);
 
         let mut text = format!(
-            "# The RabbitMQ cluster `{name}`. This file contains no secrets, so you can commit \
-             it.\n\
-             # Lines that are commented out show defaults and examples.\n\n"
+            "# Profile for the RabbitMQ cluster `{name}`.\n# This file contains no secrets, \
+             so it's safe to commit.\n# Commented-out lines show defaults and examples.\n\n"
         );
         let hidden = self.hidden_examples();
         for Line { code, comment } in template.lines {
@@ -325,6 +324,15 @@ impl InitAnswers {
             }
         }
 
+        // Most external charts don't tell RabbitMQ about the limit.
+        let chart = self.get(InitField::Chart);
+        if chart.is_some_and(|chart| EmbeddedChart::from_reference(chart).is_none())
+            && let Some(index) = template.positions(InitField::Memory.path()).pop()
+        {
+            "a broker is killed above this; run\n`mqctl check` after you set or change it"
+                .clone_into(&mut template.lines[index].comment);
+        }
+
         let Some(imported) = &self.imported else { return };
         if imported.release != name {
             template.set("release", &yaml::scalar(&imported.release));
@@ -342,7 +350,7 @@ impl InitAnswers {
     }
 }
 
-/// The lines of `LINES`, while the answers are filled in.
+/// A working copy of `LINES` to fill the answers into.
 struct Template {
     lines: Vec<Line>,
 }
@@ -362,7 +370,7 @@ impl Template {
         Self { lines: lines.collect() }
     }
 
-    /// Sets the value of a field. Its line and the line of its section are no longer commented out.
+    /// Sets a field, uncommenting it and its enclosing sections.
     fn set(&mut self, path: &str, value: &str) {
         for index in self.positions(path) {
             let code = &mut self.lines[index].code;
@@ -373,7 +381,7 @@ impl Template {
         self.replace_value(path, value);
     }
 
-    /// A line that is commented out stays so.
+    /// Doesn't uncomment the line.
     fn replace_value(&mut self, path: &str, value: &str) {
         let Some(index) = self.positions(path).pop() else { return };
 
@@ -385,7 +393,7 @@ impl Template {
         }
     }
 
-    /// The index of the line of each key in a path such as `storage.size`.
+    /// The line index of each key in a path such as `storage.size`.
     fn positions(&self, path: &str) -> Vec<usize> {
         let mut positions = Vec::new();
         let mut index = 0;
@@ -401,14 +409,13 @@ impl Template {
     }
 }
 
-/// Returns the profile that `init` writes without any answer, for commands that need no profile of
-/// the user.
+/// Returns the profile that `init` writes by default, for commands that can run without one of the
+/// user's.
 pub(crate) fn default_profile() -> Result<Profile, InvalidProfile> {
     read(&InitAnswers::default().text("mqctl-default"), Path::new("mqctl-default.yaml"))
 }
 
-/// Returns the difference between two files as a unified diff. It ignores comments and the order of
-/// keys.
+/// Returns a unified diff of two profiles, ignoring comments and key order.
 pub fn difference(path: &Path, existing: &str, desired: &str) -> String {
     let [existing, desired] =
         [existing, desired].map(|text| yaml::canonical(text).unwrap_or_default());

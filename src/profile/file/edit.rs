@@ -1,4 +1,4 @@
-//! Changes one field in the text of a profile, and keeps its comments and its layout.
+//! Edits a single field in a profile, preserving comments and formatting.
 
 use std::ops::Range;
 
@@ -12,8 +12,8 @@ pub(crate) fn with_replicas(text: &str, replicas: u32) -> Option<String> {
     with_field(text, &["replicas"], replicas.into())
 }
 
-/// Sets `image.tag` if the profile has that field, and otherwise `version`. `merged` is the text
-/// with the inherited fields.
+/// Sets `image.tag` if the profile uses that field, and `version` otherwise. `merged` is the
+/// profile text including inherited fields.
 pub(crate) fn with_tag(text: &str, merged: &str, tag: &str) -> Option<String> {
     if yaml::read(merged).ok()?.place(&["image", "tag"]).is_some() {
         return with_field(text, &["image", "tag"], tag.into());
@@ -23,7 +23,7 @@ pub(crate) fn with_tag(text: &str, merged: &str, tag: &str) -> Option<String> {
     with_field(text, &["version"], version.into())
 }
 
-/// Applies a line for the profile, such as `values: {podManagementPolicy: Parallel}`.
+/// Applies a one-line setting such as `values: {podManagementPolicy: Parallel}`.
 pub(crate) fn with_setting(text: &str, setting: &str) -> Option<String> {
     let fields = profile_fields(setting)?;
 
@@ -57,15 +57,14 @@ pub(crate) fn with_field(text: &str, path: &[&str], value: Value) -> Option<Stri
         changed.insert_str(start, &field);
     }
 
-    // The edit works on text, so mqctl reads the result and checks that nothing else has changed.
+    // This is a textual edit, so parse the result to make sure nothing else changed.
     let mut expected = document.value;
     *path.iter().fold(&mut expected, |parent, key| &mut parent[*key]) = value;
     (yaml::read(&changed).ok()?.value == expected).then_some(changed)
 }
 
-/// Returns the byte offset and the text for a field that the profile lacks. The field goes before
-/// the other keys of the deepest mapping that exists; at the top level, before `namespace`, unless
-/// that is inherited.
+/// Returns the byte offset and the text to insert for a missing field. It goes first in the deepest
+/// existing mapping. At the top level it goes before `namespace`, unless that is inherited.
 fn new_field(
     text: &str,
     document: &Document,
@@ -98,7 +97,7 @@ fn new_field(
     Some((start, field))
 }
 
-/// Returns the bytes of a scalar, including its quotes.
+/// Returns a scalar's byte range, including its quotes.
 fn value_range(text: &str, document: &Document, path: &[&str]) -> Option<Range<usize>> {
     let start = offset(text, document.place(path)?)?;
     if let Some(plain) = document.plain(path) {
@@ -110,7 +109,7 @@ fn value_range(text: &str, document: &Document, path: &[&str]) -> Option<Range<u
     Some(start..start + length)
 }
 
-/// Returns the bytes of a default that `mqctl init` writes as a comment, such as `# replicas: 3`.
+/// Returns the byte range of a commented-out default from `mqctl init`, such as `# replicas: 3`.
 fn commented_default(text: &str, key: &str) -> Option<Range<usize>> {
     let prefix = format!("\n# {key}: ");
     let start = text.find(&prefix)?;
@@ -123,7 +122,7 @@ fn commented_default(text: &str, key: &str) -> Option<Range<usize>> {
     Some(start..start + prefix.len() + number.len())
 }
 
-/// Returns the byte offset of a line and a column, which both count from 1.
+/// Converts a 1-based line and column to a byte offset.
 fn offset(text: &str, (line, column): yaml::Position) -> Option<usize> {
     let start: usize = text.split_inclusive('\n').take(line.checked_sub(1)?).map(str::len).sum();
     let (in_line, _) = text[start..].char_indices().nth(column.checked_sub(1)?)?;

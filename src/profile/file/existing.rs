@@ -1,5 +1,5 @@
-//! Compares a new profile with the file that already exists at its path. A valid profile contains
-//! no secret, so mqctl can show the difference.
+//! Compares a new profile with the file already at its path. A valid profile contains no secrets,
+//! so the diff is safe to show.
 
 use std::io::ErrorKind;
 
@@ -9,16 +9,15 @@ use super::draft::{ProfileDraft, difference};
 use super::load::{LoadError, load};
 use crate::system::input_file;
 
-/// The file at the path of a new profile.
+/// What is already at a new profile's path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ExistingFile {
     Missing,
     /// A profile with the same settings.
     Same,
-    /// A profile with other settings, and the difference as a unified diff.
+    /// A profile with different settings, as a unified diff.
     Different(String),
-    /// A file that is not a valid profile. mqctl does not show its content, because it may contain
-    /// a secret by mistake.
+    /// Not a valid profile. Its contents are never shown, in case they include a secret.
     Invalid,
 }
 
@@ -26,7 +25,7 @@ pub fn compare(draft: &ProfileDraft) -> Result<ExistingFile> {
     let path = draft.profile.path.as_path();
     match load(path) {
         Ok(existing) if existing == draft.profile => Ok(ExistingFile::Same),
-        // `load` does not run Helm. A profile whose chart only Helm can identify counts as
+        // `load` doesn't run Helm, so a profile whose chart only Helm can identify is treated as
         // different.
         Ok(_) | Err(LoadError::ChartLookup(_)) => {
             let existing = input_file::read_if_present(path)?.unwrap_or_default();

@@ -1,6 +1,6 @@
-//! Detects that the kube context of a profile leads to another cluster than before. kubeadm names
-//! every context `kubernetes-admin@kubernetes`, and k3s names it `default`. The name alone does not
-//! tell staging from production.
+//! Detects when a profile's kube context points to a different cluster than before. kubeadm calls
+//! every context `kubernetes-admin@kubernetes` and k3s calls it `default`, so the name alone can't
+//! distinguish staging from production.
 
 use std::path::{Path, PathBuf};
 
@@ -16,9 +16,9 @@ use crate::text::{Command, text};
 /// The cluster that a profile with a `context` belongs to.
 #[derive(Debug)]
 pub(crate) struct KnownCluster {
-    /// The file that stores the description of the cluster, in the user's state folder.
+    /// Where the cluster description is stored, in the user's state directory.
     pub(crate) file: PathBuf,
-    /// The description of the cluster from `Kubeconfig::cluster`.
+    /// The cluster description from `Kubeconfig::cluster`.
     cluster: String,
 }
 
@@ -32,12 +32,12 @@ impl KnownCluster {
         Self { file: state.join("mqctl/.clusters").join(name), cluster }
     }
 
-    /// Checks that the context still leads to the cluster that mqctl last changed with this
+    /// Checks that the context still points to the cluster that mqctl last changed with this
     /// profile.
     ///
     /// # Errors
-    /// The context leads to another cluster.
-    #[expect(clippy::disallowed_methods, reason = "door: reads which cluster it was")]
+    /// Fails if it points to a different cluster.
+    #[expect(clippy::disallowed_methods, reason = "I/O boundary: reads the recorded cluster")]
     pub(crate) fn require_same(&self, profile: &Profile, context: &str) -> Result<()> {
         let known = fs_err::read_to_string(&self.file).unwrap_or_default();
         if known.is_empty() || known.trim() == self.cluster {
@@ -45,20 +45,20 @@ impl KnownCluster {
         }
 
         let message = format!(
-            "kube context `{context}` leads to another cluster than when mqctl last changed \
-             `{}`\n  then: {}\n  now:  {}",
+            "kube context `{context}` points to a different cluster than when mqctl last \
+             changed `{}`\n  then: {}\n  now:  {}",
             profile.name,
             known.trim(),
             self.cluster
         );
         let forget = Command::new(["rm"]).path(&self.file);
         Err(Failure::before_changes(ErrorKind::Mismatch, message)
-            .hint(text!["if the profile belongs to the new one: ", forget])
+            .hint(text!["if the new cluster is the right one, run ", forget])
             .code(ErrorCode::Context)
             .into())
     }
 
-    /// Stores the cluster. mqctl calls this before it changes anything on the cluster.
+    /// Records the cluster. Called before making any change to it.
     pub(crate) fn remember(&self) -> Result<()> {
         atomic_file::write(&self.file, &format!("{}\n", self.cluster), Readers::OwnerOnly)
     }

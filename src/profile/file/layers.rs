@@ -10,27 +10,27 @@ use crate::system::input_file;
 use crate::system::yaml::{self, Document};
 
 pub(crate) const EXTENDS: &str = "extends";
-/// With these, production would change the release of staging, or share its secrets.
+/// Inheriting these would let production modify the staging release or share its secrets.
 const NEVER_INHERITED: [&str; 3] = ["release", "context", "credentials"];
 
-/// The profile's own file comes first, then its base, then the base of that.
+/// The profile's own file first, followed by its chain of bases.
 pub(crate) struct Layers(Vec<(PathBuf, Document)>);
 
 impl Layers {
-    /// For a profile that was loaded before.
+    /// For a profile that has already been loaded.
     pub(crate) fn of(path: &Path) -> anyhow::Result<Self> {
         Ok(Self::read(path, read_document(path)?)?)
     }
 
     /// # Errors
-    /// A base is missing, is no YAML, lies in another folder, or leads in a circle.
+    /// Fails if a base is missing, isn't valid YAML, is in another directory, or forms a cycle.
     pub(crate) fn read(path: &Path, document: Document) -> Result<Self, InvalidProfile> {
         let mut layers = vec![(path.to_owned(), document)];
 
         while let Some((file, document)) = layers.last()
             && let Some(name) = document.value.get(EXTENDS)
         {
-            let mistake = |message: String| {
+            let diagnostic = |message: String| {
                 let place = document.nearest_place(&[EXTENDS]);
                 InvalidProfile::new(file, vec![Diagnostic::at(place, &[EXTENDS], message)])
             };
@@ -40,24 +40,24 @@ impl Layers {
                 .filter(|name| is_base_name(name))
                 .map(|name| file.with_file_name(name))
             else {
-                return Err(mistake(
-                    "expected a profile in the same folder, such as `_base.yaml`".to_owned(),
+                return Err(diagnostic(
+                    "expected a profile in the same directory, such as `_base.yaml`".to_owned(),
                 ));
             };
             if layers.iter().any(|(known, _)| *known == base) {
-                return Err(mistake("the files extend each other in a circle".to_owned()));
+                return Err(diagnostic("the files extend each other in a cycle".to_owned()));
             }
 
+            let text = input_file::read_if_present(&base)
+                .map_err(|error| diagnostic(error.to_string()))?;
             let text =
-                input_file::read_if_present(&base).map_err(|error| mistake(error.to_string()))?;
-            let text =
-                text.ok_or_else(|| mistake(format!("`{}` does not exist", base.display())))?;
+                text.ok_or_else(|| diagnostic(format!("`{}` does not exist", base.display())))?;
             let document =
-                yaml::read(&text).map_err(|mistakes| InvalidProfile::new(&base, mistakes))?;
+                yaml::read(&text).map_err(|errors| InvalidProfile::new(&base, errors))?;
             layers.push((base, document));
         }
 
-        // The merged text no longer shows how a value was written.
+        // Check now, because merging loses how a value was originally written.
         for (file, document) in &layers {
             let ambiguous = document.ambiguous();
             if !ambiguous.is_empty() {
@@ -67,25 +67,25 @@ impl Layers {
         Ok(Self(layers))
     }
 
-    /// A profile that silently lost these would work in any cluster, or generate new secrets.
+    /// A profile that silently lost these would run against any cluster or generate new secrets.
     pub(crate) fn lost_fields(&self) -> Vec<Diagnostic> {
         let Some(((_, own), bases)) = self.0.split_first() else { return Vec::new() };
 
-        let mut mistakes = Vec::new();
+        let mut errors = Vec::new();
         for key in ["context", "credentials"] {
             let base = bases.iter().find(|(_, base)| !base.value[key].is_null());
             if let (Some((file, _)), None) = (base, own.value.get(key)) {
                 let message = format!(
-                    "`{key}` of {} is not inherited; set it in this file, or write `{key}: null`",
+                    "`{key}` is not inherited from {}; set it in this file, or use `{key}: null`",
                     file.display()
                 );
-                mistakes.push(Diagnostic::at(own.nearest_place(&[EXTENDS]), &[EXTENDS], message));
+                errors.push(Diagnostic::at(own.nearest_place(&[EXTENDS]), &[EXTENDS], message));
             }
         }
-        mistakes
+        errors
     }
 
-    /// The fields of a profile with the same meaning, and without a base.
+    /// The fields of an equivalent standalone profile.
     pub(crate) fn merged(&self) -> Map<String, Value> {
         let mut fields = Map::new();
         for own in self.0.iter().rev().filter_map(|(_, document)| document.value.as_object()) {
@@ -97,7 +97,7 @@ impl Layers {
         fields
     }
 
-    /// Where this key stands. The file is `None` for the profile's own.
+    /// Where this key is defined. The file is `None` if it's the profile's own.
     pub(crate) fn locate(&self, path: &[&str]) -> Option<(Option<&Path>, Position)> {
         let fields = Value::Object(self.merged());
         path.iter().try_fold(&fields, |section, key| {
@@ -109,37 +109,38 @@ impl Layers {
         })
     }
 
-    /// Moves the mistakes of the merged text to the files in which their values stand.
-    pub(crate) fn relocate(&self, mistakes: &mut [Diagnostic]) {
+    /// Maps errors in the merged text back to the files that define the values.
+    pub(crate) fn relocate(&self, errors: &mut [Diagnostic]) {
         let fields = self.merged();
         let paths = yaml::walk(&fields);
 
-        for mistake in mistakes {
-            let dotted = format!("{}.", mistake.path);
-            let mut around = paths
+        for diagnostic in errors {
+            let dotted = format!("{}.", diagnostic.path);
+            let mut enclosing = paths
                 .iter()
                 .rev()
                 .filter(|(path, _)| dotted.starts_with(&format!("{}.", yaml::dotted(path))));
-            let place = around.find_map(|(path, _)| {
+            let place = enclosing.find_map(|(path, _)| {
                 self.locate(&path.iter().map(String::as_str).collect::<Vec<_>>())
             });
 
-            mistake.position =
+            diagnostic.position =
                 place.filter(|(file, _)| file.is_none()).map(|(_, position)| position);
             if let Some((Some(file), (line, _))) = place {
-                mistake.message = format!("in {}:{line}: {}", file.display(), mistake.message);
+                diagnostic.message =
+                    format!("in {}:{line}: {}", file.display(), diagnostic.message);
             }
         }
     }
 }
 
-/// In one folder, a relative path means the same in all files.
+/// A base must be in the same directory, so that relative paths mean the same in every file.
 fn is_base_name(name: &str) -> bool {
     name.strip_suffix(".yaml")
         .is_some_and(|stem| !stem.contains('/') && !stem.ends_with(".secrets"))
 }
 
-/// As Helm merges values: sections are merged, lists are replaced, and `null` removes a key.
+/// Merges the way Helm does: mappings are merged, lists are replaced, and `null` removes a key.
 fn merge(base: &mut Map<String, Value>, own: &Map<String, Value>) {
     for (key, value) in own {
         match (base.get_mut(key), value) {

@@ -1,4 +1,4 @@
-//! Reads the file of a profile.
+//! Loads a profile from disk.
 
 use std::fmt;
 use std::path::Path;
@@ -12,13 +12,12 @@ use crate::profile::{ChartLookupFn, Diagnostic, InvalidProfile, Profile, read, r
 use crate::system::{input_file, yaml};
 use crate::text::Text;
 
-/// The reason why a profile could not be loaded.
 #[derive(Debug)]
 pub enum LoadError {
-    /// The file cannot be read; the error names it.
+    /// The error message includes the path.
     Unreadable(std::io::Error),
     Invalid(InvalidProfile),
-    /// mqctl could not identify the chart: Helm did not run, or did not find it.
+    /// The chart couldn't be identified, because Helm didn't run or didn't find it.
     ChartLookup(anyhow::Error),
 }
 
@@ -29,14 +28,14 @@ impl From<InvalidProfile> for LoadError {
 }
 
 impl LoadError {
-    /// The error as a list of mistakes. Any other error counts as a mistake of `chart.ref`.
+    /// Converts to a list of validation errors. Any other failure is attributed to `chart.ref`.
     pub(crate) fn into_invalid(self, path: &Path) -> InvalidProfile {
         if let Self::Invalid(error) = self {
             return error;
         }
-        let mistake =
+        let diagnostic =
             Diagnostic { position: None, path: "chart.ref".to_owned(), message: self.to_string() };
-        InvalidProfile::new(path, vec![mistake])
+        InvalidProfile::new(path, vec![diagnostic])
     }
 
     pub fn hint(&self) -> Option<Text> {
@@ -60,51 +59,49 @@ impl fmt::Display for LoadError {
     }
 }
 
-/// Reads and checks the profile in this file. Uses only files on this computer, and does not run
-/// Helm.
+/// Reads and validates a profile using only local files, without running Helm.
 ///
 /// # Errors
-/// The file cannot be read or has mistakes, or only Helm can identify the chart.
+/// Fails if the file is unreadable or invalid, or if only Helm can identify the chart.
 pub fn load(path: &Path) -> Result<Profile, LoadError> {
     load_with(path, &lookup_offline)
 }
 
-/// Reads and checks the profile in this file. `lookup` identifies its chart.
+/// Reads and validates a profile, using `lookup` to identify its chart.
 ///
 /// # Errors
-/// The file cannot be read or has mistakes, or `lookup` failed.
+/// Fails if the file is unreadable or invalid, or if `lookup` fails.
 pub fn load_with(path: &Path, lookup: ChartLookupFn<'_>) -> Result<Profile, LoadError> {
     let bytes = read_bytes(path).map_err(LoadError::Unreadable)?;
     read_with(decode_text(&bytes, path)?, path, lookup)
 }
 
-/// Returns the positions of all fields in the file of a profile that was loaded before.
+/// Rereads an already loaded profile to get the positions of its fields.
 ///
 /// # Errors
-/// The file cannot be read, or was changed since and is no longer valid.
+/// Fails if the file is unreadable or has since become invalid.
 pub(crate) fn read_document(path: &Path) -> anyhow::Result<yaml::Document> {
     let bytes = read_bytes(path)?;
     yaml::read(std::str::from_utf8(&bytes)?)
-        .map_err(|_| anyhow!("`{}` was changed while it was read", path.display()))
+        .map_err(|_| anyhow!("`{}` changed while it was being read", path.display()))
 }
 
-/// Reads at most one byte more than a profile may have, so that a large file does not fill the
-/// memory.
+/// Stops one byte past the size limit, so that a huge file can't exhaust memory.
 fn read_bytes(path: &Path) -> std::io::Result<Zeroizing<Vec<u8>>> {
-    let limit = u64::try_from(yaml::LARGEST).unwrap_or(u64::MAX).saturating_add(1);
+    let limit = u64::try_from(yaml::MAX_BYTES).unwrap_or(u64::MAX).saturating_add(1);
     input_file::read_start(path, limit).map_err(|error| input_file::named(path, &error))
 }
 
-/// Parses and checks the content of a profile's file. The content may be any bytes.
+/// Parses and validates a profile from arbitrary bytes.
 ///
 /// # Errors
-/// The content has mistakes. The error lists all of them.
+/// Fails with a list of all errors in the profile.
 pub fn decode(bytes: &[u8], path: &Path) -> Result<Profile, InvalidProfile> {
     read(decode_text(bytes, path)?, path)
 }
 
 fn decode_text<'b>(bytes: &'b [u8], path: &Path) -> Result<&'b str, InvalidProfile> {
-    if bytes.len() > yaml::LARGEST {
+    if bytes.len() > yaml::MAX_BYTES {
         return Err(InvalidProfile::new(path, vec![yaml::too_big()]));
     }
     std::str::from_utf8(bytes).map_err(|error| {
@@ -114,14 +111,14 @@ fn decode_text<'b>(bytes: &'b [u8], path: &Path) -> Result<&'b str, InvalidProfi
 }
 
 #[cfg(test)]
-#[expect(clippy::disallowed_methods, reason = "tests write the files that are read")]
+#[expect(clippy::disallowed_methods, reason = "tests write their own input files")]
 mod tests {
     use super::*;
 
     #[test]
     fn rejects_files_that_are_not_text() {
         let root = tempfile::tempdir().unwrap();
-        let big = vec![b'#'; yaml::LARGEST + 1];
+        let big = vec![b'#'; yaml::MAX_BYTES + 1];
         for (content, expected) in [
             (&b"format: 1\nrelease: \xff\n"[..], "2:10  not UTF-8; save the file as UTF-8"),
             (&big[..], "larger than 1 MiB"),
@@ -130,7 +127,7 @@ mod tests {
             fs_err::write(&path, content).unwrap();
             let text = load(&path).unwrap_err().to_string();
             assert!(
-                text.contains("has 1 mistake\n") && text.trim_end().ends_with(expected),
+                text.contains("has 1 error\n") && text.trim_end().ends_with(expected),
                 "{text}"
             );
         }

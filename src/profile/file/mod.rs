@@ -1,4 +1,4 @@
-//! The file of a profile: where it is, and how mqctl reads, creates and changes it.
+//! Finding, reading, creating and editing profile files.
 
 pub mod draft;
 pub(crate) mod edit;

@@ -10,10 +10,10 @@ use crate::profile::default_queue_type::DefaultQueueType;
 use crate::system::secret::detector;
 use crate::system::yaml;
 
-/// In bytes. Kubernetes allows 256 KiB for all annotations of an object.
-const LARGEST: usize = 128 << 10;
+/// Kubernetes limits an object's annotations to 256 KiB in total.
+const MAX_BYTES: usize = 128 << 10;
 
-/// The text from which a profile was read.
+/// A profile's source text.
 #[derive(Clone, Debug, Default)]
 pub struct ProfileText(pub(crate) String);
 
@@ -24,22 +24,22 @@ impl ProfileText {
     }
 }
 
-/// Profiles with the same settings are equal, however they are written.
+/// Profiles with the same settings are equal, regardless of formatting.
 impl PartialEq for ProfileText {
     fn eq(&self, _: &Self) -> bool {
         true
     }
 }
 
-/// Returns the value of the annotation. It is empty if the profile has no file or is too large.
+/// Returns the annotation value, which is empty if the profile has no file or is too large.
 pub(crate) fn encode(profile: &Profile) -> String {
     let ProfileText(text) = &profile.text;
-    if profile.discovered.is_some() || text.len() > LARGEST {
+    if profile.discovered.is_some() || text.len() > MAX_BYTES {
         return String::new();
     }
 
-    // The validation refuses secrets in the settings, but does not read the comments. Those that
-    // `init` writes only look like secrets.
+    // Validation rejects secrets in settings but ignores comments, so strip the comments if one
+    // looks like a secret. The ones `init` writes are known to be harmless.
     let examples =
         InitAnswers::default().with_queue_type(DefaultQueueType::Classic).text(&profile.name);
     let mut comments = text.lines().flat_map(|line| line.split('#').skip(1));

@@ -1,12 +1,12 @@
-//! Converts relative paths. A path on the command line starts at the working directory, and a path
-//! in a profile starts at the profile's folder.
+//! Converts relative paths. On the command line they are relative to the working directory, and in
+//! a profile they are relative to the profile's directory.
 
 use std::path::{Component, Path, PathBuf};
 
 use crate::system::git;
 
-/// Returns the reference to a chart in the form that a profile at this path needs. A reference that
-/// is not a path stays unchanged.
+/// Rewrites a chart reference for use in the profile at this path. References that aren't paths are
+/// returned unchanged.
 pub(crate) fn relative_to_profile(profile: &Path, reference: &str) -> String {
     if let Some(relative) = in_same_checkout(profile, Path::new(reference)) {
         return relative;
@@ -16,11 +16,11 @@ pub(crate) fn relative_to_profile(profile: &Path, reference: &str) -> String {
     }
 
     let working_directory = std::path::absolute(".").unwrap_or_default();
-    let folder = profile.parent().unwrap_or(Path::new(""));
-    let folder = folder.strip_prefix(&working_directory).unwrap_or(folder);
-    let steps: Vec<_> = folder.components().filter(|step| *step != Component::CurDir).collect();
+    let dir = profile.parent().unwrap_or(Path::new(""));
+    let dir = dir.strip_prefix(&working_directory).unwrap_or(dir);
+    let steps: Vec<_> = dir.components().filter(|step| *step != Component::CurDir).collect();
 
-    // Only from a folder below the working directory does `..` lead back to it.
+    // `..` only leads back to the working directory from one of its subdirectories.
     let path = if steps.iter().all(|step| matches!(step, Component::Normal(_))) {
         let upwards: PathBuf = steps.iter().map(|_| "..").collect();
         upwards.join(reference.trim_start_matches("./"))
@@ -35,10 +35,10 @@ pub(crate) fn relative_to_profile(profile: &Path, reference: &str) -> String {
     if text.starts_with('/') || text.starts_with("../") { text } else { format!("./{text}") }
 }
 
-/// Returns the relative path from the profile to the chart, if both are in one repository or below
-/// the working directory. It is valid on every computer, but an absolute path is not.
+/// Returns the relative path from the profile to the chart if both are in the same repository or
+/// under the working directory. Unlike an absolute path, it works on every machine.
 fn in_same_checkout(profile: &Path, chart: &Path) -> Option<String> {
-    let root = git::folders_above(profile).pop().or_else(|| std::path::absolute(".").ok())?;
+    let root = git::ancestor_dirs(profile).pop().or_else(|| std::path::absolute(".").ok())?;
     let chart = chart.strip_prefix(&root).ok()?;
     let profile = std::path::absolute(profile).ok()?;
     let depth = profile.parent()?.strip_prefix(&root).ok()?.components().count();
@@ -47,7 +47,7 @@ fn in_same_checkout(profile: &Path, chart: &Path) -> Option<String> {
     Some(format!("{to_root}{}", chart.display()))
 }
 
-/// Returns the name of the profile in this file: the file name without its extension.
+/// Returns the profile name, which is the file name without its extension.
 pub(crate) fn name_of(path: &Path) -> String {
     path.file_stem().unwrap_or_default().to_string_lossy().into_owned()
 }
@@ -65,17 +65,17 @@ mod tests {
         assert_eq!(relative("profiles/prodmq.yaml", "/charts/mq"), "/charts/mq");
         let absolute = std::path::absolute("charts/mq").unwrap();
         assert_eq!(relative("profiles/prodmq.yaml", &absolute.to_string_lossy()), "../charts/mq");
-        let folder = tempfile::tempdir().unwrap();
-        fs_err::create_dir(folder.path().join(".git")).unwrap();
-        let elsewhere = |file: &str| folder.path().join(file).display().to_string();
+        let dir = tempfile::tempdir().unwrap();
+        fs_err::create_dir(dir.path().join(".git")).unwrap();
+        let elsewhere = |file: &str| dir.path().join(file).display().to_string();
         assert_eq!(
             relative(&elsewhere("a/profiles/q.yaml"), &elsewhere("charts/mq")),
             "../../charts/mq",
-            "run anywhere"
+            "independent of the working directory"
         );
         assert!(
             relative("../prodmq.yaml", "./mq").starts_with('/'),
-            "it is not known what lies above"
+            "the parent directory is unknown"
         );
         assert_eq!(
             relative("profiles/prodmq.yaml", "oci://hub.example/mq"),

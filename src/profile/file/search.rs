@@ -1,4 +1,4 @@
-//! Finds the file of a profile by its name.
+//! Finds a profile by name.
 
 use std::fmt;
 use std::os::unix::fs::MetadataExt as _;
@@ -9,7 +9,7 @@ use crate::system::units::ReleaseName;
 use crate::system::yaml;
 use crate::text::{Text, mqctl};
 
-/// The folders in which mqctl searches for profiles, in this order.
+/// The directories to search for profiles, in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SearchPath {
     /// `profiles` in the working directory, or in one of its parents.
@@ -21,31 +21,31 @@ pub struct SearchPath {
 }
 
 impl SearchPath {
-    pub fn folders(&self) -> impl Iterator<Item = &Path> {
+    pub fn dirs(&self) -> impl Iterator<Item = &Path> {
         let others = [&self.named, &self.user];
         std::iter::once(self.working.as_path())
             .chain(others.into_iter().flatten().map(PathBuf::as_path))
     }
 }
 
-/// Returns the folder `profiles` of the working directory, or else that of the nearest parent. The
-/// search ends at the root of a Git repository.
+/// Returns the `profiles` directory in the working directory or its nearest ancestor that has one.
+/// The search stops at the root of a Git repository.
 ///
-/// A folder in a parent must have the same owner as `home`. Otherwise any user could put profiles
-/// into /tmp/profiles, and receive the secrets files.
-#[expect(clippy::disallowed_methods, reason = "the door through which profiles are found")]
-pub(crate) fn nearest_folder(home: Option<&Path>) -> PathBuf {
+/// A directory found in an ancestor must have the same owner as `home`. Otherwise any user could
+/// plant profiles in /tmp/profiles and collect the secrets files.
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: searches for profiles")]
+pub(crate) fn nearest_dir(home: Option<&Path>) -> PathBuf {
     let here = PathBuf::from("profiles");
     let user = home.and_then(|home| home.metadata().ok()).map(|home| home.uid());
     let working = std::env::current_dir().unwrap_or_default();
 
     for parent in working.ancestors() {
-        let folder = parent.join(&here);
-        if folder.is_dir() {
-            let is_own = [folder.symlink_metadata(), folder.metadata()]
+        let dir = parent.join(&here);
+        if dir.is_dir() {
+            let is_own = [dir.symlink_metadata(), dir.metadata()]
                 .into_iter()
                 .all(|metadata| metadata.is_ok_and(|metadata| Some(metadata.uid()) == user));
-            return if is_own && parent != working { folder } else { here };
+            return if is_own && parent != working { dir } else { here };
         }
         if parent.join(".git").exists() {
             break;
@@ -54,11 +54,10 @@ pub(crate) fn nearest_folder(home: Option<&Path>) -> PathBuf {
     here
 }
 
-/// The error for a profile that does not exist.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProfileNotFound {
     pub name: String,
-    /// The files in which mqctl searched for the profile.
+    /// The paths that were tried.
     pub searched: Vec<PathBuf>,
     /// The names of the existing profiles, sorted.
     pub existing: Vec<String>,
@@ -68,21 +67,21 @@ impl std::error::Error for ProfileNotFound {}
 
 impl fmt::Display for ProfileNotFound {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "no profile `{}`", yaml::sanitize(&self.name))?;
+        write!(f, "no profile named `{}`", yaml::sanitize(&self.name))?;
         if !self.searched.is_empty() {
             let searched: Vec<String> =
                 self.searched.iter().map(|path| path.display().to_string()).collect();
             write!(f, "; looked for {}", searched.join(", "))?;
         }
         if !self.existing.is_empty() {
-            write!(f, "\nexisting profiles: {}", self.existing.join(", "))?;
+            write!(f, "\navailable profiles: {}", self.existing.join(", "))?;
         }
         Ok(())
     }
 }
 
 impl ProfileNotFound {
-    /// Suggests a similar name, the flag for a file, or the command that creates the profile.
+    /// Suggests a similar name, `--profile`, or the command that creates the profile.
     pub fn hint(&self) -> Option<Text> {
         if self.searched.is_empty() {
             return Some("to use a file, pass --profile PATH".into());
@@ -93,7 +92,7 @@ impl ProfileNotFound {
             return Some(format!("did you mean `{name}`?").into());
         }
 
-        // `mqctl init` also uses the name for the release.
+        // `mqctl init` also uses it as the release name.
         if self.existing.is_empty() && self.name.parse::<ReleaseName>().is_ok() {
             return Some(mqctl!["init", self.name].into());
         }
@@ -101,11 +100,11 @@ impl ProfileNotFound {
     }
 }
 
-/// Returns the file of the profile `name`, or the file `explicit` if it exists.
+/// Returns `explicit` if given, and otherwise the path of the profile called `name`.
 ///
 /// # Errors
-/// No such file exists. The error lists the files that were looked for, and the existing profiles.
-#[expect(clippy::disallowed_methods, reason = "the door through which profiles are found")]
+/// Fails if the file doesn't exist. The error lists the paths tried and the available profiles.
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: searches for profiles")]
 pub fn find(
     name: &str,
     explicit: Option<&Path>,
@@ -124,41 +123,39 @@ pub fn find(
         return Ok(path.clone());
     }
 
-    let mut existing: Vec<String> = search_path.folders().flat_map(names_in).collect();
+    let mut existing: Vec<String> = search_path.dirs().flat_map(names_in).collect();
     existing.sort();
     existing.dedup();
     Err(ProfileNotFound { name: name.to_owned(), searched, existing })
 }
 
-/// Returns the possible files of the profile `name`. There are none if the name is a path or the
-/// name of a file.
+/// Returns the paths to try for `name`, or none if it looks like a path or a file name.
 fn candidates(name: &str, search_path: &SearchPath) -> Vec<PathBuf> {
     let is_path = name.is_empty() || name.starts_with('.') || name.contains(['/', '\\', '\0']);
-    let is_file = Path::new(name)
-        .extension()
-        .is_some_and(|ending| ending == "yaml" || ending == "yml" || ending == "secrets");
+    let is_file = Path::new(name).extension().is_some_and(|extension| {
+        extension == "yaml" || extension == "yml" || extension == "secrets"
+    });
     if is_path || is_file {
         return Vec::new();
     }
-    search_path.folders().map(|folder| folder.join(format!("{name}.yaml"))).collect()
+    search_path.dirs().map(|dir| dir.join(format!("{name}.yaml"))).collect()
 }
 
-/// A profile in one of the folders of the search path.
+/// A profile on the search path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProfileEntry {
     pub name: String,
     pub path: PathBuf,
 }
 
-/// Returns every profile in every folder, in the order of the search path. The first one of each
-/// name hides the others.
+/// Returns all profiles in search order. The first with a given name shadows the rest.
 pub fn list(search_path: &SearchPath) -> Vec<ProfileEntry> {
     let mut listed: Vec<ProfileEntry> = Vec::new();
-    for folder in search_path.folders() {
-        let mut names = names_in(folder);
+    for dir in search_path.dirs() {
+        let mut names = names_in(dir);
         names.sort();
         for name in names {
-            let path = folder.join(format!("{name}.yaml"));
+            let path = dir.join(format!("{name}.yaml"));
             if !listed.iter().any(|other| other.name == name) {
                 listed.push(ProfileEntry { name, path });
             }
@@ -167,36 +164,36 @@ pub fn list(search_path: &SearchPath) -> Vec<ProfileEntry> {
     listed
 }
 
-/// A file with the same profile name in another folder of the search path.
+/// A profile with the same name elsewhere on the search path.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Namesake {
+pub enum NameClash {
     /// mqctl uses the other file instead of this one.
     ShadowedBy(PathBuf),
-    /// mqctl does not use the other file as long as this one exists.
+    /// mqctl ignores the other file as long as this one exists.
     Shadows(PathBuf),
 }
 
-/// Returns another file of the profile `name` that mqctl uses instead of this file, or that it does
-/// not use because of this file. This file need not exist yet.
-#[expect(clippy::disallowed_methods, reason = "the door through which profiles are found")]
-pub fn namesake(name: &str, path: &Path, search_path: &SearchPath) -> Option<Namesake> {
+/// Returns another profile called `name` that shadows `path` or is shadowed by it. `path` doesn't
+/// have to exist yet.
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: searches for profiles")]
+pub fn name_clash(name: &str, path: &Path, search_path: &SearchPath) -> Option<NameClash> {
     let own_file = std::path::absolute(path).ok();
     let is_own = |file: &PathBuf| std::path::absolute(file).ok() == own_file;
 
     let files = candidates(name, search_path);
     let other = files.iter().position(|file| file.is_file() && !is_own(file))?;
     if files[..other].iter().any(is_own) {
-        Some(Namesake::Shadows(files[other].clone()))
+        Some(NameClash::Shadows(files[other].clone()))
     } else {
-        Some(Namesake::ShadowedBy(files[other].clone()))
+        Some(NameClash::ShadowedBy(files[other].clone()))
     }
 }
 
-/// Returns the names of the profiles in a folder. A folder that cannot be read counts as empty.
-/// A file that begins with `_` is only a base for others.
-#[expect(clippy::disallowed_methods, reason = "the door through which profiles are found")]
-fn names_in(folder: &Path) -> Vec<String> {
-    let Ok(entries) = fs_err::read_dir(folder) else { return Vec::new() };
+/// Returns the profile names in a directory, treating an unreadable one as empty. Files starting
+/// with `_` are only bases for other profiles.
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: searches for profiles")]
+fn names_in(dir: &Path) -> Vec<String> {
+    let Ok(entries) = fs_err::read_dir(dir) else { return Vec::new() };
 
     let mut names = Vec::new();
     for entry in entries.flatten() {
@@ -205,7 +202,7 @@ fn names_in(folder: &Path) -> Vec<String> {
             continue;
         };
 
-        // Messages list these names, so a line break in one would begin a line of its own.
+        // These names appear in messages, where a newline could forge a line of output.
         let is_profile = !name.is_empty() && !name.starts_with('_') && !name.ends_with(".secrets");
         if is_profile && !name.contains(char::is_control) {
             names.push(name.to_owned());
@@ -215,13 +212,13 @@ fn names_in(folder: &Path) -> Vec<String> {
 }
 
 #[cfg(test)]
-#[expect(clippy::disallowed_methods, reason = "tests write the files that are looked for")]
+#[expect(clippy::disallowed_methods, reason = "tests write their own input files")]
 mod tests {
     use super::*;
 
-    fn write(folder: &Path, file: &str, content: impl AsRef<[u8]>) -> PathBuf {
-        fs_err::create_dir_all(folder).unwrap();
-        let path = folder.join(file);
+    fn write(dir: &Path, file: &str, content: impl AsRef<[u8]>) -> PathBuf {
+        fs_err::create_dir_all(dir).unwrap();
+        let path = dir.join(file);
         fs_err::write(&path, content).unwrap();
         path
     }
@@ -237,11 +234,11 @@ mod tests {
     const SMALLEST: &str = "format: 1\nnamespace: rabbitmq\n";
 
     #[test]
-    fn uses_the_first_matching_folder() {
+    fn uses_the_first_matching_directory() {
         let root = tempfile::tempdir().unwrap();
         let search_path = search_path(root.path());
-        for folder in ["c", "b", "a"] {
-            let path = write(&root.path().join(folder), "prodmq.yaml", SMALLEST);
+        for dir in ["c", "b", "a"] {
+            let path = write(&root.path().join(dir), "prodmq.yaml", SMALLEST);
             assert_eq!(find("prodmq", None, &search_path), Ok(path));
         }
     }
@@ -250,26 +247,21 @@ mod tests {
     fn finds_another_profile_of_the_same_name() {
         let root = tempfile::tempdir().unwrap();
         let mut search_path = search_path(root.path());
-        let file = |folder: &str| root.path().join(folder).join("prodmq.yaml");
-        let seen =
-            |folder, search_path: &SearchPath| namesake("prodmq", &file(folder), search_path);
+        let file = |dir: &str| root.path().join(dir).join("prodmq.yaml");
+        let seen = |dir, search_path: &SearchPath| name_clash("prodmq", &file(dir), search_path);
         assert_eq!(seen("a", &search_path), None);
         write(&root.path().join("b"), "prodmq.yaml", SMALLEST);
-        assert_eq!(seen("a", &search_path), Some(Namesake::Shadows(file("b"))));
-        assert_eq!(seen("b", &search_path), None, "it is no namesake of its own");
-        for folder in ["c", "elsewhere"] {
-            assert_eq!(
-                seen(folder, &search_path),
-                Some(Namesake::ShadowedBy(file("b"))),
-                "{folder}"
-            );
+        assert_eq!(seen("a", &search_path), Some(NameClash::Shadows(file("b"))));
+        assert_eq!(seen("b", &search_path), None, "a file doesn't clash with itself");
+        for dir in ["c", "elsewhere"] {
+            assert_eq!(seen(dir, &search_path), Some(NameClash::ShadowedBy(file("b"))), "{dir}");
         }
         search_path.user = search_path.named.clone();
-        assert_eq!(seen("b", &search_path), None, "one folder that is two of the places");
+        assert_eq!(seen("b", &search_path), None, "the same directory is listed twice");
     }
 
     #[test]
-    fn profile_names_are_no_paths_or_secrets_files() {
+    fn rejects_paths_and_secrets_files_as_names() {
         let root = tempfile::tempdir().unwrap();
         let search_path = search_path(root.path());
         write(&root.path().join("a"), "prodmq.secrets.yaml", "");

@@ -1,14 +1,14 @@
-//! Finds the environment variables that contain a secret. Child processes do not inherit them, not
-//! even the Helm process that identifies the chart while mqctl reads the profile.
+//! Finds the environment variables that hold secrets. Child processes don't inherit them, not even
+//! the Helm process that identifies the chart while the profile is being loaded.
 
 use std::path::Path;
 
 use crate::profile::{Credentials, SecretSource, read_document};
 use crate::system::secret::SecretKind;
 
-/// Returns the variables that the profile's file names, before the profile is checked. Skips a
-/// pipe, because a pipe can be read only once.
-#[expect(clippy::disallowed_methods, reason = "door: tells a file from a pipe")]
+/// Returns the variables referenced by a profile that hasn't been validated yet. Skips pipes, which
+/// can only be read once.
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: checks the file type")]
 pub(crate) fn in_file(path: &Path) -> Vec<String> {
     if !path.is_file() {
         return Vec::new();
@@ -22,7 +22,7 @@ pub(crate) fn in_file(path: &Path) -> Vec<String> {
         .collect()
 }
 
-/// Returns the variables that a checked profile names.
+/// Returns the variables referenced by a validated profile.
 pub(crate) fn in_credentials(credentials: &Credentials) -> Vec<String> {
     let mut variables = Vec::new();
     for source in [&credentials.password, &credentials.erlang_cookie] {

@@ -1,4 +1,4 @@
-//! Chooses the profile for a command that the user has run without a name.
+//! Picks the profile when a command is run without a name.
 
 use std::path::PathBuf;
 use std::sync::Once;
@@ -8,23 +8,23 @@ use crate::error::{ErrorKind, Failure};
 use crate::text::{Command, mqctl};
 use crate::ui::output;
 
-/// What a command does without NAME, if there is only one candidate.
+/// What a command does when NAME is omitted and there is only one candidate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OmittedName {
-    /// The command can delete data or lock clients out: an empty variable in `mqctl delete $NAME
+    /// The command can delete data or lock clients out, so an empty variable in `mqctl delete $NAME
     /// --yes` must not select a cluster.
     #[default]
     Refused,
-    /// The command is a repair that leaves the brokers running and asks for the name before any
-    /// loss. It takes the only release of the cluster, but no profile.
+    /// The command is a repair that leaves the brokers running and asks for the name before losing
+    /// any data. It defaults to the cluster's only release, but never to a profile.
     MeansOnlyRelease,
     MeansOnlyProfileOrRelease,
 }
 
-/// Returns the path of the only profile, and tells the user about it.
+/// Returns the path of the only profile, and tells the user it's being used.
 ///
 /// # Errors
-/// No profile exists, several exist, or the command needs the name.
+/// Fails unless there is exactly one profile and the command allows omitting its name.
 pub(crate) fn only_profile(
     search_path: &SearchPath,
     command: &str,
@@ -36,21 +36,21 @@ pub(crate) fn only_profile(
     match list(search_path).as_slice() {
         [] => {
             let hint = mqctl!["init", "prodmq"].comment("creates profiles/prodmq.yaml");
-            Err(missing_name("no profile exists").hint(hint))
+            Err(missing_name("no profiles were found").hint(hint))
         }
         [only] if omitted == OmittedName::MeansOnlyProfileOrRelease => {
             NOTICE.call_once(|| {
-                output::print_status(format!("using the only profile, {}", only.path.display()));
+                output::print_status(format!("Using the only profile, {}", only.path.display()));
             });
             Ok(only.path.clone())
         }
         [only] => {
             let hint = with_name(command, &only.name).comment("with the same flags");
-            Err(missing_name(&format!("`{command}` always needs one")).hint(hint))
+            Err(missing_name(&format!("`{command}` requires one")).hint(hint))
         }
         several => {
             let names: Vec<&str> = several.iter().map(|entry| entry.name.as_str()).collect();
-            let reason = format!("several exist: {}", names.join(", "));
+            let reason = format!("there are several: {}", names.join(", "));
             Err(missing_name(&reason).hint(with_name(command, "NAME")))
         }
     }
@@ -60,7 +60,7 @@ fn missing_name(reason: &str) -> Failure {
     Failure::new(ErrorKind::Usage, format!("no profile name given, and {reason}"))
 }
 
-/// `command` may have several words, such as `credentials show`.
+/// `command` can be several words, such as `credentials show`.
 fn with_name(command: &str, name: &str) -> Command {
     let needs_no_cluster =
         matches!(command.split(' ').next(), Some("chart" | "inspect" | "profile"));

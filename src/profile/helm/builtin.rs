@@ -1,4 +1,4 @@
-//! The names and the values of the built-in chart. Source: `src/chart/builtin/values.yaml`.
+//! Object names and values for the built-in chart. Source: `src/chart/builtin/values.yaml`.
 
 use serde_json::{Value, json};
 
@@ -9,7 +9,7 @@ use crate::kube::target::INSTANCE;
 use crate::profile::Profile;
 use crate::system::digest;
 
-/// The same names and labels as `src/chart/builtin/templates/_workload.tpl`.
+/// Must match the names and labels in `src/chart/builtin/templates/_workload.tpl`.
 pub(super) fn names(release: &str) -> RenderedNames {
     RenderedNames {
         stateful_set: release.to_owned(),
@@ -25,7 +25,7 @@ pub(super) fn names(release: &str) -> RenderedNames {
     }
 }
 
-/// The same names and labels as `src/chart/operator/templates/_workload.tpl`.
+/// Must match the names and labels in `src/chart/operator/templates/_workload.tpl`.
 pub(super) fn operator_names(release: &str) -> RenderedNames {
     const NAME: &str = "app.kubernetes.io/name";
     RenderedNames {
@@ -39,7 +39,7 @@ pub(super) fn operator_names(release: &str) -> RenderedNames {
     }
 }
 
-/// Kind and name of each object, in the order in which Helm prints them.
+/// Each object's kind and name, in the order Helm prints them.
 pub(super) fn objects(profile: &Profile) -> Vec<(String, String)> {
     let streams = profile.stream_services();
     let has_operator = profile.uses_operator();
@@ -72,8 +72,8 @@ pub(super) fn objects(profile: &Profile) -> Vec<(String, String)> {
 }
 
 impl Profile {
-    /// A default value of the built-in chart, or of the profile's copy of it. An older copy may
-    /// lack the key.
+    /// A default from the built-in chart or the profile's copy of it. An older copy may not have
+    /// the key.
     pub(crate) fn builtin_default(&self, key: &str) -> Option<Value> {
         match (&self.chart, &self.exported) {
             (ChartRef::External(_) | ChartRef::Unknown, _) => None,
@@ -89,7 +89,7 @@ impl Profile {
         switch.unwrap_or(&default["enabled"]) == true
     }
 
-    /// The number of brokers with a Service of their own for stream clients.
+    /// The number of brokers that have their own Service for stream clients.
     pub(crate) fn stream_services(&self) -> usize {
         self.values
             .get("stream")
@@ -97,7 +97,7 @@ impl Profile {
             .map_or(0, Vec::len)
     }
 
-    /// Whether the NetworkPolicy of the built-in chart admits only some clients.
+    /// Whether the built-in chart's NetworkPolicy allows only certain clients.
     pub(crate) fn restricts_clients(&self) -> bool {
         let clients =
             self.values.get("networkPolicy").and_then(|policy| policy["clients"].as_array());
@@ -116,8 +116,7 @@ pub(super) fn values(profile: &Profile) -> Value {
     set(&mut values, &["storage", "class"], json!(class));
     set(&mut values, &["storage", "size"], json!(profile.storage.size));
 
-    // A load balancer hides the addresses of its clients, so no entry of `networkPolicy.clients`
-    // can name them.
+    // A load balancer hides client addresses, so `networkPolicy.clients` can't match them.
     if let Some(exposure) = &profile.expose
         && profile.restricts_clients()
         && values["networkPolicy"].get("publicPorts").is_none()
@@ -126,15 +125,15 @@ pub(super) fn values(profile: &Profile) -> Value {
         set(&mut values, &["networkPolicy", "publicPorts"], ports);
     }
 
-    // With this annotation on the StatefulSet, mqctl detects changes of the chart or its values
-    // without running Helm.
+    // This StatefulSet annotation lets mqctl detect changes to the chart or its values without
+    // running Helm.
     let text = format!("{BUILTIN_VERSION} {} {values}", profile.chart_digest());
     let digest = digest::sha256_prefix([text.as_bytes()], 16);
     set(&mut values, &["annotations", VALUES_DIGEST], digest.into());
     values
 }
 
-/// The digest that the StatefulSet has if it was installed with these values.
+/// The digest on a StatefulSet that was installed with these values.
 pub(crate) fn expected_digest(values: &Value) -> Option<&str> {
     values["annotations"][VALUES_DIGEST].as_str()
 }

@@ -1,5 +1,5 @@
-//! Checks whether a release can change its chart and keep its volumes, and sets the plugins of a
-//! chart.
+//! Checks whether a release can switch charts and keep its volumes, and picks the plugins for the
+//! new chart.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -11,8 +11,8 @@ use crate::profile::Profile;
 /// The plugins that the built-in chart enables by default.
 pub(crate) const BUILTIN_PLUGINS: [&str; 2] = ["rabbitmq_management", "rabbitmq_prometheus"];
 
-/// Plugins of the RabbitMQ distribution that clients may need. Some queues and exchanges of an old
-/// cluster do not work without them.
+/// Bundled plugins that clients may depend on. Some of the old cluster's queues and exchanges won't
+/// work without them.
 /// Source: RabbitMQ documentation, Plugins, "Plugins in this distribution".
 const NEEDED: [&str; 15] = [
     "rabbitmq_amqp1_0",
@@ -32,7 +32,7 @@ const NEEDED: [&str; 15] = [
     "rabbitmq_web_stomp",
 ];
 
-/// The beginnings of the other plugins of the distribution that users enable themselves.
+/// Name prefixes of the other bundled plugins that users enable explicitly.
 const OPTIONAL: [&str; 9] = [
     "rabbitmq_auth_backend_cache",
     "rabbitmq_auth_backend_http",
@@ -45,7 +45,7 @@ const OPTIONAL: [&str; 9] = [
     "rabbitmq_trust_store",
 ];
 
-/// Parts of the names of plugins that a chart or another plugin enables.
+/// Name fragments of plugins that are enabled by a chart or by another plugin.
 const IMPLIED: &[&str] = &[
     "_amqp_client",
     "_aws",
@@ -59,10 +59,10 @@ const IMPLIED: &[&str] = &[
     "_web_",
 ];
 
-/// A property that a broker needs to find its data, in the old chart and in the new one.
+/// A property that a broker relies on to find its data, in the old and new charts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct LayoutComparison {
-    pub what: &'static str,
+    pub field: &'static str,
     pub old: String,
     pub new: String,
 }
@@ -73,21 +73,21 @@ impl LayoutComparison {
     }
 }
 
-/// Compares what must be the same in both charts, so that the brokers find their data: the name of
-/// the broker, the volume claim, the folder on the volume, and the user id that owns the files.
+/// Compares what must match between the charts for the brokers to find their data: the broker name,
+/// the volume claim, the directory on the volume, and the user ID that owns the files.
 pub fn compare_layouts(old: &Profile, new: &Profile) -> Vec<LayoutComparison> {
     let before = old.names();
     let after = with_chart(old, new).names();
 
-    let compare = |what, property: fn(&ResourceNames) -> String| LayoutComparison {
-        what,
+    let compare = |field, property: fn(&ResourceNames) -> String| LayoutComparison {
+        field,
         old: property(&before),
         new: property(&after),
     };
     vec![
         compare("node", first_broker),
         compare("volume claim", |names| names.claims.first().cloned().unwrap_or_default()),
-        compare("data on the volume", folder_on_volume),
+        compare("data directory", dir_on_volume),
         compare("user id", |names| names.user.to_string()),
     ]
 }
@@ -97,15 +97,15 @@ fn first_broker(names: &ResourceNames) -> String {
     format!("rabbit@{pod}.{}", names.headless_service())
 }
 
-fn folder_on_volume(names: &ResourceNames) -> String {
+fn dir_on_volume(names: &ResourceNames) -> String {
     let below = names.data_dir.strip_prefix(&names.volume).unwrap_or(&names.data_dir);
     match below.trim_start_matches('/') {
-        "" => "(the volume itself)".to_owned(),
-        folder => folder.to_owned(),
+        "" => "(volume root)".to_owned(),
+        dir => dir.to_owned(),
     }
 }
 
-/// The profile of the same release with the chart of `new`.
+/// The profile for the same release, but with the chart from `new`.
 pub fn with_chart(old: &Profile, new: &Profile) -> Profile {
     Profile {
         chart: new.chart.clone(),
@@ -117,15 +117,15 @@ pub fn with_chart(old: &Profile, new: &Profile) -> Profile {
     }
 }
 
-/// The values that enable these plugins in addition to the default ones.
+/// The values that enable these plugins on top of the defaults.
 pub fn with_plugins(wanted: &[&str]) -> Map<String, Value> {
     let more = wanted.iter().filter(|plugin| !BUILTIN_PLUGINS.contains(plugin));
     let all: Vec<&&str> = BUILTIN_PLUGINS.iter().chain(more).collect();
     Map::from_iter([("plugins".to_owned(), json!(all))])
 }
 
-/// Repository and tag of the image for the new chart. Images of Bitnami have another layout, so the
-/// official image of the same version replaces them.
+/// The image repository and tag for the new chart. Bitnami images have a different layout, so they
+/// are replaced with the official image of the same version.
 pub fn image(old: &Profile, version: &str) -> (String, String) {
     if old.image.repository.contains("bitnami") || version.is_empty() {
         return ("rabbitmq".to_owned(), format!("{version}-management"));
@@ -133,7 +133,7 @@ pub fn image(old: &Profile, version: &str) -> (String, String) {
     (old.image.repository.clone(), old.image.tag.clone())
 }
 
-/// Which of the old cluster's official plugins the new cluster needs, too.
+/// The old cluster's bundled plugins that the new cluster also needs.
 pub fn needed(active: &[String]) -> Vec<&str> {
     active.iter().map(String::as_str).filter(|plugin| is_needed(plugin)).collect()
 }
@@ -142,7 +142,7 @@ fn is_needed(plugin: &str) -> bool {
     NEEDED.contains(&plugin) || OPTIONAL.iter().any(|start| plugin.starts_with(start))
 }
 
-/// The old cluster's plugins that the official image lacks.
+/// The old cluster's plugins that aren't in the official image.
 pub fn community_plugins(active: &[String]) -> Vec<&str> {
     let is_official =
         |plugin: &str| is_needed(plugin) || IMPLIED.iter().any(|part| plugin.contains(part));
@@ -189,26 +189,26 @@ mod tests {
     }
 
     /// The names of the properties that differ.
-    fn misfits(old: &Profile, chart: &ChartRef) -> Vec<&'static str> {
+    fn mismatches(old: &Profile, chart: &ChartRef) -> Vec<&'static str> {
         compare_layouts(old, &Profile { chart: chart.clone(), ..old.clone() })
             .iter()
             .filter(|row| !row.fits())
-            .map(|row| row.what)
+            .map(|row| row.field)
             .collect()
     }
 
     #[test]
     fn changes_in_place_only_if_names_paths_and_user_match() {
         let bitnami = profile("prodmq", local(ChartFamily::Bitnami, "16.0.16"), &Value::Null);
-        let all = ["node", "volume claim", "data on the volume", "user id"];
-        assert_eq!(misfits(&bitnami, &ChartRef::Builtin), all);
+        let all = ["node", "volume claim", "data directory", "user id"];
+        assert_eq!(mismatches(&bitnami, &ChartRef::Builtin), all);
         let named = json!({"fullnameOverride": "prodmq"});
         let bitnami = profile("prodmq", local(ChartFamily::Bitnami, "16.0.16"), &named);
-        assert_eq!(misfits(&bitnami, &ChartRef::Builtin), ["data on the volume", "user id"]);
+        assert_eq!(mismatches(&bitnami, &ChartRef::Builtin), ["data directory", "user id"]);
         let cloudpirates = profile("prodmq", local(ChartFamily::CloudPirates, "0.21.18"), &named);
-        assert_eq!(misfits(&cloudpirates, &ChartRef::Builtin), [""; 0]);
+        assert_eq!(mismatches(&cloudpirates, &ChartRef::Builtin), [""; 0]);
         let unnamed = profile("prodmq", local(ChartFamily::CloudPirates, "0.21.18"), &Value::Null);
-        assert_eq!(misfits(&unnamed, &ChartRef::Builtin), ["node", "volume claim"]);
+        assert_eq!(mismatches(&unnamed, &ChartRef::Builtin), ["node", "volume claim"]);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Turns a profile into what Helm needs: the chart, its values, and the names of its objects.
+//! Turns a profile into what Helm needs: the chart, its values, and its object names.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -23,7 +23,7 @@ mod values;
 
 /// The chart and its capabilities.
 impl Profile {
-    /// Chart and version for messages.
+    /// The chart name and version, for display.
     pub fn chart_title(&self) -> String {
         if let Some(discovered) = &self.discovered {
             return discovered.chart.clone().unwrap_or_else(|| discovered.object());
@@ -32,7 +32,7 @@ impl Profile {
             return format!("{} {}", copy.reference, copy.version);
         }
         match &self.chart {
-            // The number is not the version of the operator.
+            // Say "chart" so that this isn't mistaken for the operator's version.
             ChartRef::Builtin if self.uses_operator() => {
                 format!("operator chart {BUILTIN_VERSION}")
             }
@@ -42,7 +42,7 @@ impl Profile {
         }
     }
 
-    /// The name and the version in the chart's Chart.yaml.
+    /// The name and version from Chart.yaml.
     pub(crate) fn chart_name_and_version(&self) -> (&str, &str) {
         match (&self.chart, &self.exported) {
             (ChartRef::External(chart), _) => (&chart.name, &chart.version),
@@ -52,7 +52,7 @@ impl Profile {
         }
     }
 
-    /// The name of the chart's family, which determines the keys of its values.
+    /// The chart family, which determines the keys used in values.
     pub fn chart_family(&self) -> &'static str {
         match &self.chart {
             ChartRef::Builtin => BUILTIN,
@@ -71,8 +71,8 @@ impl Profile {
         })
     }
 
-    /// Whether Helm gets the files that are embedded in mqctl. Only then may mqctl write to the
-    /// chart's folder.
+    /// Whether Helm is given the chart embedded in mqctl. This is the only case in which mqctl may
+    /// write to the chart directory.
     pub(crate) fn uses_embedded_chart(&self) -> bool {
         self.chart == ChartRef::Builtin && self.exported.is_none()
     }
@@ -87,7 +87,7 @@ impl Profile {
         self.exported.as_ref().map_or_else(|| self.embedded.digest(), |copy| copy.digest.clone())
     }
 
-    /// `chart.ref`. A relative path starts at the working folder of mqctl.
+    /// `chart.ref`, with paths relative to the working directory.
     pub(crate) fn chart_reference(&self) -> String {
         match (&self.chart, &self.exported) {
             (ChartRef::External(chart), _) => chart.location.name(),
@@ -97,7 +97,7 @@ impl Profile {
         }
     }
 
-    /// The chart as an argument for Helm. The built-in chart is extracted into the cache folder.
+    /// The chart argument for Helm. The built-in chart is extracted to the cache directory.
     pub fn chart_source(&self, cache: &Path) -> ChartSource {
         if let Some(copy) = &self.exported {
             return ChartSource { reference: copy.reference.clone(), version: None };
@@ -112,56 +112,51 @@ impl Profile {
         }
     }
 
-    /// The line for the profile that makes the chart create all pods at once.
+    /// The profile line that makes the chart create pods in parallel.
     pub fn parallel_setting(&self) -> String {
         self.policy_setting(PARALLEL)
     }
 
-    /// The line for the profile that makes the chart create the pods in order.
+    /// The profile line that makes the chart create pods in order.
     pub fn in_order_setting(&self) -> String {
         self.policy_setting(IN_ORDER)
     }
 
     fn policy_setting(&self, policy: &str) -> String {
         if self.chart == ChartRef::Unknown {
-            return format!("this chart's value for podManagementPolicy: {policy}");
+            return format!("this chart's equivalent of podManagementPolicy: {policy}");
         }
         format!("values: {{podManagementPolicy: {policy}}}")
     }
 
-    /// Whether a broker delays its stop until no quorum queue would lose its majority.
+    /// Whether a broker delays shutting down until no quorum queue would lose its majority.
     pub(crate) fn waits_for_quorum_on_stop(&self) -> bool {
         let Some(chart) = self.chart.external() else { return self.chart == ChartRef::Builtin };
         chart.family.table().waits_for_quorum.contains(chart.parsed_version())
     }
 
-    /// The key of the chart's value that forces a boot.
+    /// The key of the chart's force-boot value.
     ///
     /// # Errors
-    /// The chart has no such value, or the value does not help. The error is a part of a sentence
-    /// that says why.
+    /// Returns the reason, as a clause, if the chart has no such value or the value wouldn't help.
     pub(crate) fn force_boot_key(&self) -> Result<Vec<&str>, String> {
         if self.discovered.is_some() {
-            return Err("mqctl changes the values of a chart only with a profile".to_owned());
+            return Err("cannot change chart values without a profile".to_owned());
         }
-        self.chart
-            .external()
-            .ok_or("the built-in chart has no value for a force boot")?
-            .force_boot()
+        self.chart.external().ok_or("the built-in chart has no force-boot value")?.force_boot()
     }
 }
 
-/// The ways in which the chart receives the secrets.
+/// How the chart receives secrets.
 impl Profile {
-    /// The family if its charts write the Erlang cookie to the volume only once. A new cookie in
-    /// the Secret does not reach the brokers then.
+    /// The chart family, if it writes the Erlang cookie to the volume only once, so that a new
+    /// cookie in the Secret never reaches the brokers.
     pub(crate) fn family_that_keeps_first_cookie(&self) -> Option<&'static str> {
         let family = self.chart.family()?;
         family.table().writes_cookie_once.then_some(family.as_str())
     }
 
-    /// Why the chart would change this password on its way to the broker. The text is a part of a
-    /// sentence.
+    /// Explains, as a clause, why the chart would mangle this password on its way to the broker.
     pub(crate) fn password_problem(&self, password: &Secret) -> Option<&'static str> {
         let chart = self.chart.external()?;
         let rules = chart.family.table().passwords;
@@ -172,10 +167,10 @@ impl Profile {
         Some(broken.why)
     }
 
-    /// The keys without a secret that the chart needs in mqctl's Secret, each with its content.
+    /// The non-secret keys and values that the chart expects in mqctl's Secret.
     pub fn extra_secret_keys(&self) -> &'static [(&'static str, &'static str)] {
-        // The operator mounts this key into conf.d. It has no password, because that format cannot
-        // hold every one.
+        // The operator mounts this key into conf.d. The password is left out because that format
+        // can't represent every password.
         if self.uses_operator() {
             return &[("default_user.conf", "# start-gate sets the default user.\n")];
         }
@@ -185,12 +180,12 @@ impl Profile {
 
 /// The values that Helm passes to the chart.
 impl Profile {
-    /// The values of a first installation. They contain no secret.
+    /// The values for a fresh install. They contain no secrets.
     pub fn chart_values(&self) -> Value {
         self.chart_values_for(None)
     }
 
-    /// The values for an existing StatefulSet; `parallel` says whether it creates its pods at once.
+    /// The values for an existing StatefulSet. `parallel` reflects its pod management policy.
     pub(crate) fn chart_values_for(&self, parallel: Option<bool>) -> Value {
         match &self.chart {
             ChartRef::Builtin => builtin::values(self),
@@ -213,16 +208,16 @@ impl Profile {
         references::names_in(&Value::Object(self.values.clone()).to_string())
     }
 
-    /// The names of the secret values that the secrets file or the cluster must have.
+    /// The names of the secret values that the secrets file or the cluster must provide.
     pub(crate) fn secret_value_names(&self) -> BTreeSet<String> {
         let mut names = self.referred_secrets();
         names.retain(|name| references::credential_named(name).is_none());
         names
     }
 
-    /// The values for a Helm revision during a recovery, or `None` if the chart cannot force a
-    /// boot. The revision creates `replicas` pods at once. If `forced` is set, the chart forces
-    /// each broker to boot from its own copy of the data.
+    /// The values for a recovery revision that creates `replicas` pods in parallel, or `None` if
+    /// the chart can't force a boot. With `forced`, each broker is forced to boot from its own copy
+    /// of the data.
     pub fn force_boot_values(&self, replicas: usize, forced: bool) -> Option<Value> {
         let key = self.force_boot_key().ok()?;
         let chart = self.chart.external()?;

@@ -6,7 +6,7 @@ use super::builtin;
 use crate::chart::{CONTAINER, ChartRef, ExternalChart, RenderedNames, ResourceNames};
 use crate::profile::Profile;
 
-/// The user id of the official image. Helper pods use it if the StatefulSet sets no user.
+/// The official image's user ID. Helper pods use it if the StatefulSet doesn't set a user.
 const OFFICIAL_USER: u32 = 999;
 
 impl Profile {
@@ -46,7 +46,7 @@ impl Profile {
         names
     }
 
-    /// The labels that only the broker pods of the release have.
+    /// The labels that uniquely identify the release's broker pods.
     pub fn pod_labels(&self) -> Value {
         self.chart_names().pod_labels
     }
@@ -60,13 +60,13 @@ impl Profile {
         pairs.join(",")
     }
 
-    /// The label that all objects of the release have; its value is the release's name.
+    /// The label that carries the release name on all of the release's objects.
     pub fn release_label(&self) -> String {
         self.chart_names().release_label
     }
 
-    /// Kind and name of the chart's objects, without running Helm. For an external chart, these are
-    /// only the Services and the StatefulSet.
+    /// The kind and name of the chart's objects, determined without running Helm. For an external
+    /// chart, this covers only the Services and the StatefulSet.
     pub fn chart_objects(&self) -> Vec<(String, String)> {
         if self.chart == ChartRef::Builtin {
             return builtin::objects(self);
@@ -90,7 +90,7 @@ impl Profile {
             }
             ChartRef::Builtin => return builtin::names(self.release.as_str()),
             ChartRef::External(chart) => chart,
-            // Only a discovered release has it.
+            // Only discovered releases have an unknown chart, and they are handled above.
             ChartRef::Unknown => return RenderedNames::default(),
         };
         let table = chart.family.table();
@@ -115,13 +115,13 @@ impl Profile {
     }
 }
 
-/// `nameOverride` of the values, or the chart's name.
+/// The `nameOverride` value, falling back to the chart name.
 fn short_name<'a>(profile: &'a Profile, chart: &'a ExternalChart) -> &'a str {
     name_override(profile, "nameOverride").unwrap_or(&chart.name)
 }
 
-/// The usual name of a chart's objects: the release name, followed by the chart name unless the
-/// release name contains it. The value `fullnameOverride` replaces this name.
+/// Helm's conventional full name: the release name, followed by the chart name unless the release
+/// name already contains it. `fullnameOverride` takes precedence.
 fn full_name(profile: &Profile, chart: &ExternalChart) -> String {
     let name = short_name(profile, chart);
     let release = profile.release.as_str();
@@ -131,7 +131,7 @@ fn full_name(profile: &Profile, chart: &ExternalChart) -> String {
         None => format!("{release}-{name}"),
     };
 
-    // As `trunc 63 | trimSuffix "-"` in the charts: a DNS label has at most 63 characters.
+    // Mirrors the charts' `trunc 63 | trimSuffix "-"`, which keeps the name a valid DNS label.
     full.chars().take(63).collect::<String>().trim_end_matches('-').to_owned()
 }
 

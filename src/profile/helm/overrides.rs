@@ -1,5 +1,4 @@
-//! The values with which mqctl replaces harmful defaults of a chart, each with its reason. A value
-//! in the profile always wins.
+//! Overrides for harmful chart defaults, each with a reason. A value in the profile always wins.
 
 use std::mem;
 
@@ -13,16 +12,15 @@ use crate::system::yaml;
 use crate::ui::page::{Page, Table};
 
 pub(super) const IN_ORDER: &str = "OrderedReady";
-const IMMUTABLE: &str = "as in the existing StatefulSet, because this field is immutable";
-const DEADLOCK: &str =
-    "pods that start in order wait for each other for ever after a full shutdown";
+const IMMUTABLE: &str = "matches the existing StatefulSet, because this field is immutable";
+const DEADLOCK: &str = "pods that start in order wait for each other forever after a full shutdown";
 
-/// The versions in which brokers that start together for the first time form one cluster: they
-/// acquire a lock, or join the first broker.
-/// Source: release notes of RabbitMQ 3.8.18 and 4.1.0.
+/// The versions in which new brokers that start together form a single cluster, by acquiring a lock
+/// or joining the first broker.
+/// Source: RabbitMQ 3.8.18 and 4.1.0 release notes.
 const FORM_ONE_CLUSTER: VersionRange = from(3, 8, 18);
 
-/// A value that replaces a default of the chart.
+/// A value that replaces a chart default.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Override {
     pub(crate) path: Path,
@@ -31,7 +29,7 @@ pub(crate) struct Override {
 }
 
 impl Override {
-    /// Each single value with its path, such as `resources.limits.memory`.
+    /// Each leaf value with its path, such as `resources.limits.memory`.
     pub(crate) fn settings(&self) -> Vec<(String, Value)> {
         let key = self.path.join(".");
         match &self.value {
@@ -44,8 +42,8 @@ impl Override {
     }
 }
 
-/// One row for each value, such as `podManagementPolicy: Parallel`. The first row of an override
-/// has its reason.
+/// One row per value, such as `podManagementPolicy: Parallel`. The reason goes on an override's
+/// first row.
 pub(crate) fn table(overrides: &[Override]) -> Table {
     let mut rows = Vec::new();
     for entry in overrides {
@@ -66,14 +64,14 @@ pub(crate) fn table(overrides: &[Override]) -> Table {
     Table::new(rows)
 }
 
-/// The rows of [`table`], for the notes of a step.
+/// The rows of [`table`], for use as step notes.
 pub(crate) fn in_lines(overrides: &[Override]) -> Vec<String> {
     Page::from(table(overrides)).to_string().lines().map(str::to_owned).collect()
 }
 
 impl Profile {
-    /// The values with which mqctl replaces defaults of the chart. `parallel` says whether the
-    /// existing StatefulSet creates its pods at once. It is `None` for a first installation.
+    /// The chart defaults that mqctl overrides. `parallel` is whether the existing StatefulSet
+    /// creates pods in parallel, or `None` for a fresh install.
     pub(crate) fn overrides(&self, parallel: Option<bool>) -> Vec<Override> {
         let Some(chart) = self.chart.external() else { return Vec::new() };
         let family = chart.family;
@@ -88,7 +86,8 @@ impl Profile {
         }
 
         let broker = Version::parse(&self.image.tag);
-        // An override replaces the value that `unless` names, so later rows needn't tune that one.
+        // An override supersedes the value at its `unless` path, so later rows don't need to tune
+        // it.
         let mut replaced: Vec<Path> = Vec::new();
         for row in family.table().overrides {
             if row.versions.contains(version)
@@ -104,7 +103,7 @@ impl Profile {
         overrides
     }
 
-    /// Whether an upgrade replaces both probes of the chart with ones that don't log in.
+    /// Whether an upgrade replaces both of the chart's probes with ones that don't log in.
     pub(crate) fn replaces_login_probes(&self) -> bool {
         let overrides = self.overrides(None);
         ["customLivenessProbe", "customReadinessProbe"]
@@ -112,7 +111,7 @@ impl Profile {
             .all(|key| overrides.iter().any(|entry| entry.path == [*key]))
     }
 
-    /// Why all pods should be created at once, unless the profile itself sets the policy.
+    /// Why pods should be created in parallel, unless the profile sets the policy itself.
     pub(crate) fn parallel_reason(&self) -> Option<&'static str> {
         let sets_policy = match self.chart {
             ChartRef::Builtin => false,
@@ -122,8 +121,7 @@ impl Profile {
         (!sets_policy && self.is_parallel()).then_some(DEADLOCK)
     }
 
-    /// Whether the chart creates all pods at once in a first installation. An existing StatefulSet
-    /// may differ.
+    /// Whether a fresh install creates pods in parallel. An existing StatefulSet may differ.
     pub fn is_parallel(&self) -> bool {
         let chart = match &self.chart {
             ChartRef::Builtin => return true,
@@ -144,11 +142,11 @@ impl Profile {
     }
 }
 
-/// Whether the profile sets this key, or a key above it, to another value than the chart's default.
+/// Whether the profile sets this key, or a parent key, to something other than the chart default.
 fn is_set_by_profile(profile: &Profile, chart: &ExternalChart, path: Path) -> bool {
     (1..=path.len()).any(|depth| {
         let Some(value) = chart::find_in(&profile.values, &path[..depth]) else { return false };
-        // Helm merges a mapping above the key with the defaults, but any other value replaces them.
+        // Helm merges a parent mapping with the defaults, but any other value replaces them.
         let covers_key = depth == path.len() || !value.is_object();
         covers_key && !chart.contents.has(&path[..depth], value)
     })

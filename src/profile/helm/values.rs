@@ -1,15 +1,15 @@
-//! The values that an external chart gets for the fields of a profile.
+//! Maps profile fields to an external chart's values.
 
 use serde_json::{Value, json};
 
 use crate::chart::{ExternalChart, ProfileField, set};
 use crate::profile::Profile;
 
-/// Registry and repository of the image that Bitnami's charts accept without `allowInsecureImages`.
+/// The image registry and repository that Bitnami's charts accept without `allowInsecureImages`.
 const BITNAMI_IMAGE: (&str, &str) = ("docker.io", "bitnami/rabbitmq");
 
-/// The profile's `values:`, the values for the other fields of the profile, and the overrides of
-/// the chart's defaults. `parallel` says whether the existing StatefulSet creates its pods at once.
+/// Combines the profile's `values:`, its other fields, and mqctl's overrides. `parallel` is whether
+/// the existing StatefulSet creates pods in parallel.
 pub(super) fn values(profile: &Profile, chart: &ExternalChart, parallel: Option<bool>) -> Value {
     let secret = &profile.names().secret;
 
@@ -46,8 +46,8 @@ fn field_value(profile: &Profile, field: ProfileField, secret: &str) -> Option<V
     })
 }
 
-/// Splits the name of an image into registry and repository, because some charts have a separate
-/// value for the registry. Images of Docker Hub may lack the registry in their names.
+/// Splits an image name into registry and repository, because some charts take them separately.
+/// Docker Hub images may omit the registry.
 fn split_registry(repository: &str) -> (&str, String) {
     match repository.split_once('/') {
         Some((host, rest)) if host.contains(['.', ':']) || host == "localhost" => {

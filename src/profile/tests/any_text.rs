@@ -1,4 +1,4 @@
-//! No text makes the parser panic.
+//! The parser never panics, whatever the input.
 
 use std::path::Path;
 
@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// Returns pieces of which profiles and YAML consist.
+/// Generates fragments of profiles and YAML syntax.
 fn piece() -> impl Strategy<Value = String> {
     let words = [
         "format: 1\n",
@@ -69,14 +69,14 @@ proptest! {
                 prop_assert!((1..=9).contains(&profile.replicas));
                 prop_assert_eq!(described::refusal(&text), None);
             }
-            Err(error) => prop_assert!(!error.mistakes.is_empty() && !error.to_string().is_empty()),
+            Err(error) => prop_assert!(!error.errors.is_empty() && !error.to_string().is_empty()),
         }
     }
 
     #[test]
     fn any_characters_are_accepted_or_rejected_without_a_panic(text in "\\PC{0,400}") {
         if let Err(error) = read(&text, Path::new(PATH)) {
-            prop_assert!(!error.mistakes.is_empty());
+            prop_assert!(!error.errors.is_empty());
         }
     }
 }

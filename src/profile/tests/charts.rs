@@ -1,4 +1,4 @@
-//! Profiles with a chart on this computer, and a function that returns its metadata.
+//! Profiles that use a local chart, with a stubbed metadata lookup.
 
 use std::path::Path;
 
@@ -46,15 +46,15 @@ fn with_image(dialect: ChartFamily, version: &str, more: &str) -> Profile {
     read_with(&text, Path::new(PATH), &lookup_of(Some(dialect), version)).unwrap()
 }
 
-fn mistakes_with(more: &str, dialect: Option<ChartFamily>, version: &str) -> Vec<String> {
+fn errors_with(more: &str, dialect: Option<ChartFamily>, version: &str) -> Vec<String> {
     match read_with(&format!("{GOOD}{more}"), Path::new(PATH), &lookup_of(dialect, version)) {
         Ok(_) => Vec::new(),
-        Err(LoadError::Invalid(error)) => error.mistakes.iter().map(line).collect(),
+        Err(LoadError::Invalid(error)) => error.errors.iter().map(line).collect(),
         Err(other) => vec![other.to_string()],
     }
 }
 
-/// Returns the value at this path of the values that the chart gets.
+/// Returns the chart value at this dotted path.
 fn value(profile: &Profile, path: &str) -> Value {
     path.split('.').fold(profile.chart_values(), |at, key| at[key].clone())
 }
@@ -85,7 +85,7 @@ fn uses_the_object_names_of_each_chart() {
     );
 }
 
-/// The release label alone would also select the pods of Jobs.
+/// The release label alone would also select Job pods.
 #[test]
 fn selects_brokers_by_all_their_labels() {
     assert_eq!(profile_of(ChartFamily::Stable, "").pod_selector(), "app=rabbitmq,release=prodmq");
@@ -97,7 +97,7 @@ fn selects_brokers_by_all_their_labels() {
 }
 
 #[test]
-fn uses_data_folder_and_user_of_the_chart_version() {
+fn uses_the_data_directory_and_user_for_the_chart_version() {
     let place = |dialect, version| {
         let names = of_version(dialect, version, "").names();
         format!("{} {} {}", names.volume, names.data_dir, names.user)
@@ -213,8 +213,8 @@ fn allows_custom_images_only_if_needed() {
         )
     };
     assert_eq!(flag("15.2.0", "bitnamilegacy/rabbitmq"), true);
-    assert_eq!(flag("15.1.2", "bitnamilegacy/rabbitmq"), Value::Null, "it is not known there");
-    assert_eq!(flag("16.0.16", "bitnami/rabbitmq"), Value::Null, "the vendor's own");
+    assert_eq!(flag("15.1.2", "bitnamilegacy/rabbitmq"), Value::Null, "predates the flag");
+    assert_eq!(flag("16.0.16", "bitnami/rabbitmq"), Value::Null, "the vendor's image");
     assert_eq!(flag("16.0.16", "hub.example/bitnami/rabbitmq"), true);
 }
 
@@ -227,7 +227,7 @@ fn extends_probes_that_would_kill_a_waiting_broker() {
         assert_eq!(delay(version), 600, "{version}");
     }
     for version in ["8.6.0", "9.1.4", "10.1.13", "10.2.1", "11.14.3", "16.0.16"] {
-        assert_eq!(delay(version), Value::Null, "{version} only asks for the VM");
+        assert_eq!(delay(version), Value::Null, "{version} only probes the VM");
     }
 }
 
@@ -256,7 +256,7 @@ fn mounts_a_token_only_for_brokers_that_need_it() {
     assert_eq!(token("0.9.0", "4.0.5-management"), true);
     assert_eq!(token("0.9.0", "3.13.7"), true);
     assert_eq!(token("0.9.0", "4.1.0"), Value::Null);
-    assert_eq!(token("0.9.0", "latest"), true, "nobody knows which that is");
+    assert_eq!(token("0.9.0", "latest"), true, "could be any version");
     assert_eq!(token("0.8.0", "4.0.5"), Value::Null, "mounted by default");
 }
 
@@ -273,7 +273,7 @@ fn creates_pods_in_parallel_if_safe() {
     assert_eq!(
         policy(ChartFamily::Bitnami, "8.24.3", "3.8.18", None),
         left(false),
-        "pods that wait have no names"
+        "waiting pods have no DNS names"
     );
     assert_eq!(
         policy(ChartFamily::Bitnami, "8.24.4", "3.8.17", None),
@@ -285,7 +285,7 @@ fn creates_pods_in_parallel_if_safe() {
     assert_eq!(
         policy(ChartFamily::Bitnami, "16.0.16", "4.1.3", Some(false)),
         left(true),
-        "it has what is there"
+        "keeps the existing policy"
     );
     assert_eq!(policy(ChartFamily::Groundhog2k, "2.3.6", "4.3.3", None), parallel);
     assert_eq!(policy(ChartFamily::Stable, "6.18.2", "3.10.8", None), left(false));
@@ -300,7 +300,7 @@ fn creates_pods_in_parallel_if_safe() {
     assert_eq!(
         policy(ChartFamily::CloudPirates, "0.21.18", "4.3.5", Some(false)),
         in_order,
-        "of before 0.15.11"
+        "installed before 0.15.11"
     );
 }
 
@@ -316,8 +316,8 @@ fn profile_values_override_corrections() {
     let texts = overrides::in_lines(&profile.overrides(None));
     assert_eq!(
         texts,
-        ["terminationGracePeriodSeconds: 120   a stopping broker waits until other brokers \
-             have copies of its queues; the default is 50 s"]
+        ["terminationGracePeriodSeconds: 120   a stopping broker waits for its queues to \
+             be replicated, and the default is only 50 s"]
     );
     let beside = profile_of(
         ChartFamily::Bitnami,
@@ -359,46 +359,46 @@ fn recovery_revision_forces_only_some_pods() {
 
 #[test]
 fn requires_the_family_if_it_is_unclear() {
-    let unknown = mistakes_with(CHART, None, "16.0.16");
+    let unknown = errors_with(CHART, None, "16.0.16");
     let words = "stable, bitnami, cloudpirates or groundhog2k";
     assert_eq!(
         unknown,
-        [format!("3:8 chart.dialect: missing, and the family is unknown: {words}")]
+        [format!("3:8 chart.dialect: missing, and the family is unknown; expected {words}")]
     );
     let declared = CHART.replace("rabbitmq}", "rabbitmq, dialect: bitnami, version: 16.0.16}");
-    assert_eq!(mistakes_with(&declared, None, "16.0.16"), [""; 0]);
+    assert_eq!(errors_with(&declared, None, "16.0.16"), [""; 0]);
     let wrong = declared.replace("dialect: bitnami", "dialect: rabbitmq-ha");
     let expected = format!("3:42 chart.dialect: expected {words}, found `rabbitmq-ha`");
-    assert_eq!(mistakes_with(&wrong, None, "16.0.16"), [expected]);
+    assert_eq!(errors_with(&wrong, None, "16.0.16"), [expected]);
 }
 
 #[test]
 fn rejects_unknown_chart_versions() {
     let bitnami = Some(ChartFamily::Bitnami);
     assert_eq!(
-        mistakes_with(CHART, bitnami, "17.0.0"),
-        ["3:14 chart.ref: mqctl knows 7.0.0 to 16 of `bitnami`, and this chart is 17.0.0: if \
-             its keys are the same, add `dialect: bitnami`"]
+        errors_with(CHART, bitnami, "17.0.0"),
+        ["3:14 chart.ref: mqctl supports `bitnami` 7.0.0 to 16.x, but this chart is \
+             17.0.0; if its keys are the same, add `dialect: bitnami`"]
     );
     let declared = CHART.replace("rabbitmq}", "rabbitmq, dialect: bitnami}");
-    assert_eq!(mistakes_with(&declared, None, "17.0.0"), [""; 0]);
+    assert_eq!(errors_with(&declared, None, "17.0.0"), [""; 0]);
     assert_eq!(
-        mistakes_with(&declared, None, "6.28.1"),
-        ["3:42 chart.dialect: mqctl knows 7.0.0 to 16 of `bitnami`, and this chart is 6.28.1: \
-             older versions have the keys of `stable`"]
+        errors_with(&declared, None, "6.28.1"),
+        ["3:42 chart.dialect: mqctl supports `bitnami` 7.0.0 to 16.x, but this chart is \
+             6.28.1; older versions use the `stable` keys"]
     );
 }
 
 #[test]
 fn rejects_settings_that_the_chart_does_not_support() {
-    let stable = |more: &str| mistakes_with(more, Some(ChartFamily::Stable), "6.18.2");
+    let stable = |more: &str| errors_with(more, Some(ChartFamily::Stable), "6.18.2");
     assert_eq!(
         stable(&CHART.replace("rabbitmq}", "rabbitmq, version: 16.0.16}")),
         ["3:42 chart.version: the chart is version 6.18.2, not `16.0.16`"]
     );
     assert_eq!(
         stable("chart: {ref: ./charts/rabbitmq}\n"),
-        ["1:1 image: missing `repository` or `tag`: name an image that fits this chart"]
+        ["1:1 image: missing `repository` or `tag`; specify an image that works with this chart"]
     );
     assert_eq!(
         stable(&format!(
@@ -411,8 +411,8 @@ fn rejects_settings_that_the_chart_does_not_support() {
             "5:62 values.persistence.size: mqctl sets this key itself; use `storage.size`",
         ]
     );
-    let without_lookup = mistakes(&format!("{GOOD}{CHART}"));
-    assert_eq!(without_lookup, ["3:14 chart.ref: `profiles/charts/rabbitmq`: not looked at"]);
+    let without_lookup = errors(&format!("{GOOD}{CHART}"));
+    assert_eq!(without_lookup, ["3:14 chart.ref: `profiles/charts/rabbitmq`: not inspected"]);
 }
 
 #[test]
@@ -422,12 +422,12 @@ fn rejects_values_that_the_chart_ignores() {
         let text = key
             .split_once('.')
             .map_or(text, |(a, b)| format!("{CHART}values: {{{a}: {{{b}: 1}}}}\n"));
-        mistakes_with(&text, Some(dialect), version)
+        errors_with(&text, Some(dialect), version)
             .first()
-            .and_then(|mistake| mistake.split_once(": ").map(|(_, why)| why.to_owned()))
+            .and_then(|diagnostic| diagnostic.split_once(": ").map(|(_, why)| why.to_owned()))
     };
     let use_ = |key: &str| Some(format!("this chart ignores this key; use `{key}`"));
-    let none = || Some("this chart ignores this key and has no other one for it".to_owned());
+    let none = || Some("this chart ignores this key and has no equivalent".to_owned());
     assert_eq!(
         refused(ChartFamily::Bitnami, "9.0.0", "updateStrategyType"),
         use_("updateStrategy.type")
@@ -456,10 +456,10 @@ fn rejects_values_that_the_chart_ignores() {
 fn rejects_values_that_rename_required_objects() {
     let refused = |dialect, values: &str| {
         let texts =
-            mistakes_with(&format!("{CHART}values: {values}\n"), Some(dialect), newest(dialect));
+            errors_with(&format!("{CHART}values: {values}\n"), Some(dialect), newest(dialect));
         texts
             .first()
-            .and_then(|mistake| mistake.split_once(": ").map(|(_, why)| why.to_owned()))
+            .and_then(|diagnostic| diagnostic.split_once(": ").map(|(_, why)| why.to_owned()))
             .unwrap_or_default()
     };
     let no_secret = "a profile must not contain secrets; use `credentials`";
@@ -473,7 +473,7 @@ fn rejects_values_that_rename_required_objects() {
     assert_eq!(refused(ChartFamily::CloudPirates, "{persistence: {mountPath: /data}}"), looked_for);
     assert_eq!(
         refused(ChartFamily::Bitnami, "{auth: {existingSecretPasswordKey: a}}"),
-        "mqctl's Secret has the chart's default keys; delete this key"
+        "mqctl's Secret uses the chart's default key names; delete this key"
     );
     assert!(
         refused(ChartFamily::Stable, "{persistence: {existingClaim: a}}")

@@ -1,4 +1,4 @@
-//! The JSON Schema accepts and refuses the same profiles as the parser.
+//! The JSON Schema accepts and rejects the same profiles as the parser.
 
 use std::sync::LazyLock;
 
@@ -7,9 +7,9 @@ use boon::{Compiler, SchemaIndex, Schemas};
 use super::*;
 use crate::system::yaml;
 
-/// Mistakes that a schema cannot express: limits of sizes and times, and words that YAML readers
-/// interpret differently.
-pub(super) const BEYOND: [&str; 6] = [
+/// Errors that a schema can't express: limits on sizes and durations, and scalars that YAML parsers
+/// disagree on.
+pub(super) const INEXPRESSIBLE: [&str; 6] = [
     "storage: {size: 0Gi}",
     "storage: {size: 8Mi}",
     "timeouts: {boot: 0s}",
@@ -30,13 +30,13 @@ fn compile(schema: Value) -> (Schemas, SchemaIndex) {
     (schemas, index)
 }
 
-/// Returns the mistake that an editor marks in this profile, if there is one.
+/// Returns the error that an editor would flag in this profile, if any.
 pub(super) fn refusal(text: &str) -> Option<String> {
     match yaml::read(text) {
         Ok(document) => {
             SCHEMA.0.validate(&document.value, SCHEMA.1).err().map(|error| error.to_string())
         }
-        Err(mistakes) => Some(mistakes.iter().map(line).collect()),
+        Err(errors) => Some(errors.iter().map(line).collect()),
     }
 }
 
@@ -63,7 +63,7 @@ fn defaults_and_examples_match_the_schema() {
         let (schemas, index) = compile(field.clone());
         let examples = field["examples"].as_array().into_iter().flatten();
         for value in examples.chain(field.get("default")) {
-            assert!(schemas.validate(value, index).is_ok(), "{value} does not fit {field}");
+            assert!(schemas.validate(value, index).is_ok(), "{value} does not match {field}");
         }
     }
 }
@@ -77,7 +77,7 @@ fn rejects_missing_required_keys() {
         "format: '1'\nnamespace: a\n",
         "a\n",
     ] {
-        assert!(refusal(text).is_some() && !mistakes(text).is_empty(), "{text}");
+        assert!(refusal(text).is_some() && !errors(text).is_empty(), "{text}");
     }
 }
 
@@ -116,7 +116,7 @@ fn schema_and_parser_agree_on_limits() {
         let text = format!("{GOOD}{case}\n");
         assert_eq!(
             refusal(&text).is_none(),
-            mistakes(&text).is_empty(),
+            errors(&text).is_empty(),
             "{case}: {:?}",
             refusal(&text)
         );
@@ -126,11 +126,11 @@ fn schema_and_parser_agree_on_limits() {
 #[test]
 #[expect(clippy::disallowed_methods, reason = "the examples are files")]
 fn accepts_all_examples() {
-    let folders =
+    let dirs =
         ["examples", "profiles"].map(|name| format!("{}/{name}", env!("CARGO_MANIFEST_DIR")));
-    let paths = folders
+    let paths = dirs
         .iter()
-        .flat_map(|folder| fs_err::read_dir(folder).unwrap())
+        .flat_map(|dir| fs_err::read_dir(dir).unwrap())
         .map(|entry| entry.unwrap().path());
     let texts =
         paths.filter(|path| path.is_file()).map(|path| fs_err::read_to_string(path).unwrap());

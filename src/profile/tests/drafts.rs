@@ -1,4 +1,4 @@
-//! A profile that mqctl writes from answers can be loaded, and contains the answers.
+//! A profile generated from answers loads successfully and reflects those answers.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use strum::VariantArray as _;
 use super::*;
 use crate::profile::draft::{InitAnswers, InitField, ProfileDraft, difference};
 
-/// Returns the value of a field in the profile, in the form of an answer.
+/// Returns a profile field's value, formatted as an answer.
 fn answer_in(profile: &Profile, field: InitField) -> Option<String> {
     match field {
         InitField::Namespace => Some(profile.namespace.to_string()),
@@ -34,8 +34,8 @@ fn text_at(profile: &Profile, pointer: &str) -> Option<String> {
     Some(profile.text.fields().pointer(pointer)?.as_str()?.to_owned())
 }
 
-/// Generates valid answers. Some are words that YAML readers interpret differently, such as `no`,
-/// `012` and `1e3`.
+/// Generates valid answers, including scalars that YAML parsers disagree on, such as `no`, `012`
+/// and `1e3`.
 fn valid(field: InitField) -> BoxedStrategy<String> {
     match field {
         InitField::Namespace => {
@@ -74,8 +74,8 @@ fn drafted(answers: &[(InitField, String)]) -> InitAnswers {
     answers.iter().fold(InitAnswers::default(), |all, (field, text)| all.with(*field, text.clone()))
 }
 
-/// Activates the lines below the header that are commented out.
-fn switched_on(text: &str) -> String {
+/// Uncomments every line after the header.
+fn uncommented(text: &str) -> String {
     let (head, fields) = text.split_once("\n\n").unwrap();
     format!("{head}\n\n{}", fields.replace("\n# ", "\n"))
 }
@@ -93,11 +93,11 @@ proptest! {
             let desired = draft.get(field).or(field.default()).map(str::to_owned);
             prop_assert_eq!(answer_in(&profile, field), desired, "{}\n{}", field.path(), text);
         }
-        let all = switched_on(&text);
+        let all = uncommented(&text);
         prop_assert!(read(&all, Path::new(PATH)).is_ok(), "{}", all);
     }
 
-    /// No answer can add another field, a comment or a line to the file.
+    /// An answer can't inject a field, comment or line into the file.
     #[test]
     fn all_answers_are_rejected_or_kept_exactly(
         given in answers(|_| "\\PC{0,12}|[a-z0-9:#{},'\"\n &*!-]{0,12}".boxed()),
@@ -116,7 +116,7 @@ proptest! {
 }
 
 #[test]
-fn invalid_answers_get_the_error_of_the_parser() {
+fn invalid_answers_report_the_parser_error() {
     let refusal = |field, text| InitAnswers::refusal(field, text).unwrap_or_default();
     assert_eq!(refusal(InitField::Size, "8 GB"), "expected a size such as 8Gi, found `8 GB`");
     assert_eq!(refusal(InitField::Replicas, "many"), "expected a whole number, found `many`");

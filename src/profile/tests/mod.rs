@@ -11,12 +11,12 @@ mod any_text;
 mod charts;
 mod described;
 mod drafts;
-mod mistaken;
+mod invalid;
 mod values;
 
 const PATH: &str = "profiles/prodmq.yaml";
 
-/// The two required lines of a profile. What a test adds begins in line 3.
+/// A profile's two required lines. Whatever a test appends starts on line 3.
 const GOOD: &str = "format: 1\nnamespace: rabbitmq\n";
 
 /// Parses a valid profile, and checks that the JSON Schema accepts it, too.
@@ -26,31 +26,31 @@ fn good(more: &str) -> Profile {
     read(&text, Path::new(PATH)).unwrap()
 }
 
-/// Returns one line for each mistake: `line:column path: text`.
-fn mistakes(text: &str) -> Vec<String> {
+/// Returns one line per error: `line:column path: message`.
+fn errors(text: &str) -> Vec<String> {
     let error = read(text, Path::new(PATH)).err();
-    error.map(|error| error.mistakes).unwrap_or_default().iter().map(line).collect()
+    error.map(|error| error.errors).unwrap_or_default().iter().map(line).collect()
 }
 
-/// Refuses every chart, because these tests do not look at charts.
+/// Rejects every chart, since these tests don't inspect charts.
 fn no_lookup(_: &ChartRequest) -> Result<ChartMetadata, LookupError> {
-    Err(LookupError::InvalidReference("not looked at".to_owned()))
+    Err(LookupError::InvalidReference("not inspected".to_owned()))
 }
 
-fn line(mistake: &Diagnostic) -> String {
+fn line(diagnostic: &Diagnostic) -> String {
     let place =
-        mistake.position.map(|(line, column)| format!("{line}:{column} ")).unwrap_or_default();
-    format!("{place}{}: {}", mistake.path, mistake.message)
+        diagnostic.position.map(|(line, column)| format!("{line}:{column} ")).unwrap_or_default();
+    format!("{place}{}: {}", diagnostic.path, diagnostic.message)
 }
 
-/// Checks that each YAML text, after the two required lines, has exactly this mistake. The JSON
-/// Schema refuses it, too, unless a schema cannot express the mistake.
+/// Asserts that each snippet, appended to the two required lines, produces exactly this error. The
+/// JSON Schema must reject it too, unless a schema can't express the rule.
 fn check_each(cases: &[(&str, &str)]) {
     for &(more, expected) in cases {
         let text = format!("{GOOD}{more}\n");
-        assert_eq!(mistakes(&text), [expected], "{more:?}");
+        assert_eq!(errors(&text), [expected], "{more:?}");
 
-        let is_expressible = !described::BEYOND.contains(&more);
+        let is_expressible = !described::INEXPRESSIBLE.contains(&more);
         assert_eq!(described::refusal(&text).is_some(), is_expressible, "{more:?}");
     }
 }
@@ -179,7 +179,7 @@ fn expose_has_defaults_and_a_warning() {
         (expose.source_ranges[0].to_string(), expose.annotations["a/b"].as_str()),
         ("10.0.0.0/8".to_owned(), "c")
     );
-    // The only warning is about unencrypted ports. There is none about open networks.
+    // Unencrypted ports still cause a warning, but open networks don't.
     assert_eq!(
         profile.warnings.iter().map(|warning| warning.path.as_str()).collect::<Vec<_>>(),
         ["expose.ports"]
@@ -203,23 +203,23 @@ fn reports_all_errors() {
                 credentials:\n  password: {cmd: [a]}\nvalues: {replicas: 5, podLabels: {a: no}}\n";
     let error = read(text, Path::new(PATH)).unwrap_err();
     let expected = "\
-profiles/prodmq.yaml has 7 mistakes
+profiles/prodmq.yaml has 7 errors
   3:12  `protected`              expected true or false, found `maybe`
   4:1   `replica`                unknown key; did you mean `replicas`?
-  7:3   `storage.class`          duplicate key in lines 6 and 7; keep one
+  7:3   `storage.class`          duplicate key on lines 6 and 7; keep one
   8:9   `storage.size`           expected a size such as 8Gi, found `8 GB`
- 10:14  `credentials.password`   unknown key; known here: env, file, command, secret
+ 10:14  `credentials.password`   unknown key; valid keys: env, file, command, secret
  11:10  `values.replicas`        mqctl sets this key itself; use `replicas`
  11:38  `values.podLabels.a`     quote it: some YAML parsers read it as true or false";
     assert_eq!(error.to_string(), expected);
 }
 
 #[test]
-fn errors_of_the_whole_file_have_no_path() {
+fn file_level_errors_have_no_path() {
     let error = read("a: b: c\n", Path::new(PATH)).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "profiles/prodmq.yaml has 1 mistake\n  1:5   mapping values are not allowed in this context"
+        "profiles/prodmq.yaml has 1 error\n  1:5   mapping values are not allowed in this context"
     );
 }
 
@@ -239,6 +239,6 @@ fn finds_thousands_of_errors() {
         (format!("values:\n{}", numbered(|n| format!("  a{n}: on\n"))), 5000),
         (format!("release: {}\n", "a".repeat(1_000_000)), 1),
     ] {
-        assert_eq!(mistakes(&format!("{GOOD}{text}")).len(), count);
+        assert_eq!(errors(&format!("{GOOD}{text}")).len(), count);
     }
 }

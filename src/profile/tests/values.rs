@@ -1,5 +1,5 @@
-//! `values:` as users write them: complete files of a chart, keys of other charts, and values that
-//! Kubernetes refuses.
+//! Real-world `values:`, such as complete values files, keys from other charts, and values that
+//! Kubernetes rejects.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ const BITNAMI: &str = "chart: {ref: bitnami/rabbitmq, version: 14.7.0}\n\
                        credentials: {username: shop}\n";
 
 fn bitnami(values: &str) -> Vec<String> {
-    mistakes(&format!("{GOOD}{BITNAMI}values: {values}\n"))
+    errors(&format!("{GOOD}{BITNAMI}values: {values}\n"))
 }
 
 fn warnings(more: &str) -> Vec<String> {
@@ -31,7 +31,7 @@ fn warns_about_a_log_size_that_the_version_reads_under_another_key() {
     let ignored = "configuration: RabbitMQ 4.3 ignores `raft.wal_max_size_bytes`; \
                    use `quorum_queue.wal_max_size_bytes` instead";
     assert_eq!(warnings(old_key), [ignored]);
-    let unknown = "configuration: RabbitMQ 4.2 does not start with \
+    let unknown = "configuration: RabbitMQ 4.2 won't start with \
                    `quorum_queue.wal_max_size_bytes`; use `raft.wal_max_size_bytes` instead";
     assert_eq!(warnings(&format!("{older}{new_key}")), [unknown]);
 
@@ -51,7 +51,7 @@ fn accepts_unchanged_chart_defaults() {
     assert_eq!(bitnami(whole), [""; 0]);
     let profile = read(&format!("{GOOD}{BITNAMI}values: {whole}\n"), Path::new(PATH)).unwrap();
     let kept = json!({"podManagementPolicy": "OrderedReady", "persistence": {"enabled": true}});
-    assert_eq!(Value::Object(profile.values), kept, "what mqctl sets itself is gone");
+    assert_eq!(Value::Object(profile.values), kept, "keys that mqctl sets are dropped");
     for (chart, values) in [
         (
             "cloudpirates, version: 0.21.18",
@@ -70,10 +70,10 @@ fn accepts_unchanged_chart_defaults() {
             "chart: {{ref: {chart}}}\nimage: {{repository: hub.example/mq, tag: 4.0.5}}\n\
              values: {values}\n"
         );
-        assert_eq!(mistakes(&format!("{GOOD}{text}")), [""; 0], "{chart}");
+        assert_eq!(errors(&format!("{GOOD}{text}")), [""; 0], "{chart}");
     }
     assert_eq!(
-        mistakes(&format!(
+        errors(&format!(
             "{GOOD}values: {{replicas: 3, credentials: {{existingSecret: ''}}, \
              storage: {{size: 8Gi}}}}\n"
         )),
@@ -115,15 +115,15 @@ fn rejects_values_that_the_api_server_rejects() {
         ),
         (
             "{nodeSelector: {disk: fast disk}}",
-            "a label: at most 63 letters, digits, `-`, `_` and `.`, found `fast disk`",
+            "a label of up to 63 letters, digits, `-`, `_` or `.`, found `fast disk`",
         ),
         (
             "{podLabels: {'a b': c}}",
-            "a label: at most 63 letters, digits, `-`, `_` and `.`, found `c`",
+            "a label of up to 63 letters, digits, `-`, `_` or `.`, found `c`",
         ),
         (
             "{priorityClassName: High_Priority}",
-            "a name of a-z, 0-9, `-` and `.`, found `High_Priority`",
+            "a name using only a-z, 0-9, `-` and `.`, found `High_Priority`",
         ),
         ("{image: {pullPolicy: always}}", "Always, IfNotPresent or Never, found `always`"),
     ] {
@@ -141,9 +141,9 @@ fn rejects_values_that_the_api_server_rejects() {
 
 #[test]
 fn rejects_keys_unknown_to_the_built_in_chart() {
-    let mistakes_in = |values: &str| mistakes(&format!("{GOOD}values: {values}\n"));
+    let errors_in = |values: &str| errors(&format!("{GOOD}values: {values}\n"));
     let users =
-        mistakes_in("{users: [{secret: orders, loginKey: AMQP_USER, passwordKey: AMQP_PASSWORD}]}");
+        errors_in("{users: [{secret: orders, loginKey: AMQP_USER, passwordKey: AMQP_PASSWORD}]}");
     assert!(
         users.len() == 1 && users[0].starts_with("3:10 values.users: unknown key; "),
         "{users:?}"
@@ -158,12 +158,12 @@ fn rejects_keys_unknown_to_the_built_in_chart() {
         ("{extraEnvVars: []}", "3:10 values.extraEnvVars: unknown key; did you mean `extraEnv`?"),
         (
             "{service: {port: 5672}}",
-            "3:20 values.service.port: unknown key; known here: annotations, extraPorts, \
+            "3:20 values.service.port: unknown key; valid keys: annotations, extraPorts, \
              ipFamilyPolicy, type",
         ),
         (
             "{queues: [a]}",
-            "3:10 values.queues: unknown key; the profile's `definitions: FILE` imports users, \
+            "3:10 values.queues: unknown key; use the profile's `definitions: FILE` to import users, \
              queues and policies",
         ),
         ("{plugins: rabbitmq_shovel}", "3:19 values.plugins: the chart expects a list"),
@@ -177,13 +177,13 @@ fn rejects_keys_unknown_to_the_built_in_chart() {
         ),
         (
             "{extraEnv: [{name: A, val: b}]}",
-            "3:31 values.extraEnv.0.val: unknown key; known here: name, value, valueFrom",
+            "3:31 values.extraEnv.0.val: unknown key; valid keys: name, value, valueFrom",
         ),
     ] {
-        assert_eq!(mistakes_in(values), [expected], "{values}");
+        assert_eq!(errors_in(values), [expected], "{values}");
     }
     assert_eq!(
-        mistakes_in(
+        errors_in(
             "{image: {pullSecrets: [hub, {name: hub}]}, podDisruptionBudget: {maxUnavailable: 50%}}"
         ),
         [""; 0]
@@ -200,12 +200,12 @@ fn rejects_an_image_that_does_not_fit_the_chart() {
         warnings(&format!("image: {{tag: 3.13.7-management-alpine}}\n{as_alpine}")),
         [""; 0]
     );
-    let texts = mistakes(&format!(
+    let texts = errors(&format!(
         "{GOOD}image: {{repository: bitnamilegacy/rabbitmq, tag: 3.13.7-debian-12-r2}}\n"
     ));
     assert!(texts.len() == 1 && texts[0].contains("runs it as user 1001"), "{texts:?}");
     let official =
         BITNAMI.replace("bitnamilegacy/rabbitmq, tag: 3.13.7-debian-12-r2", "rabbitmq, tag: 4.0.5");
     let texts = warnings(&official);
-    assert!(texts.len() == 1 && texts[0].contains("starts programs in /opt/bitnami"), "{texts:?}");
+    assert!(texts.len() == 1 && texts[0].contains("runs programs from /opt/bitnami"), "{texts:?}");
 }

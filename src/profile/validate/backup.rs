@@ -1,4 +1,4 @@
-//! Reads the section `backup`.
+//! Reads the `backup` section.
 
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -14,7 +14,7 @@ pub(super) fn read(top: &Section<'_>, path: &Path, errors: &mut Diagnostics) -> 
 
     // The error does not quote the value, which may contain a password.
     let repository = match section.text("repository", Expected::Text, errors).map(str::parse) {
-        Some(Ok(Location::Folder(folder))) => Some(Location::Folder(path.with_file_name(folder))),
+        Some(Ok(Location::Directory(dir))) => Some(Location::Directory(path.with_file_name(dir))),
         Some(Ok(restic)) => Some(restic),
         Some(Err(expected)) => {
             errors.at_value(&section.path("repository"), expected.to_string());
@@ -25,7 +25,10 @@ pub(super) fn read(top: &Section<'_>, path: &Path, errors: &mut Diagnostics) -> 
 
     let keep = section.integer("keep", errors);
     if keep.is_some_and(|keep| !(1..=10_000).contains(&keep)) {
-        errors.at_value(&section.path("keep"), "expected 1 to 10000; delete the key to keep all");
+        errors.at_value(
+            &section.path("keep"),
+            "expected 1 to 10000; remove the key to keep all backups",
+        );
     }
 
     let mut text = |key, is_valid: &dyn Fn(&str) -> bool, form: &str| {
@@ -39,7 +42,7 @@ pub(super) fn read(top: &Section<'_>, path: &Path, errors: &mut Diagnostics) -> 
                 as \"0 2 * * *\"";
     let settings = BackupSettings {
         schedule: text("schedule", &is_cron, cron),
-        secret: text("secret", &is_dns_name, "the name of a Secret"),
+        secret: text("secret", &is_dns_name, "a Secret name"),
         image: text("image", &|image| !image.trim().is_empty(), "a container image"),
         keep: keep.and_then(|keep| u32::try_from(keep).ok()),
         cold: section.flag("cold", errors).unwrap_or(false),
@@ -47,7 +50,7 @@ pub(super) fn read(top: &Section<'_>, path: &Path, errors: &mut Diagnostics) -> 
     };
 
     if settings.schedule.is_some() {
-        for (key, problem) in lacking_for_schedule(&settings) {
+        for (key, problem) in missing_for_schedule(&settings) {
             if !errors.has(&section.path(key)) {
                 errors.at_value(&section.path(key), problem);
             }
@@ -56,33 +59,34 @@ pub(super) fn read(top: &Section<'_>, path: &Path, errors: &mut Diagnostics) -> 
     settings
 }
 
-/// Each field that the scheduled job can't do without, with an example.
-fn lacking_for_schedule(settings: &BackupSettings) -> Vec<(&'static str, String)> {
-    const ON_SERVER: &str = "a schedule needs a restic repository on a server, such as \
-                             `repository: s3:s3.example.com/backups`";
-    const SECRET: &str = "a schedule needs a Secret with RESTIC_PASSWORD and the storage's access \
-                          keys, such as `secret: restic`";
+/// The missing fields that the scheduled job requires, each with an example.
+fn missing_for_schedule(settings: &BackupSettings) -> Vec<(&'static str, String)> {
+    const REMOTE: &str = "a schedule needs a remote restic repository, such as `repository: \
+         s3:s3.example.com/backups`";
+    const SECRET: &str = "a schedule needs a Secret with RESTIC_PASSWORD and the storage access keys, such as \
+         `secret: restic`";
     const IMAGE: &str = "a schedule needs mqctl's container image in your registry, such as \
                          `image: registry.example.com/mqctl:1`";
 
-    let mut lacking = Vec::new();
+    let mut missing = Vec::new();
     match &settings.repository {
-        None => lacking.push(("repository", format!("missing; {ON_SERVER}"))),
-        Some(location) if location.is_on_this_computer() => {
-            lacking.push(("repository", format!("the job can't reach a folder; {ON_SERVER}")));
+        None => missing.push(("repository", format!("missing; {REMOTE}"))),
+        Some(location) if location.is_on_this_machine() => {
+            missing
+                .push(("repository", format!("the job cannot reach a local directory; {REMOTE}")));
         }
         Some(_) => {}
     }
     if settings.secret.is_none() {
-        lacking.push(("secret", format!("missing; {SECRET}")));
+        missing.push(("secret", format!("missing; {SECRET}")));
     }
     if settings.image.is_none() {
-        lacking.push(("image", format!("missing; {IMAGE}")));
+        missing.push(("image", format!("missing; {IMAGE}")));
     }
-    lacking
+    missing
 }
 
-/// Kubernetes would only reject an hour of 24 in the last step of an upgrade.
+/// Checks ranges too, because Kubernetes wouldn't reject hour 24 until the last step of an upgrade.
 fn is_cron(cron: &str) -> bool {
     const RANGES: [RangeInclusive<u32>; 5] = [0..=59, 0..=23, 1..=31, 1..=12, 0..=6];
 

@@ -1,4 +1,4 @@
-//! The section `chart` of a profile, and the chart that it stands for.
+//! Reads the `chart` section and resolves the chart it refers to.
 
 use std::path::{Component, Path, PathBuf};
 
@@ -27,21 +27,23 @@ pub type ChartLookupFn<'a> = &'a dyn Fn(&ChartRequest) -> Result<ChartMetadata, 
 #[derive(Default, JsonSchema)]
 #[schemars(inline, deny_unknown_fields)]
 pub(super) struct RawChart<'a> {
-    // In a doc comment, rustdoc would take the address for a link.
-    #[schemars(description = "builtin (the chart inside mqctl), operator (a RabbitmqCluster for \
-        the RabbitMQ Cluster Operator), REPO/CHART from a Helm repository, oci://HOST/CHART, or \
-        the path of a folder or .tgz file, relative to the profile.")]
+    // Not a doc comment, because rustdoc would treat the URL as a link.
+    #[schemars(
+        description = "builtin (mqctl's own chart), operator (a RabbitmqCluster for the RabbitMQ Cluster \
+         Operator), REPO/CHART from a Helm repository, oci://HOST/CHART, or the path to a \
+         directory or .tgz file, relative to the profile."
+    )]
     #[schemars(rename = "ref")]
     #[schemars(pattern(format!("{EMBEDDED_CHART}|{LOCAL_CHART}|{}", remote_chart())))]
     #[schemars(extend("not" = {"pattern": r"^[A-Za-z0-9][^/]*/[^/]*\.(tgz|gz)$"}))]
     #[schemars(extend("default" = DEFAULT_REFERENCE, "examples" = ["bitnami/rabbitmq"]))]
     pub(super) reference: Option<&'a str>,
 
-    /// Exact version of the chart. Required for a chart from a repository or registry.
+    /// Exact chart version. Required for a chart from a repository or registry.
     #[schemars(pattern(NOT_BLANK), extend("examples" = ["16.0.16"]))]
     version: Option<&'a str>,
 
-    /// Family of the chart. Needed only if mqctl does not recognize the chart.
+    /// Chart family. Only needed if mqctl doesn't recognize the chart.
     #[schemars(extend("enum" = ChartFamily::ALL.map(ChartFamily::as_str), "examples" = ["bitnami"]))]
     dialect: Option<&'a str>,
 }
@@ -64,14 +66,14 @@ impl<'a> RawChart<'a> {
     }
 }
 
-/// The fields of a profile that `chart` in its file determines.
+/// The profile fields derived from the `chart` section.
 pub(super) struct ResolvedChart {
     pub(super) chart: ChartRef,
     pub(super) embedded: EmbeddedChart,
     pub(super) exported: Option<ExportedChart>,
 }
 
-/// Finds out which chart the profile uses. `path` is that of the profile.
+/// Determines which chart the profile at `path` uses.
 pub(super) fn resolve(
     file: &RawProfile,
     path: &Path,
@@ -84,7 +86,7 @@ pub(super) fn resolve(
     let reference = file.chart.reference.unwrap_or(DEFAULT_REFERENCE);
     if let Some(embedded) = EmbeddedChart::from_reference(reference) {
         if has_dialect {
-            errors.at_value(&DIALECT, "the built-in chart has no dialect; delete this key");
+            errors.at_value(&DIALECT, "the built-in chart has no dialect; remove this key");
         }
         require_version(file, BUILTIN_VERSION, errors);
         return Some(ResolvedChart { chart: ChartRef::Builtin, embedded, exported: None });
@@ -98,15 +100,15 @@ pub(super) fn resolve(
         }
     };
 
-    // A folder may contain a copy of the built-in chart, which needs no image. Only the lookup
-    // shows that.
+    // A directory may hold a copy of the built-in chart, which doesn't need an image. We won't know
+    // until after the lookup.
     let may_be_exported = !has_dialect && !location.is_remote() && !location.is_packed();
     if !may_be_exported {
         require_image(file, errors);
     }
 
     let location = match location {
-        ChartLocation::Local(chart) => ChartLocation::Local(join_to_folder(path, &chart)),
+        ChartLocation::Local(chart) => ChartLocation::Local(join_to_dir(path, &chart)),
         remote @ ChartLocation::Remote(_) => {
             require_exact_version(file, errors)?;
             remote
@@ -123,8 +125,8 @@ pub(super) fn resolve(
     resolved
 }
 
-/// Joins a relative path to the profile's folder.
-fn join_to_folder(profile: &Path, path: &Path) -> PathBuf {
+/// Resolves a path against the profile's directory.
+fn join_to_dir(profile: &Path, path: &Path) -> PathBuf {
     let joined = profile.parent().unwrap_or(Path::new("")).join(path);
     joined.components().filter(|part| *part != Component::CurDir).collect()
 }
@@ -138,20 +140,18 @@ fn require_version(file: &RawProfile, actual: &str, errors: &mut Diagnostics) {
     }
 }
 
-/// Requires an exact version of a remote chart, so that every run uses the same chart.
+/// A remote chart must be pinned, so that every run uses the same version.
 fn require_exact_version(file: &RawProfile, errors: &mut Diagnostics) -> Option<()> {
     match file.chart.version {
         Some(version) if reference::is_exact(version) => return Some(()),
         Some(range) => {
-            let text = format!(
-                "expected one version such as 16.0.16, not a range; found `{}`",
-                sanitize(range)
-            );
+            let text =
+                format!("expected an exact version such as 16.0.16, found `{}`", sanitize(range));
             errors.at_value(&VERSION, text);
         }
         None if errors.has(&VERSION) => {}
         None => {
-            let text = "missing: a chart that is not on this computer needs a version";
+            let text = "missing; a remote chart needs an exact version";
             errors.at_value(&VERSION, text);
         }
     }
@@ -167,14 +167,13 @@ fn parse_dialect(word: &str, errors: &mut Diagnostics) -> Option<ChartFamily> {
     family
 }
 
-/// The valid values of `chart.dialect`, as a part of a message.
+/// The valid `chart.dialect` values, formatted for a message.
 fn known_dialects() -> String {
     let [others @ .., last] = ChartFamily::ALL.map(ChartFamily::as_str);
     format!("{} or {last}", others.join(", "))
 }
 
-/// Finds out what the chart at this location is: a copy of the built-in chart, or a chart of a
-/// known family.
+/// Identifies the chart as either a copy of the built-in chart or a member of a known family.
 fn identify(
     file: &RawProfile,
     location: ChartLocation,
@@ -242,10 +241,12 @@ fn look_up(
             errors.at_value(&REF, format!("`{}`: {reason}", request.location.name()));
         }
         Err(LookupError::UnknownFamily(reason)) => {
-            errors.at_value(&DIALECT, format!("missing, and {reason}: {}", known_dialects()));
+            errors.at_value(
+                &DIALECT,
+                format!("missing, and {reason}; expected {}", known_dialects()),
+            );
         }
-        // The check goes on without the chart, so that mqctl can report the other mistakes of the
-        // profile first.
+        // Continue without the chart, so that the profile's own errors are reported first.
         Err(LookupError::Failed(error)) => {
             errors.chart_error = Some(error);
             return request.inferred.clone();
@@ -254,12 +255,12 @@ fn look_up(
     None
 }
 
-/// Requires the image for an external chart. The default image is for the built-in chart, and other
-/// charts may need another layout. `version` names an image too, and has its own check.
+/// An external chart needs an explicit image, since it may expect a different layout than the
+/// built-in chart's default. `version` also selects an image, and is checked separately.
 fn require_image(file: &RawProfile, errors: &mut Diagnostics) {
     let has_image = file.image.repository.is_some() && file.image.tag.is_some();
     if !has_image && file.version_tag.is_none() {
-        let text = "missing `repository` or `tag`: name an image that fits this chart";
+        let text = "missing `repository` or `tag`; specify an image that works with this chart";
         errors.at_value(&["image"], text);
     }
 }

@@ -1,5 +1,5 @@
-//! The section `credentials` of a profile, which contains the sources of secrets, but no secret. No
-//! message repeats its content, because a user may have written a secret there.
+//! The `credentials` section, which says where secrets come from. Messages never echo its contents,
+//! in case the user put an actual secret there.
 
 use std::path::{Path, PathBuf};
 
@@ -14,20 +14,20 @@ use crate::system::units::{is_dns_name, is_name_char};
 #[derive(JsonSchema)]
 #[schemars(inline, rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct RawCredentials<'a> {
-    /// First user of the brokers; guest only with an external chart.
+    /// Name of the initial administrator. `guest` is only allowed with an external chart.
     #[schemars(pattern(USERNAME))]
     #[schemars(extend("default" = Credentials::USERNAME, "examples" = ["shop"]))]
     pub(super) username: Option<&'a str>,
 
-    /// Source of the first user's password. Default: NAME.secrets.yaml beside the profile, or the
-    /// cluster.
+    /// Source of the administrator's password. Default: NAME.secrets.yaml next to the profile, or
+    /// the cluster.
     // Unlike `Option<RawSource>`, `default` does not allow `null`.
     #[schemars(with = "RawSource", default)]
     #[schemars(extend("examples" = [{"env": "RABBITMQ_PASSWORD"}]))]
     pub(super) password: Option<SecretSource>,
 
-    /// Source of the Erlang cookie, with which the brokers authenticate each other. Default:
-    /// NAME.secrets.yaml beside the profile, or the cluster.
+    /// Source of the Erlang cookie, which the brokers use to authenticate each other. Default:
+    /// NAME.secrets.yaml next to the profile, or the cluster.
     #[schemars(with = "RawSource", default)]
     #[schemars(extend("examples" = [{"secret": {"key": "cookie", "name": "mq"}}]))]
     erlang_cookie: Option<SecretSource>,
@@ -37,20 +37,20 @@ pub(super) struct RawCredentials<'a> {
 #[schemars(rename = "source", deny_unknown_fields)]
 #[schemars(extend("minProperties" = 1, "maxProperties" = 1))]
 pub(super) struct RawSource {
-    /// Environment variable of mqctl.
+    /// Name of a variable in mqctl's environment.
     #[schemars(pattern("^[A-Za-z_][A-Za-z0-9_]*$"), extend("examples" = ["RABBITMQ_PASSWORD"]))]
     env: Option<String>,
 
-    /// Path of a file, absolute or relative to the profile. ~ is not expanded.
+    /// Path to a file, absolute or relative to the profile. `~` is not expanded.
     #[schemars(pattern(FILE_PATH), extend("examples" = ["mq.password"]))]
     file: Option<PathBuf>,
 
-    /// Program and its arguments. It prints the secret.
+    /// Program that prints the secret, followed by its arguments.
     #[schemars(length(min = 1), extend("prefixItems" = [{"minLength": 1}]))]
     #[schemars(extend("examples" = [["pass", "show", "prodmq"]]))]
     command: Option<Vec<String>>,
 
-    /// Key of a Secret in the namespace of the release.
+    /// A key in a Secret in the release namespace.
     #[schemars(with = "SecretKey", default)]
     #[schemars(extend("examples" = [{"key": "password", "name": "mq-credentials"}]))]
     secret: Option<SecretKey>,
@@ -63,13 +63,13 @@ pub(super) struct SecretKey {
     #[schemars(pattern(DNS_NAME), length(max = 253), extend("examples" = ["mq-credentials"]))]
     pub(super) name: String,
 
-    /// Key of the Secret's data.
+    /// Key in the Secret's data.
     #[schemars(pattern("^[A-Za-z0-9._-]{1,253}$"), extend("examples" = ["password"]))]
     pub(super) key: String,
 }
 
 impl<'a> RawCredentials<'a> {
-    /// Relative paths start at the folder of `profile`.
+    /// Relative paths are resolved against the profile's directory.
     pub(super) fn read(top: &Section<'a>, profile: &Path, errors: &mut Diagnostics) -> Self {
         let section = top.section::<Self>("credentials", errors);
         Self {
@@ -107,16 +107,16 @@ fn read_source(
 
     let Some(map) = value.as_object() else {
         let advice = if value.is_null() {
-            "or delete the key"
+            "set one or remove the key"
         } else {
             "a profile must not contain the secret itself"
         };
-        let text = format!("expected a source: one of {}; {advice}", kinds.join(", "));
+        let text = format!("expected a source ({}); {advice}", kinds.join(", "));
         errors.at_value(&credentials.path(key), text);
         return None;
     };
 
-    // If the mapping has only unknown keys, the messages about them are enough.
+    // Unknown keys are reported individually, so a mapping with only those needs no extra error.
     let section = credentials.section_with_keys(key, &kinds, errors);
     if map.is_empty() || kinds.iter().filter(|kind| section.has(kind)).count() > 1 {
         let text = format!("expected exactly one of {}", kinds.join(", "));
@@ -130,7 +130,7 @@ fn read_source(
 impl RawSource {
     fn read(section: &Section<'_>, profile: &Path, errors: &mut Diagnostics) -> Self {
         let env = if section.has("env") {
-            section.required_text("env", "the name of an environment variable", is_variable, errors)
+            section.required_text("env", "an environment variable name", is_variable, errors)
         } else {
             None
         };
@@ -161,7 +161,8 @@ fn read_command(source: &Section<'_>, errors: &mut Diagnostics) -> Option<Vec<St
 
     let has_program = words.first().is_some_and(|program| !program.is_empty());
     if !has_program || words.iter().any(|word| word.contains('\0')) {
-        errors.at_value(&source.path("command"), "expected a list: a program and its arguments");
+        errors
+            .at_value(&source.path("command"), "expected a list with a program and its arguments");
         return None;
     }
     Some(words)
@@ -175,30 +176,30 @@ impl SecretKey {
         }
 
         let section = source.section::<Self>("secret", errors);
-        let name = section.required_text("name", "the name of a Secret", is_dns_name, errors);
-        let key = section.required_text("key", "a key of the Secret", is_secret_key, errors);
+        let name = section.required_text("name", "a Secret name", is_dns_name, errors);
+        let key = section.required_text("key", "a key in the Secret", is_secret_key, errors);
         Some(Self { name: name?, key: key? })
     }
 }
 
-/// Accepts fewer names than RabbitMQ: only those that need no quoting in rabbitmq.conf, URLs and
+/// Stricter than RabbitMQ: only accepts names that need no quoting in rabbitmq.conf, URLs or
 /// shells.
 pub(crate) fn check_username(name: &str) -> Result<(), &'static str> {
     let is_plain = name.starts_with(|c: char| c.is_ascii_alphanumeric())
         && name.len() <= 64
         && name.chars().all(is_name_char);
     if !is_plain {
-        return Err("expected 1 to 64 of a-z, A-Z, 0-9, `.`, `_` and `-`, a letter or digit first");
+        return Err(
+            "expected 1 to 64 letters, digits, `.`, `_` or `-`, starting with a letter or digit",
+        );
     }
     if name == "guest" {
-        return Err(
-            "RabbitMQ lets this user log in only from the broker's own host; choose another name",
-        );
+        return Err("RabbitMQ only lets this user log in from localhost; choose another name");
     }
     Ok(())
 }
 
-/// Whether POSIX allows this name for an environment variable.
+/// Whether this is a valid POSIX environment variable name.
 pub(super) fn is_variable(name: &str) -> bool {
     name.starts_with(|c: char| !c.is_ascii_digit())
         && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')

@@ -1,4 +1,4 @@
-//! The section `expose` of a profile. [`Exposure`] has its keys.
+//! Reads the `expose` section. [`Exposure`] defines its keys.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,7 @@ pub(super) fn read(top: &Section<'_>, errors: &mut Diagnostics) -> Option<Exposu
     };
 
     if let Some(key) = exposure.load_balancer_only_field() {
-        errors.at_value(&["expose", key], "works only with `type: LoadBalancer`");
+        errors.at_value(&["expose", key], "requires `type: LoadBalancer`");
     }
     Some(exposure)
 }
@@ -36,7 +36,7 @@ pub(super) fn read(top: &Section<'_>, errors: &mut Diagnostics) -> Option<Exposu
 fn read_ports(section: &Section<'_>, errors: &mut Diagnostics) -> Option<Vec<ExposedPort>> {
     let names = section.words("ports", errors)?;
     if names.is_empty() {
-        let text = "expected at least one port; delete the key to use amqp";
+        let text = "expected at least one port; remove the key to use `amqp`";
         errors.at_value(&["expose", "ports"], text);
     }
 
@@ -51,7 +51,9 @@ fn read_ports(section: &Section<'_>, errors: &mut Diagnostics) -> Option<Vec<Exp
             Err(error) => {
                 let written = sanitize(name);
                 let text = match intended_port(name) {
-                    Some(meant) => format!("unknown port `{written}`; did you mean `{meant}`?"),
+                    Some(suggestion) => {
+                        format!("unknown port `{written}`; did you mean `{suggestion}`?")
+                    }
                     None => format!("{error}, found `{written}`"),
                 };
                 errors.at_value(&path, text);
@@ -61,7 +63,7 @@ fn read_ports(section: &Section<'_>, errors: &mut Diagnostics) -> Option<Vec<Exp
     Some(ports)
 }
 
-/// The port that the user probably meant, by its number or by a similar name.
+/// The port the user probably meant, given its number or a similar name.
 fn intended_port(written: &str) -> Option<&'static str> {
     match ExposedPort::ALL.into_iter().find(|port| port.number().to_string() == written) {
         Some(port) => Some(port.name()),
@@ -103,8 +105,8 @@ pub(super) fn warnings(profile: &Profile) -> Vec<Warning> {
 
     let has_streams = exposure.ports.iter().any(|port| port.name().starts_with("stream"));
     if has_streams && profile.chart == ChartRef::Builtin && profile.stream_services() == 0 {
-        let text = "stream clients are sent to addresses inside the cluster; set outside addresses \
-                    in `values.stream.brokers`";
+        let text = "stream clients will be redirected to cluster-internal addresses; set external \
+             addresses in `values.stream.brokers`";
         warnings.push(Warning::new("expose.ports", text));
     }
     warnings

@@ -1,4 +1,4 @@
-//! The section `image` of a profile.
+//! The `image` section.
 
 use schemars::JsonSchema;
 
@@ -12,13 +12,13 @@ use crate::system::yaml::sanitize;
 #[derive(JsonSchema)]
 #[schemars(inline, deny_unknown_fields)]
 pub(super) struct RawImage<'a> {
-    /// Image without its tag. The built-in chart needs the layout of the official image.
+    /// Image name without the tag. The built-in chart requires the official image's layout.
     #[schemars(pattern("^([A-Za-z0-9][A-Za-z0-9._:-]*/)*[a-z0-9][a-z0-9._-]*$"))]
     #[schemars(extend("default" = Image::REPOSITORY))]
     #[schemars(extend("examples" = ["registry.example/mq/rabbitmq"]))]
     pub(super) repository: Option<&'a str>,
 
-    /// Tag of the image, RabbitMQ 3.10 to 4.3. May end in a digest, @sha256:….
+    /// Image tag, for RabbitMQ 3.10 to 4.3. May end in a digest (`@sha256:…`).
     #[schemars(pattern("^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}(@sha256:[0-9a-f]{64})?$"))]
     #[schemars(extend("default" = Image::TAG, "examples" = ["4.0.5-management"]))]
     pub(super) tag: Option<&'a str>,
@@ -34,7 +34,7 @@ impl<'a> RawImage<'a> {
     }
 }
 
-/// The image that `image` and `version` name, with defaults for missing keys.
+/// The image specified by `image` and `version`, with defaults for missing keys.
 pub(super) fn check(file: &RawProfile, errors: &mut Diagnostics) -> Image {
     let repository = file.image.repository.unwrap_or(Image::REPOSITORY);
     if let Err(advice) = check_repository(repository) {
@@ -51,12 +51,12 @@ pub(super) fn check(file: &RawProfile, errors: &mut Diagnostics) -> Image {
     Image { repository: repository.to_owned(), tag: tag.to_owned() }
 }
 
-/// Checks the name of an image: lower-case path components, with an optional host and port before
-/// them. This follows the grammar of the OCI distribution project's `reference` package.
+/// Validates an image name: an optional host and port, then lowercase path components. Follows the
+/// grammar of the OCI distribution project's `reference` package.
 fn check_repository(repository: &str) -> Result<(), &'static str> {
     let (host, path) = repository.rsplit_once('/').unwrap_or(("", repository));
     if path.contains([':', '@']) {
-        return Err("expected no tag or digest; write it into `image.tag`");
+        return Err("expected a name without a tag or digest (those go in `image.tag`)");
     }
 
     let is_valid = host.chars().all(|c| is_name_char(c) || matches!(c, '/' | ':'))

@@ -1,4 +1,4 @@
-//! Finds images whose layout or user id does not fit the chart.
+//! Detects images whose layout or user ID doesn't match the chart.
 
 use serde_json::{Map, Value};
 
@@ -9,7 +9,7 @@ use crate::profile::{Image, Profile, Warning};
 const OFFICIAL_REPOSITORIES: [&str; 4] =
     ["rabbitmq", "library/rabbitmq", "docker.io/rabbitmq", "docker.io/library/rabbitmq"];
 
-/// The place of RabbitMQ's files in an image, and the user that runs RabbitMQ.
+/// Where an image keeps RabbitMQ's files, and which user it runs as.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Layout {
     /// The official image on Debian: user and group 999.
@@ -21,7 +21,7 @@ enum Layout {
 }
 
 impl Layout {
-    /// `None` if the name does not show the layout, such as that of a user's own image.
+    /// `None` if the name doesn't reveal the layout, as with a custom image.
     fn detect(repository: &str, tag: &str) -> Option<Self> {
         if repository.split('/').any(|part| part.starts_with("bitnami"))
             || tag.contains("-debian-")
@@ -52,23 +52,23 @@ pub(super) fn check_image(image: &Image, chart: &ChartRef, errors: &mut Diagnost
     }
 }
 
-/// Why the chart does not find RabbitMQ's files in this image.
+/// Why the chart won't find RabbitMQ's files in this image.
 fn layout_problem(image: &Image, chart: &ChartRef) -> Option<&'static str> {
     let actual = Layout::detect(&image.repository, &image.tag)?;
     match (Layout::expected_by(chart)?, actual) {
         (Layout::Bitnami, Layout::Official | Layout::Alpine) => Some(
-            "this chart starts programs in /opt/bitnami, which this image does not have; name an \
-             image of the chart's vendor",
+            "this chart runs programs from /opt/bitnami, which this image doesn't have; use \
+             an image from the chart's vendor",
         ),
         (Layout::Official | Layout::Alpine, Layout::Bitnami) => Some(
-            "this image has RabbitMQ in /opt/bitnami and runs it as user 1001; this chart needs an \
-             image like `rabbitmq`, which runs as user 999",
+            "this image installs RabbitMQ in /opt/bitnami and runs it as user 1001, but this \
+             chart needs an image like `rabbitmq`, which runs as user 999",
         ),
         _ => None,
     }
 }
 
-/// Warns if the image has another layout or user than the chart expects.
+/// Warns if the image's layout or user isn't what the chart expects.
 pub(super) fn warning(profile: &Profile) -> Option<Warning> {
     let Profile { image, chart, values, .. } = profile;
     if let Some(text) = layout_problem(image, chart) {
@@ -85,16 +85,16 @@ pub(super) fn warning(profile: &Profile) -> Option<Warning> {
     let fix = if *chart == ChartRef::Builtin {
         "values: {podSecurityContext: {runAsUser: 100, runAsGroup: 101, fsGroup: 101}}"
     } else {
-        "the chart's `runAsUser` 100 and `fsGroup` 101"
+        "the chart's `runAsUser` to 100 and `fsGroup` to 101"
     };
     let text = format!(
-        "this image expects user 100 and group 101, but the chart runs it as user 999; set {fix} \
-         before the first installation, or use an image without `alpine`"
+        "this image expects user 100 and group 101, but the chart runs it as user 999; set \
+         {fix} before the first install, or use a non-Alpine image"
     );
     Some(Warning::new("image.tag", text))
 }
 
-/// Whether a security context somewhere in the values names this user.
+/// Whether any security context in the values specifies this user.
 fn runs_as(values: &Map<String, Value>, user: u64) -> bool {
     values.iter().any(|(key, value)| match value {
         Value::Object(inner) => runs_as(inner, user),

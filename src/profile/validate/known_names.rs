@@ -1,10 +1,10 @@
-//! Finds settings, plugins and versions that RabbitMQ does not have. A broker does not start with
-//! any of them.
+//! Finds settings, plugins and versions that don't exist in RabbitMQ. Any of them would keep a
+//! broker from starting.
 //!
-//! A name that resembles a known one is a mistake. Any other name causes only a warning, because it
-//! may come from a newer RabbitMQ or from a community plugin.
+//! A name that resembles a known one is an error. Any other unknown name is only a warning, because
+//! it may come from a newer RabbitMQ or a community plugin.
 //!
-//! Source: RabbitMQ 3.10.8, 4.0.5, 4.2.5 and 4.3.6. `scripts/rabbitmq-names` writes both lists.
+//! Source: RabbitMQ 3.10.8, 4.0.5, 4.2.5 and 4.3.6. `scripts/rabbitmq-names` generates both lists.
 
 use super::raw::RawProfile;
 use crate::profile::errors::Diagnostics;
@@ -14,18 +14,18 @@ use crate::rabbitmq::wal;
 use crate::system::conf;
 use crate::system::yaml::sanitize;
 
-/// The keys of rabbitmq.conf, one in each line. `*` stands for a part that the user chooses.
+/// The rabbitmq.conf keys, one per line. `*` matches a user-defined segment.
 const KEYS: &str = include_str!("known_keys.txt");
-/// The plugins that come with RabbitMQ, one in each line.
+/// The plugins that ship with RabbitMQ, one per line.
 const PLUGINS: &str = include_str!("known_plugins.txt");
 
-/// Whether the plugin comes with RabbitMQ. No version since 3.10 has dropped one.
+/// Whether the plugin ships with RabbitMQ. No version since 3.10 has dropped one.
 pub(crate) fn is_bundled_plugin(name: &str) -> bool {
     PLUGINS.lines().any(|known| known == name)
 }
 
-/// Why a name in `plugins` is wrong.
-pub(super) fn plugin_mistake(name: &str) -> Option<String> {
+/// Why a name in `plugins` is invalid.
+pub(super) fn plugin_error(name: &str) -> Option<String> {
     let normalized = name.to_lowercase().replace('-', "_");
     let full_name = format!("rabbitmq_{}", normalized.trim_start_matches("rabbitmq_"));
     let is_well_formed = name.starts_with(|c: char| c.is_ascii_lowercase())
@@ -33,21 +33,23 @@ pub(super) fn plugin_mistake(name: &str) -> Option<String> {
 
     let written = sanitize(name);
     match closest(&full_name, PLUGINS.lines(), 1) {
-        Some(meant) if meant == name => None,
-        Some(meant) => Some(format!("unknown plugin `{written}`; did you mean `{meant}`?")),
+        Some(suggestion) if suggestion == name => None,
+        Some(suggestion) => {
+            Some(format!("unknown plugin `{written}`; did you mean `{suggestion}`?"))
+        }
         None if is_well_formed => None,
         None => Some(format!("expected a plugin such as rabbitmq_mqtt, found `{written}`")),
     }
 }
 
-/// Refuses misspelled keys, and lines such as `heartbeat: 30`. No message repeats a line: it may be
-/// a secret.
+/// Rejects misspelled keys and malformed lines such as `heartbeat: 30`. Messages never echo a line,
+/// since it could be a secret.
 pub(super) fn check_configuration(text: &str, errors: &mut Diagnostics) {
     for line in setting_lines(text) {
         if conf::setting(line).is_none() {
             errors.at_line(&["configuration"], line, "expected `KEY = VALUE`, as in rabbitmq.conf");
-        } else if let Some(meant) = unknown_key(line).and_then(intended_key) {
-            let message = format!("unknown setting; did you mean `{}`?", sanitize(&meant));
+        } else if let Some(suggestion) = unknown_key(line).and_then(intended_key) {
+            let message = format!("unknown setting; did you mean `{}`?", sanitize(&suggestion));
             errors.at_line(&["configuration"], line, message);
         }
     }
@@ -56,19 +58,20 @@ pub(super) fn check_configuration(text: &str, errors: &mut Diagnostics) {
 pub(super) fn warnings(file: &RawProfile, image: &Image) -> Vec<Warning> {
     let mut warnings = Vec::new();
     for line in setting_lines(file.configuration.unwrap_or_default()) {
-        // A line without a value may be a secret in base64.
+        // A line ending in `=` could be a base64-encoded secret.
         if !line.ends_with('=')
             && let Some(key) = unknown_key(line)
             && intended_key(key).is_none()
         {
             let key = sanitize(key);
-            let text =
-                format!("no broker starts with `{key}` unless a plugin defines this setting");
+            let text = format!(
+                "unknown setting `{key}`; the brokers won't start unless a plugin defines it"
+            );
             warnings.push(Warning::new("configuration", text));
         }
     }
 
-    // Another image may have any plugin and any tag.
+    // A custom image could have any plugin or tag.
     if image.repository != Image::REPOSITORY {
         return warnings;
     }
@@ -76,7 +79,7 @@ pub(super) fn warnings(file: &RawProfile, image: &Image) -> Vec<Warning> {
     for &plugin in &file.plugins {
         if !is_bundled_plugin(plugin) {
             let text =
-                format!("the official image lacks `{plugin}`; use an image that contains it");
+                format!("the official image doesn't include `{plugin}`; use an image that does");
             warnings.push(Warning::new("plugins", text));
         }
     }
@@ -85,14 +88,16 @@ pub(super) fn warnings(file: &RawProfile, image: &Image) -> Vec<Warning> {
         && series > NEWEST
     {
         let field = if file.version_tag.is_some() { "version" } else { "image.tag" };
-        let text =
-            format!("this mqctl supports RabbitMQ up to {NEWEST}; check that {series} exists");
+        let text = format!(
+            "this version of mqctl supports RabbitMQ up to {NEWEST}; check that {series} \
+                 exists"
+        );
         warnings.push(Warning::new(field, text));
     }
     warnings
 }
 
-/// Warns about settings that the profile's version of RabbitMQ reads under another key.
+/// Warns about settings that have a different key in the profile's RabbitMQ version.
 pub(super) fn moved_key_warnings(profile: &Profile) -> Vec<Warning> {
     let Some(series) = Series::parse(&profile.image.tag) else { return Vec::new() };
     let lines = profile.broker_settings().lines;
@@ -103,7 +108,7 @@ pub(super) fn moved_key_warnings(profile: &Profile) -> Vec<Warning> {
         let (wrong, effect) = if series >= wal::MOVED_IN {
             (format!("raft.{setting}"), "ignores")
         } else {
-            (format!("quorum_queue.{setting}"), "does not start with")
+            (format!("quorum_queue.{setting}"), "won't start with")
         };
 
         if lines.contains_key(&wrong) {
@@ -114,8 +119,8 @@ pub(super) fn moved_key_warnings(profile: &Profile) -> Vec<Warning> {
     warnings
 }
 
-/// Returns the lines that must be settings. There are none if the text has a Helm template or a
-/// value of several lines.
+/// Returns the lines that should be settings, or none if the text contains a Helm template or a
+/// multiline value.
 fn setting_lines(text: &str) -> impl Iterator<Item = &str> {
     let text = if text.contains("{{") || text.contains("'''") { "" } else { text };
     text.lines()
@@ -123,11 +128,11 @@ fn setting_lines(text: &str) -> impl Iterator<Item = &str> {
         .filter(|line| !(line.is_empty() || line.starts_with('#') || line.starts_with("include ")))
 }
 
-/// Returns the key of a line if RabbitMQ does not have it.
+/// Returns the line's key if RabbitMQ doesn't recognize it.
 fn unknown_key(line: &str) -> Option<&str> {
     let key = conf::setting(line)?.key;
 
-    // A backslash makes a dot part of a name, as in `default_users.a\.b.tags`.
+    // A backslash escapes a dot in a name, as in `default_users.a\.b.tags`.
     if key.contains('\\') || keys_like(key).any(|known| known == key) {
         return None;
     }
@@ -138,7 +143,7 @@ fn intended_key(key: &str) -> Option<String> {
     closest(key, keys_like(key), 2)
 }
 
-/// Returns the known keys, with each `*` replaced by the part that `key` has in its place.
+/// Returns the known keys, with each `*` replaced by the corresponding segment of `key`.
 fn keys_like(key: &str) -> impl Iterator<Item = String> {
     let parts: Vec<&str> = key.split('.').collect();
     KEYS.lines().filter_map(move |known| {
@@ -150,7 +155,7 @@ fn keys_like(key: &str) -> impl Iterator<Item = String> {
     })
 }
 
-/// Returns the most similar name, if at most `max_edits` characters differ.
+/// Returns the closest name within `max_edits` edits.
 fn closest<T: AsRef<str>>(
     name: &str,
     known: impl Iterator<Item = T>,

@@ -1,4 +1,4 @@
-//! Finds values that the API server refuses for every chart, by the names of their keys.
+//! Finds values that the API server would reject. It goes by key names, so it works for any chart.
 
 use std::ops::RangeInclusive;
 
@@ -9,10 +9,10 @@ use crate::profile::Warning;
 use crate::system::units::{is_dns_name, is_label_key, is_label_value, parse_thousandths};
 use crate::system::yaml::{sanitize, walk};
 
-/// The default range of node ports. `--service-node-port-range` of the API server changes it.
+/// The default node port range, configurable with the API server's `--service-node-port-range`.
 const NODE_PORTS: RangeInclusive<u64> = 30000..=32767;
 
-/// The keys that contain the name of an object.
+/// Keys whose value is an object name.
 const NAME_KEYS: [&str; 10] = [
     "existingClaim",
     "existingErlangSecret",
@@ -26,7 +26,7 @@ const NAME_KEYS: [&str; 10] = [
     "storageClassName",
 ];
 
-/// Returns the values that no API server accepts, and what it expects instead.
+/// Returns the values that any API server would reject, along with what it expects.
 pub(super) fn refused(values: &Map<String, Value>) -> Vec<Refused> {
     let mut refused = Vec::new();
     for (path, value) in walk(values) {
@@ -38,8 +38,8 @@ pub(super) fn refused(values: &Map<String, Value>) -> Vec<Refused> {
     refused
 }
 
-/// Warns about node ports outside the default range. Only an API server with another range accepts
-/// them.
+/// Warns about node ports outside the default range, which only work on clusters with a custom
+/// range.
 pub(super) fn warnings(values: &Map<String, Value>) -> Vec<Warning> {
     let mut warnings = Vec::new();
     for (path, value) in walk(values) {
@@ -48,8 +48,8 @@ pub(super) fn warnings(values: &Map<String, Value>) -> Vec<Warning> {
             && !NODE_PORTS.contains(&port)
         {
             let text = format!(
-                "node port {port} is outside the default range of Kubernetes; choose one from {} \
-                 to {}",
+                "node port {port} is outside the default Kubernetes range; choose one from \
+                 {} to {}",
                 NODE_PORTS.start(),
                 NODE_PORTS.end()
             );
@@ -59,12 +59,12 @@ pub(super) fn warnings(values: &Map<String, Value>) -> Vec<Warning> {
     warnings
 }
 
-/// Some charts write a port as a text.
+/// Some charts take ports as strings.
 fn port_number(value: &Value) -> Option<u64> {
     value.as_u64().or_else(|| value.as_str()?.parse().ok())
 }
 
-/// The last three keys of a path. A shorter path begins with empty texts.
+/// The last three keys of a path, left-padded with empty strings.
 fn last_keys(path: &[String]) -> [&str; 3] {
     [3, 2, 1].map(|back| path.len().checked_sub(back).map_or("", |index| path[index].as_str()))
 }
@@ -74,8 +74,8 @@ fn is_node_port(path: &[String]) -> bool {
     key == "nodePort" || key.ends_with("NodePort") || parent == "nodePorts"
 }
 
-/// Returns what the API server expects, or `None` if it accepts the value. Also returns `None` for
-/// a template, because the chart replaces it.
+/// Returns what the API server expects, or `None` if the value is valid or is a template for the
+/// chart to expand.
 fn expected(path: &[String], value: &Value) -> Option<String> {
     let text = match value {
         Value::String(text) if text.is_empty() || text.contains("{{") => return None,
@@ -92,7 +92,7 @@ fn expected(path: &[String], value: &Value) -> Option<String> {
     let (is_valid, expected) = if is_port {
         let is_valid = match port_number(value) {
             Some(port) => (1..=65535).contains(&port),
-            // Other ports may be given by their name.
+            // Other ports can be referenced by name.
             None => !is_node_port(path),
         };
         (is_valid, "a port from 1 to 65535")
@@ -101,15 +101,15 @@ fn expected(path: &[String], value: &Value) -> Option<String> {
     } else if is_labels(parent) {
         (
             is_label_key(key) && is_label_value(&text),
-            "a label: at most 63 letters, digits, `-`, `_` and `.`",
+            "a label of up to 63 letters, digits, `-`, `_` or `.`",
         )
     } else if parent.to_lowercase().ends_with("annotations") {
-        (is_label_key(key), "an annotation with a name such as example.com/name")
+        (is_label_key(key), "an annotation with a key such as example.com/name")
     } else if matches!(key, "pullPolicy" | "imagePullPolicy") {
         let is_valid = matches!(text.as_str(), "Always" | "IfNotPresent" | "Never");
         (is_valid, "Always, IfNotPresent or Never")
     } else if NAME_KEYS.contains(&key) {
-        (text == "-" || is_dns_name(&text), "a name of a-z, 0-9, `-` and `.`")
+        (text == "-" || is_dns_name(&text), "a name using only a-z, 0-9, `-` and `.`")
     } else {
         return None;
     };

@@ -1,5 +1,4 @@
-//! Checks the fields of a profile, and adds defaults for missing ones. Reports all mistakes, not
-//! only the first one.
+//! Validates profile fields and fills in defaults. Reports every error, not just the first.
 
 use std::path::Path;
 
@@ -40,12 +39,12 @@ pub(crate) mod values;
 const DEFAULT_REPLICAS: i64 = 3;
 const MAX_REPLICAS: i64 = 9;
 
-/// The smallest allowed volume, in bytes. With a smaller one, a broker blocks its publishers
-/// permanently, because its `disk_free_limit` is 50 MB by default.
-const SMALLEST_VOLUME: u64 = 64 << 20;
+/// The minimum volume size in bytes. On anything smaller, the default `disk_free_limit` of 50 MB
+/// would block publishers permanently.
+const MIN_VOLUME: u64 = 64 << 20;
 
-/// Returns the profile if no required field is missing or wrong. The profile is valid only if no
-/// mistake was reported.
+/// Returns a profile as long as the required fields are usable. It's only valid if no errors were
+/// reported.
 pub(super) fn check(
     file: &RawProfile,
     path: &Path,
@@ -66,7 +65,7 @@ pub(super) fn check(
         file.chart.reference.is_some_and(|chart| EmbeddedChart::from_reference(chart).is_none());
     let credentials = file.credentials.check(has_external_chart, errors);
 
-    // The chart comes after these fields, because Helm does not run for a profile with mistakes.
+    // Resolve the chart after these fields, so that Helm isn't run for an invalid profile.
     let ResolvedChart { chart, embedded, exported } = chart::resolve(file, path, lookup, errors)?;
     image_layout::check_image(&image, &chart, errors);
     shortcuts::check_version(file, &chart, errors);
@@ -128,42 +127,41 @@ fn check_format(format: Option<i64>, errors: &mut Diagnostics) {
     match format {
         Some(FORMAT) => {}
         Some(other) => {
-            let text = format!("this mqctl supports format {FORMAT}, not {other}");
+            let text = format!("this version of mqctl supports format {FORMAT}, not {other}");
             errors.at_value(&["format"], text);
         }
         None => report_missing("format", "1", errors),
     }
 }
 
-/// Reports a required key that is missing at the top level. Does nothing if the key exists, but has
-/// another mistake.
+/// Reports a missing top-level key, unless the key is present and already has an error.
 fn report_missing(key: &str, example: &str, errors: &mut Diagnostics) {
     if !errors.has(&[key]) {
         errors.at_value(&[key], format!("missing; for example `{key}: {example}`"));
     }
 }
 
-/// Rejects a name that a shell or mqctl itself would not take as one plain argument, because every
-/// hint repeats it.
+/// Rejects a name that a shell or mqctl wouldn't parse as a single plain argument, because it
+/// appears in every hint.
 fn check_name(path: &Path, errors: &mut Diagnostics) {
     let name = name_of(path);
     if name.starts_with('-') || !name.chars().all(|c| c.is_alphanumeric() || "._-+@".contains(c)) {
         let text = format!(
-            "`{}` is no valid name of a profile: rename the file, with letters, digits, `.`, `_` \
-             and `-`",
+            "`{}` is not a valid profile name; rename the file using only letters, digits, \
+             `.`, `_` and `-`",
             sanitize(&name)
         );
         errors.at_value(&[], text);
     }
 }
 
-/// By default, the release has the name of the profile.
+/// The release name defaults to the profile name.
 fn default_release(path: &Path, errors: &mut Diagnostics) -> Option<ReleaseName> {
     let name = name_of(path);
     let release = name.parse().ok();
     if release.is_none() && !errors.has(&["release"]) {
         let text =
-            format!("missing, and the file name `{}` is no valid release name", sanitize(&name));
+            format!("missing, and the file name `{}` is not a valid release name", sanitize(&name));
         errors.at_value(&["release"], text);
     }
     release
@@ -171,7 +169,7 @@ fn default_release(path: &Path, errors: &mut Diagnostics) -> Option<ReleaseName>
 
 fn check_context(context: &str, errors: &mut Diagnostics) -> Option<String> {
     if context.trim().is_empty() || context.contains(char::is_control) {
-        let text = "expected the name of a kube context; delete the key to allow any";
+        let text = "expected a kube context name; remove the key to allow any context";
         errors.at_value(&["context"], text);
         return None;
     }
@@ -191,14 +189,14 @@ fn check_storage(storage: &RawStorage, errors: &mut Diagnostics) -> Option<Stora
     const SIZE: [&str; 2] = ["storage", "size"];
 
     let size: Quantity = errors.parsed(&SIZE, storage.size.unwrap_or(Storage::SIZE), str::parse)?;
-    if size.bytes() < SMALLEST_VOLUME {
+    if size.bytes() < MIN_VOLUME {
         let text =
-            format!("expected at least 64Mi, found `{size}`: brokers need more free disk space");
+            format!("expected at least 64Mi, found `{size}`; brokers need more free disk space");
         errors.at_value(&SIZE, text);
     }
 
     if storage.class.is_some_and(|class| !units::is_dns_name(class)) {
-        let text = "expected a StorageClass; delete the key to use the default class";
+        let text = "expected a StorageClass name; remove the key to use the default class";
         errors.at_value(&["storage", "class"], text);
     }
 

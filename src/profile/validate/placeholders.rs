@@ -1,13 +1,14 @@
-//! Refuses text that another program was meant to replace. mqctl and Helm read the file as it is.
+//! Rejects placeholders that another tool was supposed to expand. mqctl and Helm read the file as
+//! is.
 
 use super::credentials::is_variable;
 use crate::profile::errors::Diagnostics;
 use crate::system::secret::placeholder::source_instead;
 use crate::system::yaml::{Document, walk};
 
-/// Reports each such text, and removes all other mistakes at the same field. The arguments of a
-/// source's command may contain references, because that command replaces them. `values` and
-/// `configuration` have their own check.
+/// Reports each placeholder, replacing any other errors on the same field. Arguments to a source's
+/// command may contain references, because that command resolves them. `values` and `configuration`
+/// are checked separately.
 pub(crate) fn refuse(document: &Document, errors: &mut Diagnostics) {
     let Some(fields) = document.value.as_object() else { return };
 
@@ -22,14 +23,14 @@ pub(crate) fn refuse(document: &Document, errors: &mut Diagnostics) {
             && !is_allowed(&path, text)
         {
             let fix = fix(&path, source);
-            let message = format!("mqctl does not replace references or variables here; {fix}");
+            let message = format!("mqctl doesn't expand references or variables here; {fix}");
             errors.replace(&path, message);
         }
     }
 }
 
-/// A chart may have any address, and the source `env` contains the name of a variable. In a
-/// permission, `((a|b))` is a regular expression.
+/// A chart can have any URL, and the `env` source holds a variable name. In a permission, `((a|b))`
+/// is a regular expression.
 fn is_allowed(path: &[&str], text: &str) -> bool {
     if matches!(path, ["users", _, "permissions", _, "configure" | "write" | "read"]) {
         return !text.contains("${") && !text.contains("{{");
@@ -40,12 +41,14 @@ fn is_allowed(path: &[&str], text: &str) -> bool {
 fn fix(path: &[&str], source: &str) -> String {
     match path {
         ["credentials", key @ ("password" | "erlangCookie"), ..] => {
-            format!("write `{key}: {source}`")
+            format!("use `{key}: {source}`")
         }
         ["credentials", "username"] => {
-            format!("write the name itself. Only a secret can have a source: `password: {source}`")
+            format!(
+                "use a literal name (only secrets can have a source, as in `password: {source}`)"
+            )
         }
-        ["users", _, "password"] => "write `password: {secret: {name: NAME, key: KEY}}`".to_owned(),
-        _ => "write the value itself".to_owned(),
+        ["users", _, "password"] => "use `password: {secret: {name: NAME, key: KEY}}`".to_owned(),
+        _ => "use a literal value".to_owned(),
     }
 }

@@ -1,8 +1,8 @@
-//! The fields of a profile's file. These types define which keys exist, and the JSON Schema is
-//! generated from them, so users read the doc comments of their fields.
+//! The fields in a profile file. These types define the valid keys and generate the JSON Schema, so
+//! their field comments are user-facing.
 //!
-//! A field is `None` if its key is missing or has a value of the wrong type. A section with checks
-//! of its own has its type in the module of these checks.
+//! A field is `None` if its key is missing or its value has the wrong type. Sections with their own
+//! validation are defined in their own modules.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -29,97 +29,98 @@ use crate::rabbitmq::users::ApplicationUser;
 use crate::system::units::{self, DnsLabel, ParseError, ReleaseName};
 use crate::system::yaml::Document;
 
-/// One RabbitMQ cluster on Kubernetes. A profile contains no secrets, only their sources.
+/// A RabbitMQ cluster on Kubernetes. A profile never contains secrets, only their sources.
 #[derive(JsonSchema)]
-#[schemars(title = "Profile of mqctl", rename_all = "camelCase", deny_unknown_fields)]
+#[schemars(title = "mqctl profile", rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct RawProfile<'a> {
-    /// Version of the file format.
+    /// File format version.
     #[schemars(with = "Value", extend("const" = FORMAT, "examples" = [FORMAT]))]
     pub(super) format: Option<i64>,
 
-    /// A file in the same folder with the settings that this one lacks. `release`, `context` and
+    /// A file in the same directory to inherit settings from. `release`, `context` and
     /// `credentials` are never inherited.
     #[schemars(with = "Option<String>", pattern(r"^[^/]+\.yaml$"), extend("examples" = ["_base.yaml"]))]
     #[expect(dead_code, reason = "for the schema: the base is merged before the fields are read")]
     extends: (),
 
-    /// Name of the Helm release, at most 40 characters. StatefulSet, Services and pods are named
-    /// after it. Default: the file name without its extension.
+    /// Helm release name, up to 40 characters. The StatefulSet, Services and pods are named after
+    /// it. Default: the file name without its extension.
     #[schemars(with = "Option<String>", pattern("^[a-z]([a-z0-9-]{0,38}[a-z0-9])?$"))]
     #[schemars(extend("examples" = ["prodmq"]))]
     pub(super) release: Option<ReleaseName>,
 
-    /// Namespace of the release. mqctl creates it if it does not exist.
+    /// Namespace to install into. mqctl creates it if it doesn't exist.
     #[schemars(with = "String", pattern(DNS_LABEL))]
     #[schemars(extend("examples" = ["rabbitmq"]))]
     pub(super) namespace: Option<DnsLabel>,
 
-    /// The only kube context in which mqctl uses this profile. Default: the current context.
+    /// The only kube context this profile can be used with. Default: the current context.
     #[schemars(pattern(NOT_BLANK), extend("examples" = ["prod-eu1"]))]
     pub(super) context: Option<&'a str>,
 
-    /// Commands that delete data ask for the release name at a terminal; --confirm does not replace
-    /// this. install and upgrade record it in the cluster, so it holds for every profile of the
-    /// release.
+    /// Require typing the release name in a terminal before any command deletes data. `--confirm`
+    /// doesn't bypass this. `install` and `upgrade` record the setting in the cluster, so it
+    /// applies to every profile for the release.
     #[schemars(extend("default" = false, "examples" = [true]))]
     pub(super) protected: Option<bool>,
 
-    /// The chart that mqctl installs. `chart: operator` is short for `chart: {ref: operator}`.
+    /// Helm chart to install. `chart: operator` is short for `chart: {ref: operator}`.
     #[schemars(with = "Option<RawChart>")]
     #[schemars(extend("type" = ["object", "string", "null"], "pattern" = EMBEDDED_CHART))]
     pub(super) chart: RawChart<'a>,
 
-    /// Container image of the brokers.
+    /// Broker container image.
     #[schemars(with = "Option<RawImage>")]
     pub(super) image: RawImage<'a>,
 
-    /// RabbitMQ version. It stands for the tag VERSION-management of the official image; use it
-    /// instead of `image.tag`.
+    /// RabbitMQ version, short for the official image's `VERSION-management` tag. Can't be combined
+    /// with `image.tag`.
     #[schemars(rename = "version", pattern(r"^[0-9]{1,3}(\.[0-9]{1,3}){2}$"))]
     #[schemars(extend("examples" = ["4.3.6"]))]
     pub(super) version_tag: Option<String>,
 
-    /// Number of brokers. Use an odd number, so that a majority survives more failures.
+    /// Number of brokers. Use an odd number: 4 brokers tolerate no more failures than 3.
     #[schemars(range(min = 1, max = MAX_REPLICAS))]
     #[schemars(extend("default" = DEFAULT_REPLICAS, "examples" = [3, 5]))]
     pub(super) replicas: Option<i64>,
 
-    /// CPU and memory of each broker, as in a container.
+    /// CPU and memory per broker, in the same format as a container's `resources`.
     #[schemars(with = "Option<RawResources>")]
     pub(super) resources: Option<&'a Map<String, Value>>,
 
-    /// Plugins in addition to those of the chart. The built-in chart adds their ports to its
+    /// Plugins to enable on top of the chart's defaults. The built-in chart adds their ports to its
     /// Service.
     #[schemars(with = "Option<Vec<String>>", inner(pattern("^[a-z][a-z0-9_]*$")))]
     #[schemars(extend("examples" = [["rabbitmq_mqtt"]]))]
     pub(super) plugins: Vec<&'a str>,
 
-    /// Additional lines of rabbitmq.conf.
+    /// Extra lines for rabbitmq.conf.
     #[schemars(pattern(r"^[^\x00]*$"), extend("examples" = ["heartbeat = 30"]))]
     pub(super) configuration: Option<&'a str>,
 
-    /// Type of durable queues that clients declare without one. A classic queue is stored on one
-    /// broker. A quorum queue is replicated, but refuses `x-max-priority` and a global prefetch,
-    /// and on RabbitMQ 4 drops a message after 20 redeliveries. Without this field, a new release
-    /// has classic and an existing one keeps its type. `quorum` is only for the built-in chart.
+    /// Queue type to use when a client declares a durable queue without one. A classic queue is
+    /// stored on a single broker. A quorum queue is replicated, but rejects `x-max-priority` and
+    /// global prefetch, and on RabbitMQ 4 drops a message after 20 redeliveries. If unset, a new
+    /// release uses `classic` and an existing release keeps its current type. `quorum` requires the
+    /// built-in chart.
     #[schemars(with = "Option<String>")]
     #[schemars(extend("enum" = ["classic", "quorum"], "examples" = ["quorum"]))]
     pub(super) default_queue_type: Option<DefaultQueueType>,
 
-    /// TLS for clients and between brokers. Needs `secret` or `generate`. Only for the built-in
-    /// chart.
+    /// TLS for clients and between brokers. Requires `secret` or `generate`. Built-in chart only.
     #[schemars(with = "Option<RawTls>")]
     pub(super) tls: RawTls<'a>,
 
-    /// Volume of each broker. For another class or a smaller size, `upgrade` copies the volumes.
+    /// Each broker's volume. If you change the class or reduce the size, `upgrade` copies the data
+    /// to new volumes, one broker at a time (not supported with the operator).
     #[schemars(with = "Option<RawStorage>")]
     pub(super) storage: RawStorage<'a>,
 
-    /// The first user, and the sources of its password and of the Erlang cookie.
+    /// The initial administrator, and the sources of its password and the Erlang cookie.
     #[schemars(with = "Option<RawCredentials>")]
     pub(super) credentials: RawCredentials<'a>,
 
-    /// Users of applications. `install` and `upgrade` create, change and delete them.
+    /// Application users. `install` and `upgrade` create, update and delete them.
     #[schemars(with = "Option<Vec<RawUser>>", extend("default" = []))]
     #[schemars(extend("examples" = [[{
         "name": "orders",
@@ -131,34 +132,34 @@ pub(crate) struct RawProfile<'a> {
     /// Separate Service for clients outside the cluster.
     pub(super) expose: Option<Exposure>,
 
-    /// File with virtual hosts, users, queues and policies, as `rabbitmqctl export_definitions`
-    /// writes it. `install` and `upgrade` import it. The path is relative to the profile.
+    /// File of virtual hosts, users, queues and policies, in `rabbitmqctl export_definitions`
+    /// format. `install` and `upgrade` import it. The path is relative to the profile.
     #[schemars(pattern(FILE_PATH), extend("examples" = ["prodmq.definitions.json"]))]
     pub(super) definitions: Option<PathBuf>,
 
-    /// Other values of the chart, passed on unchanged. Keys that mqctl sets are refused.
+    /// Additional chart values, passed through unchanged. Keys that mqctl sets itself are rejected.
     #[schemars(extend("default" = {}, "examples" = [{"nodeSelector": {"disk": "ssd"}}]))]
     pub(super) values: Option<&'a Map<String, Value>>,
 
-    /// Time limits, 1s to 24h.
+    /// Timeouts, from 1s to 24h.
     #[schemars(with = "Option<Timeouts>")]
     pub(super) timeouts: Timeouts,
 
-    /// Exceptions from the warnings of `mqctl doctor` about applications.
+    /// Queues and exchanges to exempt from the application warnings in `mqctl doctor`.
     #[schemars(with = "Option<Exemptions>")]
     pub(super) doctor: Exemptions,
 
-    /// Where and when `mqctl backup` stores copies of the brokers.
+    /// Where `mqctl backup` stores backups, and when it runs.
     #[schemars(with = "Option<BackupSettings>")]
     pub(super) backup: BackupSettings,
 }
 
 impl<'a> RawProfile<'a> {
-    /// Reports unknown keys and values that cannot be parsed. Relative paths start at the folder of
-    /// `path`.
+    /// Reports unknown keys and unparsable values. Relative paths are resolved against the
+    /// directory containing `path`.
     pub(crate) fn read(document: &'a Document, path: &Path, errors: &mut Diagnostics) -> Self {
         const CONFIGURATION: Expected<'_> =
-            Expected::Form("lines of rabbitmq.conf below `configuration: |`");
+            Expected::Form("rabbitmq.conf lines under `configuration: |`");
         const QUEUE_TYPE: Expected<'_> = Expected::Form(default_queue_type::EXPECTED);
 
         let top = Section::top(document, errors);
@@ -193,14 +194,14 @@ impl<'a> RawProfile<'a> {
 
 #[derive(JsonSchema)]
 #[schemars(inline, deny_unknown_fields)]
-#[expect(dead_code, reason = "only names the keys: the chart gets the mapping as it is")]
+#[expect(dead_code, reason = "only declares the keys: the mapping goes to the chart as is")]
 struct RawResources {
-    /// Resources that the node reserves. Default of the built-in chart: 100m of CPU, and
-    /// as much memory as the limit.
+    /// Resources to reserve on the node. The built-in chart defaults to 100m of CPU and as much
+    /// memory as the limit.
     #[schemars(extend("examples" = [{"cpu": "500m", "memory": "2Gi"}]))]
     requests: Option<Map<String, Value>>,
 
-    /// Resources that a broker may use at most. Default of the built-in chart: 1Gi of memory.
+    /// The most a broker can use. The built-in chart defaults to 1Gi of memory.
     #[schemars(extend("examples" = [{"memory": "2Gi"}]))]
     limits: Option<Map<String, Value>>,
 }
@@ -208,11 +209,12 @@ struct RawResources {
 #[derive(JsonSchema)]
 #[schemars(inline, deny_unknown_fields)]
 pub(super) struct RawStorage<'a> {
-    /// StorageClass of the volumes. Default: the default class of the cluster.
+    /// StorageClass for the volumes. Default: the cluster's default class.
     #[schemars(pattern(DNS_NAME), length(max = 253), extend("examples" = ["fast-ssd"]))]
     pub(super) class: Option<&'a str>,
 
-    /// Size of each volume, at least 64Mi.
+    /// Size of each volume, at least 64Mi. If you increase it, `upgrade` expands the volumes in
+    /// place, which requires a StorageClass with `allowVolumeExpansion`.
     #[schemars(pattern(r"^[0-9]{1,19}(\.[0-9]{1,9})?([KMGTP]i|[kMGTP])?$"))]
     #[schemars(extend("default" = Storage::SIZE, "examples" = ["20Gi"]))]
     pub(super) size: Option<&'a str>,
@@ -229,7 +231,7 @@ impl<'a> RawStorage<'a> {
 }
 
 fn read_timeouts(top: &Section<'_>, errors: &mut Diagnostics) -> Timeouts {
-    const TIME: Expected<'_> = Expected::Form("a time such as 10m, 90s or 1h30m");
+    const TIME: Expected<'_> = Expected::Form(units::EXPECTED_DURATION);
 
     let section = top.section::<Timeouts>("timeouts", errors);
     let [install, boot] = ["install", "boot"]

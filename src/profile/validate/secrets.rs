@@ -1,4 +1,4 @@
-//! Refuses secrets under `values:`, because a profile must be safe to commit. Each message says
+//! Rejects secrets under `values:`, because a profile must be safe to commit. Each message says
 //! where the secret belongs instead.
 
 use serde_json::{Map, Value};
@@ -10,8 +10,8 @@ use crate::system::secret::placeholder;
 use crate::system::yaml::walk;
 use crate::system::{conf, units};
 
-/// Returns all secrets that are not in `contradictions` yet, and all references that another
-/// program was meant to replace.
+/// Returns the secrets not already reported in `contradictions`, plus any references that another
+/// tool was supposed to expand.
 pub(super) fn secrets(
     values: &Map<String, Value>,
     chart: &ChartRef,
@@ -21,7 +21,7 @@ pub(super) fn secrets(
 
     let mut refused = Vec::new();
     for spot in spots(&tree) {
-        // Many charts have a key `secret` for the name of an existing Secret.
+        // Many charts use a `secret` key for the name of an existing Secret.
         let is_name = spot.path.last().is_some_and(|key| key == "secret")
             && at(&tree, &spot.path).and_then(Value::as_str).is_some_and(units::is_dns_name);
         let is_reported = contradictions.iter().any(|other| {
@@ -40,7 +40,7 @@ pub(super) fn secrets(
 
 fn references(values: &Map<String, Value>) -> Vec<Refused> {
     const MESSAGE: &str =
-        "mqctl and Helm do not replace references here; name an existing Secret instead";
+        "mqctl and Helm don't expand references here; use an existing Secret instead";
 
     let mut refused = Vec::new();
     for (path, value) in walk(values) {
@@ -56,14 +56,14 @@ fn references(values: &Map<String, Value>) -> Vec<Refused> {
     refused
 }
 
-/// Returns where the secret belongs instead. RabbitMQ 3.10.8, 4.0.5 and 4.3.6 replace `$(NAME)` in
-/// rabbitmq.conf with the environment variable of that name.
+/// Suggests where to put the secret instead. RabbitMQ 3.10.8, 4.0.5 and 4.3.6 expand `$(NAME)` in
+/// rabbitmq.conf from the environment.
 fn fix(values: &Value, spot: &Spot, chart: &ChartRef) -> String {
     const FROM: &str = "valueFrom: {secretKeyRef: {name: SECRET, key: KEY}}";
 
     let variables = chart.variables_key();
     if spot.path.last().is_some_and(|last| last == "value") && variables.is_some() {
-        return format!("write `{FROM}` instead of `value`");
+        return format!("use `{FROM}` instead of `value`");
     }
 
     let text = at(values, &spot.path).and_then(Value::as_str).unwrap_or_default();
@@ -71,19 +71,17 @@ fn fix(values: &Value, spot: &Spot, chart: &ChartRef) -> String {
     let is_erlang_term = text.trim_start().starts_with('[');
     match (setting.map(|setting| setting.key), variables) {
         (Some(key), Some(list)) => {
-            format!("write `{key} = $(NAME)`, and under `values.{list}` `{{name: NAME, {FROM}}}`")
+            format!("use `{key} = $(NAME)` and add `{{name: NAME, {FROM}}}` to `values.{list}`")
         }
         (Some(_), None) => {
-            "move this line to a file in an existing Secret and mount that into the brokers' pods"
-                .to_owned()
+            "move this line to a file in a Secret and mount it in the broker pods".to_owned()
         }
         (None, Some(list)) if is_erlang_term => format!(
-            "write it as `KEY = $(NAME)` in rabbitmq.conf, and under `values.{list}` \
-             `{{name: NAME, {FROM}}}`"
+            "use `KEY = $(NAME)` in rabbitmq.conf and add `{{name: NAME, {FROM}}}` to \
+             `values.{list}`"
         ),
         (None, _) => {
-            "put it into an existing Secret, and name that Secret in the chart's value for it"
-                .to_owned()
+            "store it in a Secret and reference that Secret in the chart's values".to_owned()
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Reads the values of one mapping in a profile. Each method reports a value that it cannot use and
-//! returns `None` for it, so that the caller goes on and finds the other mistakes too.
+//! Reads values from one mapping in a profile. Each method reports an invalid value and returns
+//! `None`, so that the caller can keep going and find the remaining errors.
 
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
@@ -22,8 +22,8 @@ use crate::system::yaml::{self, Document};
 
 static TOP_KEYS: LazyLock<Vec<String>> = LazyLock::new(keys_of::<RawProfile>);
 
-/// If a user writes one of these keys at the top level, the message names its section.
-static KEYS_OF_SECTIONS: LazyLock<[(&str, Vec<String>); 6]> = LazyLock::new(|| {
+/// Used to suggest the right section when one of these keys appears at the top level.
+static SECTION_KEYS: LazyLock<[(&str, Vec<String>); 6]> = LazyLock::new(|| {
     [
         ("chart", keys_of::<RawChart>()),
         ("image", keys_of::<RawImage>()),
@@ -34,32 +34,32 @@ static KEYS_OF_SECTIONS: LazyLock<[(&str, Vec<String>); 6]> = LazyLock::new(|| {
     ]
 });
 
-/// What a key with a text expects, for the message about a value of another type.
+/// How to describe the expected string when a value has the wrong type.
 #[derive(Clone, Copy)]
 pub(super) enum Expected<'a> {
-    /// Any text. The message about a number advises the user to quote it.
+    /// Any string. For a number or boolean, the message suggests quoting it.
     Text,
     /// A description such as "a size such as 8Gi".
     Form(&'a str),
 }
 
-/// A mapping of the file.
+/// A mapping in the file.
 pub(super) struct Section<'a> {
     document: &'a Document,
     path: Vec<&'a str>,
-    /// `None` if the mapping is missing. All its keys count as missing then.
+    /// `None` if the mapping is missing, in which case all its keys are too.
     pub(super) map: Option<&'a Map<String, Value>>,
 }
 
 impl<'a> Section<'a> {
-    /// The whole file. Reports the keys that [`RawProfile`] does not have.
+    /// The whole file. Reports keys that [`RawProfile`] doesn't define.
     pub(super) fn top(document: &'a Document, errors: &mut Diagnostics) -> Self {
         let top = Self { document, path: Vec::new(), map: document.value.as_object() };
         top.refuse_unknown_keys(TOP_KEYS.as_slice(), errors);
         top
     }
 
-    /// The mapping at this key. Reports the keys that `T` does not have.
+    /// The mapping at this key. Reports keys that `T` doesn't define.
     pub(super) fn section<T: JsonSchema>(
         &self,
         key: &'static str,
@@ -80,8 +80,8 @@ impl<'a> Section<'a> {
         section
     }
 
-    /// Passes each mapping of a list to `read`, and reports the keys that `T` does not have. A list
-    /// whose entries are all commented out counts as empty.
+    /// Calls `read` for each mapping in a list, and reports keys that `T` doesn't define. A list
+    /// whose entries are all commented out is treated as empty.
     pub(super) fn each_entry<T: JsonSchema>(
         &self,
         key: &str,
@@ -111,7 +111,7 @@ impl<'a> Section<'a> {
         }
     }
 
-    /// The path of this key from the top of the file.
+    /// The full path to this key.
     pub(super) fn path<'k>(&self, key: &'k str) -> Vec<&'k str>
     where
         'a: 'k,
@@ -127,7 +127,7 @@ impl<'a> Section<'a> {
         self.get(key).is_some()
     }
 
-    /// A mapping with any keys. If all of them are commented out, it counts as missing.
+    /// A mapping with arbitrary keys. It's treated as missing if they are all commented out.
     pub(super) fn mapping(
         &self,
         key: &str,
@@ -167,15 +167,16 @@ impl<'a> Section<'a> {
             (Value::String(text), _) => return Some(text),
             (_, Expected::Form(form)) => self.refuse_type(key, form, value, errors),
             (Value::Number(_) | Value::Bool(_), Expected::Text) => {
-                let text = format!("expected text, found {}; quote it", self.describe(key, value));
+                let text =
+                    format!("expected a string, found {}; quote it", self.describe(key, value));
                 errors.at_value(&self.path(key), text);
             }
-            (_, Expected::Text) => self.refuse_type(key, "text", value, errors),
+            (_, Expected::Text) => self.refuse_type(key, "a string", value, errors),
         }
         None
     }
 
-    /// The message about a text that `parse` refuses repeats that text.
+    /// If `parse` fails, the error message quotes the value.
     pub(super) fn parsed<T>(
         &self,
         key: &str,
@@ -187,8 +188,7 @@ impl<'a> Section<'a> {
         errors.parsed(&self.path(key), text, parse)
     }
 
-    /// A text that must exist. Unlike with `parsed`, the message about an invalid text does not
-    /// repeat it.
+    /// A required string. Unlike `parsed`, this doesn't quote an invalid one in the error.
     pub(super) fn required_text(
         &self,
         key: &str,
@@ -209,7 +209,7 @@ impl<'a> Section<'a> {
         Some(text.to_owned())
     }
 
-    /// A path, joined to the folder of the profile.
+    /// A path, resolved against the profile's directory.
     pub(super) fn file(
         &self,
         key: &str,
@@ -225,8 +225,7 @@ impl<'a> Section<'a> {
         Some(profile.parent().unwrap_or(Path::new("")).join(path))
     }
 
-    /// A list of texts. A number counts as the text that the file contains, so that a later message
-    /// can quote it.
+    /// A list of strings. Numbers are returned as written, so that a later message can quote them.
     pub(super) fn words(&self, key: &str, errors: &mut Diagnostics) -> Option<Vec<&'a str>> {
         let value = self.get(key)?;
         let Some(items) = value.as_array() else {
@@ -240,13 +239,13 @@ impl<'a> Section<'a> {
             let path = [&self.path(key)[..], &[&index]].concat();
             match item.as_str().or_else(|| self.document.plain(&path)) {
                 Some(word) => words.push(word),
-                None => errors.at_value(&path, "expected text"),
+                None => errors.at_value(&path, "expected a string"),
             }
         }
         (words.len() == items.len()).then_some(words)
     }
 
-    /// A mapping of texts, such as labels and annotations of Kubernetes.
+    /// A string-to-string mapping, such as Kubernetes labels or annotations.
     pub(super) fn labels(
         &self,
         key: &'static str,
@@ -281,11 +280,11 @@ impl<'a> Section<'a> {
         if (is_top || self.path == ["resources"])
             && let Some(line) = line_for_guess(key)
         {
-            return format!("unknown key; write `{line}`");
+            return format!("unknown key; try `{line}`");
         }
         if is_top
             && let Some((section, _)) =
-                KEYS_OF_SECTIONS.iter().find(|(_, keys)| keys.iter().any(|inner| inner == key))
+                SECTION_KEYS.iter().find(|(_, keys)| keys.iter().any(|inner| inner == key))
         {
             return format!("unknown key; did you mean `{section}.{key}`?");
         }
@@ -293,10 +292,10 @@ impl<'a> Section<'a> {
             return format!("unknown key; did you mean `{similar}`?");
         }
         if is_top && builtin_contents().defaults.get(key).is_some() {
-            return "unknown key; put values of the chart under `values:`".to_owned();
+            return "unknown key; chart values go under `values:`".to_owned();
         }
         if known.len() < 5 {
-            return format!("unknown key; known here: {}", known.join(", "));
+            return format!("unknown key; valid keys: {}", known.join(", "));
         }
         "unknown key".to_owned()
     }
@@ -306,16 +305,16 @@ impl<'a> Section<'a> {
         errors.at_value(&self.path(key), text);
     }
 
-    /// Describes a value for a message. Below `credentials` and `users`, it names only the type,
-    /// because a user may have written a secret there.
+    /// Describes a value for a message. Under `credentials` and `users` it gives only the type, in
+    /// case the user put a secret there.
     fn describe(&self, key: &str, value: &Value) -> String {
         let kind = match value {
             Value::Null => return "nothing".to_owned(),
             Value::Array(_) => return "a list".to_owned(),
             Value::Object(_) => return "a mapping".to_owned(),
-            Value::Bool(_) => "true or false",
+            Value::Bool(_) => "a boolean",
             Value::Number(_) => "a number",
-            Value::String(_) => "text",
+            Value::String(_) => "a string",
         };
 
         let path = self.path(key);

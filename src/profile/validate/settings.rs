@@ -1,6 +1,5 @@
-//! Refuses settings under `values:` that mqctl sets itself, or that contradict the rest of the
-//! profile. Finds them in rabbitmq.conf, in Erlang terms and arguments, and in environment
-//! variables.
+//! Rejects settings under `values:` that mqctl sets itself or that conflict with the rest of the
+//! profile. Looks in rabbitmq.conf, Erlang terms, VM arguments and environment variables.
 
 use serde_json::{Map, Value};
 
@@ -12,20 +11,21 @@ use crate::system::conf::{self, ConfSetting};
 use crate::system::erlang::{terms, without_comments};
 use crate::system::secret::references::is_reference;
 
-const PASSWORD: &str = "the password comes from the profile's `credentials`; delete this";
-const COOKIE: &str = "the Erlang cookie comes from the profile's `credentials`; delete this";
-const NODE_NAME: &str = "the chart names the brokers after their pods; delete this";
-const DATA: &str = "the chart keeps the broker's data on its volume; delete this";
+const PASSWORD: &str = "the password comes from the profile's `credentials`; remove this setting";
+const COOKIE: &str =
+    "the Erlang cookie comes from the profile's `credentials`; remove this setting";
+const NODE_NAME: &str = "the chart names the brokers after their pods; remove this setting";
+const DATA: &str = "the chart keeps the broker's data on its volume; remove this setting";
 const LOOPBACK: &str =
-    "the profile's user could log in only from the broker's own pod; delete this";
+    "the administrator could only log in from the broker's own pod; remove this setting";
 const WELL_KNOWN: &str =
-    "this is a well-known password; write `$(NAME)`, and take that variable from a Secret";
-const DISCOVERY: &str = "the chart sets how the brokers find each other; delete this";
-const OWN_VARIABLE: &str = "the chart sets this variable itself; delete this";
+    "this is a well-known password; use `$(NAME)` and set that variable from a Secret";
+const DISCOVERY: &str = "the chart configures peer discovery; remove this setting";
+const OWN_VARIABLE: &str = "the chart sets this variable itself; remove it";
 const ERLANG_ARGUMENTS: &str =
-    "the chart sets this variable itself; write Erlang arguments into `values.erlangArguments`";
+    "the chart sets this variable itself; put Erlang arguments in `values.erlangArguments`";
 
-/// The beginnings of the settings below `cluster_formation` that only tune peer discovery.
+/// Prefixes of the `cluster_formation` settings that merely tune peer discovery.
 const DISCOVERY_TUNING: [&str; 7] = [
     "discovery_retry",
     "randomized_startup_delay",
@@ -36,7 +36,7 @@ const DISCOVERY_TUNING: [&str; 7] = [
     "lock",
 ];
 
-/// The settings of the profile that its values must not contradict.
+/// The profile settings that the values must not contradict.
 pub(super) struct ProfileSettings<'a> {
     pub(super) username: &'a str,
     pub(super) release: &'a str,
@@ -45,17 +45,17 @@ pub(super) struct ProfileSettings<'a> {
     pub(super) shortcuts: &'a [Shortcut],
 }
 
-/// One setting and what is wrong with it.
+/// A rejected setting and the reason.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Refused {
-    /// The path below `values`.
+    /// The path under `values`.
     pub(super) path: Vec<String>,
-    /// The index of the line in a text with several lines, from 0.
+    /// The 0-based line index within a multiline string.
     pub(super) line: Option<usize>,
     pub(super) text: String,
 }
 
-/// Returns all settings that contradict the profile, in the order of the values.
+/// Returns all settings that contradict the profile, in traversal order.
 pub(super) fn contradictions(
     values: &Map<String, Value>,
     profile: &ProfileSettings<'_>,
@@ -67,7 +67,7 @@ pub(super) fn contradictions(
     search.refused
 }
 
-/// Whether a text turns on the PROXY protocol of a listener.
+/// Whether this configuration enables the PROXY protocol on a listener.
 pub(super) fn wants_proxy_protocol(text: &str) -> bool {
     let in_configuration =
         conf::settings(text).any(|it| it.key.ends_with("proxy_protocol") && it.value == "true");
@@ -76,8 +76,7 @@ pub(super) fn wants_proxy_protocol(text: &str) -> bool {
             .any(|(key, value, _)| key == "proxy_protocol" && value == "true")
 }
 
-/// The value of a setting among arguments of the Erlang VM, such as `name` in
-/// `-rabbit default_user <<"name">>`.
+/// A setting's value in Erlang VM arguments, such as `name` in `-rabbit default_user <<"name">>`.
 fn argument_value<'a>(words: &[&'a str], setting: &str) -> Option<&'a str> {
     let position = words.iter().position(|word| *word == setting)?;
     words[position + 1..]
@@ -86,8 +85,8 @@ fn argument_value<'a>(words: &[&'a str], setting: &str) -> Option<&'a str> {
         .find(|word| !word.is_empty())
 }
 
-/// A walk through the values. Each method `…_problem` returns why a setting is refused, or `None`
-/// if it is allowed.
+/// Walks the values. Each `…_problem` method returns why a setting is rejected, or `None` if it's
+/// allowed.
 struct Search<'a> {
     profile: &'a ProfileSettings<'a>,
     values: &'a Map<String, Value>,
@@ -97,8 +96,7 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// Checks a value and everything in it. `name` is the key of the value, or the name of an
-    /// environment variable.
+    /// Checks a value recursively. `name` is its key or its environment variable name.
     fn check(&mut self, value: &Value, name: &str) {
         match value {
             Value::Object(map) => self.check_mapping(map),
@@ -150,12 +148,12 @@ impl Search<'_> {
         self.check_arguments(&words.join(" "), name);
     }
 
-    /// The API server refuses an environment variable that occurs twice in a list.
+    /// The API server rejects duplicate environment variables.
     fn check_repeated_variables(&mut self, list: &[Value]) {
         for (index, variable) in list.iter().enumerate() {
             let name = variable["name"].as_str().unwrap_or_default();
             if !name.is_empty() && list[..index].iter().any(|other| other["name"] == name) {
-                let problem = "this variable is in the list twice; delete one of them";
+                let problem = "this variable is listed twice; remove one of them";
                 self.path.push(index.to_string());
                 self.refuse(None, name, Some(problem));
                 self.path.pop();
@@ -163,8 +161,8 @@ impl Search<'_> {
         }
     }
 
-    /// The text may be the value of a variable, rabbitmq.conf, rabbitmq-env.conf, advanced.config,
-    /// or arguments of the Erlang VM.
+    /// The string could be a variable's value, rabbitmq.conf, rabbitmq-env.conf, advanced.config,
+    /// or Erlang VM arguments.
     fn check_text(&mut self, text: &str, name: &str) {
         let has_lines = text.trim().contains('\n');
         self.refuse(None, name, self.variable_problem(name, text));
@@ -191,7 +189,7 @@ impl Search<'_> {
         self.check_arguments(text, name);
     }
 
-    /// Checks arguments of the Erlang VM.
+    /// Checks Erlang VM arguments.
     fn check_arguments(&mut self, text: &str, name: &str) {
         let words: Vec<&str> =
             text.split(|c: char| c.is_whitespace() || "\"'".contains(c)).collect();
@@ -212,8 +210,7 @@ impl Search<'_> {
             }
         }
 
-        // Many programs have an argument `-name`, so it counts only if the key or the text belongs
-        // to Erlang.
+        // Many programs take `-name`, so only flag it if the key or the text looks Erlang-related.
         let is_for_erlang = sets_cookie || name.to_lowercase().contains("erl");
         for flag in ["-sname", "-name"] {
             if is_for_erlang && words.contains(&flag) {
@@ -233,8 +230,8 @@ impl Search<'_> {
         }
     }
 
-    /// Checks a line of rabbitmq.conf. Allows a template from the chart's own defaults, because the
-    /// chart replaces it with the profile's setting.
+    /// Checks a rabbitmq.conf line. Templates from the chart's own defaults are allowed, because
+    /// they expand to the profile's setting.
     fn setting_problem(&self, key: &str, value: &str) -> Option<&'static str> {
         if let Some(user) =
             key.strip_prefix("default_users.").and_then(|rest| rest.strip_suffix(".password"))
@@ -253,7 +250,7 @@ impl Search<'_> {
         let is_template = value.starts_with("{{") || value == "CHANGEME" || is_reference(value);
         match key {
             "default_user_tags.administrator" if value == "false" => {
-                Some("mqctl needs its user as an administrator; delete this")
+                Some("mqctl's user must be an administrator; remove this setting")
             }
             _ if is_template => None,
             "default_user" => self.user_problem(value),
@@ -267,10 +264,10 @@ impl Search<'_> {
 
     fn user_problem(&self, name: &str) -> Option<&'static str> {
         (name != self.profile.username)
-            .then_some("the profile has another user; set `credentials.username`, and delete this")
+            .then_some("this differs from the profile's user; set `credentials.username` instead")
     }
 
-    /// Whether a setting of `cluster_formation` contradicts the chart's peer discovery.
+    /// Whether a `cluster_formation` setting conflicts with the chart's peer discovery.
     fn contradicts_discovery(&self, key: &str, value: &str) -> bool {
         let (backend, prefix) = match self.profile.chart {
             ChartRef::Builtin => ("classic", "classic_config"),
@@ -289,7 +286,7 @@ impl Search<'_> {
         }
     }
 
-    /// Checks an Erlang term of advanced.config.
+    /// Checks an Erlang term in advanced.config.
     fn term_problem(&self, key: &str, value: &str) -> Option<&'static str> {
         match key {
             "default_user" => self.user_problem(value),
@@ -300,7 +297,7 @@ impl Search<'_> {
         }
     }
 
-    /// Checks an environment variable of the broker, or a variable in rabbitmq-env.conf.
+    /// Checks a variable in the broker's environment or in rabbitmq-env.conf.
     fn variable_problem(&self, name: &str, value: &str) -> Option<&'static str> {
         match name {
             "RABBITMQ_DEFAULT_PASS"
@@ -334,8 +331,8 @@ impl Search<'_> {
         }
     }
 
-    /// Refuses an environment variable that the built-in chart sets itself. Otherwise, Helm would
-    /// fail to render the chart.
+    /// Rejects environment variables that the built-in chart sets itself, which would make it fail
+    /// to render.
     fn own_variable_problem(&self, name: &str) -> Option<&'static str> {
         let is_extra_env = self.path.first().is_some_and(|key| key == "extraEnv")
             && *self.profile.chart == ChartRef::Builtin;

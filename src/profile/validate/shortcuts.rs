@@ -1,10 +1,10 @@
-//! Turns `resources`, `plugins`, `configuration`, `defaultQueueType` and `tls` into values of the
-//! chart, and `version` into an image tag. The checks of `values:` run afterwards, so they cover
-//! these fields too.
+//! Expands `resources`, `plugins`, `configuration`, `defaultQueueType` and `tls` into chart values,
+//! and `version` into an image tag. The `values:` checks run afterward, so they cover these fields
+//! too.
 
 use serde_json::{Map, Value, json};
 
-use super::known_names::plugin_mistake;
+use super::known_names::plugin_error;
 use super::raw::RawProfile;
 use super::section::{Expected, Section};
 use super::tls::RawTls;
@@ -16,7 +16,7 @@ use crate::profile::shortcuts::{Shortcut, is_version};
 use crate::profile::tls::generated_secret;
 use crate::system::units::ParseError;
 
-/// Keys that users try for a common setting, and what the profile needs instead.
+/// Keys that users tend to guess for common settings, and what to write instead.
 const GUESSES: [(&[&str], &str); 10] = [
     (&["memory", "mem", "ram", "memorylimit", "limits"], "resources: {limits: {memory: 2Gi}}"),
     (&["cpu", "cpus", "cores", "requests"], "resources: {requests: {cpu: 500m}}"),
@@ -36,9 +36,9 @@ const GUESSES: [(&[&str], &str); 10] = [
     (&["nodes", "brokers", "replicacount"], "replicas: 3"),
 ];
 
-/// The tag of the official image that `version` stands for.
+/// The official image tag that `version` expands to.
 pub(super) fn read_version_tag(top: &Section<'_>, errors: &mut Diagnostics) -> Option<String> {
-    const EXPECTED: &str = "a RabbitMQ version with three numbers, such as 4.3.6";
+    const EXPECTED: &str = "a full RabbitMQ version such as 4.3.6";
 
     let parse = |text: &str| {
         if is_version(text) {
@@ -55,7 +55,7 @@ pub(super) fn read_plugins<'a>(top: &Section<'a>, errors: &mut Diagnostics) -> V
 
     let mut plugins = Vec::new();
     for (index, name) in names.into_iter().enumerate() {
-        if let Some(text) = plugin_mistake(name) {
+        if let Some(text) = plugin_error(name) {
             errors.at_value(&["plugins", &index.to_string()], text);
         } else if !plugins.contains(&name) {
             plugins.push(name);
@@ -64,7 +64,7 @@ pub(super) fn read_plugins<'a>(top: &Section<'a>, errors: &mut Diagnostics) -> V
     plugins
 }
 
-/// Refuses `version` if the profile also has an image tag, or if the chart does not run the
+/// Rejects `version` if the profile also sets an image tag, or if the chart doesn't run the
 /// official image.
 pub(super) fn check_version(file: &RawProfile, chart: &ChartRef, errors: &mut Diagnostics) {
     if file.version_tag.is_none() {
@@ -72,8 +72,8 @@ pub(super) fn check_version(file: &RawProfile, chart: &ChartRef, errors: &mut Di
     }
 
     if !chart.shortcuts().is_some_and(|table| table.runs_official_image) {
-        let text = "mqctl does not know the image tags for this chart; set `image.repository` and \
-                    `image.tag` instead";
+        let text = "mqctl doesn't know this chart's image tags; set `image.repository` and \
+             `image.tag` instead";
         errors.at_key(&["version"], text);
     } else if file.image.tag.is_some() {
         refuse_both(&["version"], &["image", "tag"], errors);
@@ -82,11 +82,11 @@ pub(super) fn check_version(file: &RawProfile, chart: &ChartRef, errors: &mut Di
 
 fn refuse_both(field: &[&str], other: &[&str], errors: &mut Diagnostics) {
     let line = errors.line_of(field);
-    let text = format!("`{}` in line {line} sets this too; keep only one of them", field.join("."));
+    let text = format!("also set by `{}` on line {line}; keep only one of them", field.join("."));
     errors.at_key(other, text);
 }
 
-/// Adds the shortcuts of the profile to the values, and returns those that it has added.
+/// Expands the profile's shortcuts into `values`, and returns the ones that were applied.
 pub(super) fn apply(
     file: &RawProfile,
     release: &str,
@@ -99,8 +99,7 @@ pub(super) fn apply(
         let path = match path {
             Ok(path) => path,
             Err(instead) => {
-                let text =
-                    format!("not supported for this chart; under `values:`, write {instead}");
+                let text = format!("not supported for this chart; under `values:`, add {instead}");
                 errors.at_key(&field[..1], text);
                 continue;
             }
@@ -118,10 +117,10 @@ pub(super) fn apply(
     applied
 }
 
-/// The value of the chart that a shortcut stands for.
+/// The chart value that a shortcut expands to.
 struct RequestedValue {
     field: Path,
-    /// The path of the value, or what the user has to write under `values:` instead.
+    /// The value's path, or what the user has to set under `values:` instead.
     path: Result<Path, &'static str>,
     content: Value,
 }
@@ -169,10 +168,10 @@ fn queue_type_value(file: &RawProfile, chart: &ChartRef) -> Option<RequestedValu
     let queue_type = file.default_queue_type?;
     let path = match (chart, queue_type) {
         (ChartRef::Builtin, _) => Ok(PATH),
-        // Other charts leave the type to RabbitMQ, so they need no value for classic.
+        // Other charts use RabbitMQ's default, which is already classic.
         (_, DefaultQueueType::Classic) => return None,
         (_, DefaultQueueType::Quorum) => {
-            Err("`default_queue_type = quorum` into the chart's rabbitmq.conf")
+            Err("`default_queue_type = quorum` to the chart's rabbitmq.conf")
         }
     };
     Some(RequestedValue { field: PATH, path, content: queue_type.as_str().into() })
@@ -195,7 +194,7 @@ fn tls_values(
         });
     }
 
-    // For another chart, the error about the Secret covers the whole section.
+    // For other charts, the error about the Secret covers the whole section.
     if *chart != ChartRef::Builtin {
         return requested;
     }
@@ -212,7 +211,7 @@ fn tls_values(
     requested
 }
 
-/// Refuses a `defaultQueueType` that a line of the chart's configuration would silently override.
+/// Rejects a `defaultQueueType` that the chart's configuration would silently override.
 pub(super) fn check_queue_type(
     file: &RawProfile,
     chart: &ChartRef,
@@ -225,12 +224,13 @@ pub(super) fn check_queue_type(
         && let Some(configured) = lines.and_then(default_queue_type::in_configuration)
         && requested.as_str() != configured
     {
-        let text = "the configuration sets another `default_queue_type`; keep only one of them";
+        let text =
+            "conflicts with `default_queue_type` in the configuration; keep only one of them";
         errors.at_key(&[default_queue_type::KEY], text);
     }
 }
 
-/// The line that the user probably meant with an unknown key.
+/// The line the user probably meant by an unknown key.
 pub(super) fn line_for_guess(key: &str) -> Option<&'static str> {
     let key = key.to_lowercase().replace(['_', '-', '.'], "");
     GUESSES.iter().find(|(keys, _)| keys.contains(&key.as_str())).map(|(_, line)| *line)

@@ -1,5 +1,5 @@
-//! The section `tls` of a profile. No message repeats the Secret's name: a user may have pasted a
-//! private key.
+//! The `tls` section. Messages never echo the Secret name, in case the user pasted a private key
+//! there.
 
 use std::net::IpAddr;
 
@@ -20,25 +20,25 @@ const HOST_OR_ADDRESS: &str =
 #[derive(Default, JsonSchema)]
 #[schemars(inline, rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct RawTls<'a> {
-    /// Secret of type kubernetes.io/tls in the namespace of the release.
+    /// Name of a `kubernetes.io/tls` Secret in the release namespace.
     #[schemars(pattern(DNS_NAME), length(max = 253), extend("examples" = ["prodmq-tls"]))]
     pub(super) secret: Option<&'a str>,
 
-    /// Let mqctl create a certificate authority once, and a certificate for the brokers.
+    /// Have mqctl create a certificate authority on first use and issue the brokers' certificate.
     #[schemars(rename = "generate", default, extend("examples" = [true]))]
     pub(super) is_generated: bool,
 
-    /// Host names and addresses that clients connect to. mqctl adds them to a generated
-    /// certificate, and looks for them in your own.
+    /// Hostnames and IP addresses that clients connect to. mqctl adds them to a generated
+    /// certificate, or checks that your own certificate covers them.
     #[schemars(with = "Option<Vec<String>>", inner(pattern(HOST_OR_ADDRESS)))]
     #[schemars(extend("examples" = [["mq.example.com"]]))]
     pub(super) names: Vec<String>,
 
-    /// Keep the ports without TLS open.
+    /// Keep the plaintext ports open.
     #[schemars(extend("default" = true, "examples" = [false]))]
     pub(super) plain_listeners: Option<bool>,
 
-    /// Encrypt the traffic between brokers. A change stops all brokers once.
+    /// Encrypt traffic between brokers. Changing this stops all brokers at the same time.
     #[schemars(extend("default" = false, "examples" = [true]))]
     pub(super) between_nodes: Option<bool>,
 }
@@ -58,7 +58,7 @@ impl<'a> RawTls<'a> {
         let is_generated = section.flag("generate", errors) == Some(true);
         let secret = section.get("secret").and_then(Value::as_str).filter(|name| is_dns_name(name));
         if is_generated && section.has("secret") {
-            let text = "`tls.secret` names a certificate already; keep only one of them";
+            let text = "conflicts with `tls.secret`; keep only one of them";
             errors.at_key(&["tls", "generate"], text);
         } else if !is_generated && secret.is_none() {
             errors.at_value(&["tls", "secret"], EXPECTED);
@@ -84,8 +84,7 @@ fn read_names(section: &Section<'_>, errors: &mut Diagnostics) -> Vec<String> {
         } else if is_dns_name(name.strip_prefix("*.").unwrap_or(name)) {
             names.push(name.to_owned());
         } else {
-            let text =
-                "expected a host name in lower case, such as mq.example.com, or an IP address";
+            let text = "expected a lowercase hostname such as mq.example.com, or an IP address";
             errors.at_value(&["tls", "names", &index.to_string()], text);
         }
     }

@@ -1,4 +1,4 @@
-//! The list `users` of a profile: the users of applications.
+//! The `users` list, which defines application users.
 
 use schemars::JsonSchema;
 
@@ -12,20 +12,19 @@ use crate::rabbitmq::users::{ApplicationUser, Binding, PasswordSource, VhostPerm
 use crate::system::units::{is_dns_label, is_dns_name, is_name_char};
 use crate::system::yaml::Document;
 
-/// The tags that have a meaning for RabbitMQ. It accepts any other tag, so a typing error would go
-/// unnoticed.
+/// The tags that RabbitMQ recognizes. It accepts any other tag too, so a typo would go unnoticed.
 const TAGS: [&str; 5] =
     ["administrator", "monitoring", "policymaker", "management", "impersonator"];
 
 const DEFAULT_VHOST: &str = "/";
 
-/// No regular expression begins with `*`.
+/// A regular expression can't start with `*`.
 const NAME_PATTERN: &str = "^([^*]|$)";
 
 #[derive(JsonSchema)]
 #[schemars(inline, deny_unknown_fields)]
 pub(super) struct RawUser {
-    /// Name of the user; not guest, and not the first user.
+    /// Username. Can't be `guest` or the same as `credentials.username`.
     #[schemars(required, pattern(USERNAME))]
     #[schemars(extend("not" = {"const": "guest"}, "examples" = ["orders"]))]
     name: Option<String>,
@@ -34,12 +33,12 @@ pub(super) struct RawUser {
     #[schemars(with = "RawPassword", extend("examples" = [{"generate": true}]))]
     password: Option<PasswordSource>,
 
-    /// Secret that mqctl writes for the application, with the address, the login and the first
-    /// virtual host of `permissions`.
+    /// Secret that mqctl creates for the application, containing the address, the credentials and
+    /// the first virtual host in `permissions`.
     #[schemars(extend("examples" = [{"name": "orders-mq", "namespace": "shop"}]))]
     binding: Option<RawBinding>,
 
-    /// One entry for each virtual host that the user may connect to.
+    /// One entry for each virtual host the user can access.
     #[schemars(extend("type" = ["array", "null"]))]
     #[schemars(extend("examples" = [[{"vhost": "shop", "write": ".*"}]]))]
     permissions: Vec<RawPermission>,
@@ -54,11 +53,11 @@ pub(super) struct RawUser {
 #[schemars(inline, deny_unknown_fields)]
 #[schemars(extend("minProperties" = 1, "maxProperties" = 1))]
 struct RawPassword {
-    /// Let mqctl generate the password, and keep it across installations.
+    /// Have mqctl generate the password and keep it across installs.
     #[schemars(extend("const" = true, "examples" = [true]))]
     generate: Option<bool>,
 
-    /// Key of a Secret in the namespace of the release.
+    /// A key in a Secret in the release namespace.
     #[schemars(with = "SecretKey", default)]
     #[schemars(extend("examples" = [{"key": "password", "name": "orders-password"}]))]
     secret: Option<SecretKey>,
@@ -67,7 +66,7 @@ struct RawPassword {
 #[derive(JsonSchema)]
 #[schemars(inline, deny_unknown_fields)]
 struct RawBinding {
-    /// Namespace of the application. It must exist.
+    /// The application's namespace, which must already exist.
     #[schemars(pattern(DNS_LABEL), extend("examples" = ["shop"]))]
     namespace: String,
 
@@ -79,23 +78,23 @@ struct RawBinding {
 #[derive(JsonSchema)]
 #[schemars(inline, deny_unknown_fields)]
 struct RawPermission {
-    /// Virtual host. mqctl creates it if it is missing.
+    /// Virtual host. mqctl creates it if it doesn't exist.
     #[schemars(with = "Option<String>", pattern("^.{1,255}$"))]
     #[schemars(extend("default" = DEFAULT_VHOST, "examples" = ["shop"]))]
     vhost: String,
 
-    /// Regular expression for the queues and exchanges that the user may declare and delete.
+    /// Regular expression matching the queues and exchanges the user can declare and delete.
     /// Default: none.
     #[schemars(pattern(NAME_PATTERN), extend("examples" = ["^orders-"]))]
     configure: Option<String>,
 
-    /// Regular expression for the exchanges that the user may publish to, and the queues that it
-    /// may bind. Default: none.
+    /// Regular expression matching the exchanges the user can publish to and the queues it can
+    /// bind. Default: none.
     #[schemars(pattern(NAME_PATTERN), extend("examples" = [".*"]))]
     write: Option<String>,
 
-    /// Regular expression for the queues that the user may consume from, and the exchanges that it
-    /// may bind to. Default: none.
+    /// Regular expression matching the queues the user can consume from and the exchanges it can
+    /// bind to. Default: none.
     #[schemars(pattern(NAME_PATTERN), extend("examples" = ["^orders-"]))]
     read: Option<String>,
 }
@@ -104,7 +103,7 @@ pub(crate) fn read_users(document: &Document, errors: &mut Diagnostics) -> Vec<A
     read(&Section::top(document, errors), errors)
 }
 
-/// Leaves out users without a valid name or password.
+/// Skips users without a valid name or password.
 pub(super) fn read(top: &Section<'_>, errors: &mut Diagnostics) -> Vec<ApplicationUser> {
     let administrator = top
         .get("credentials")
@@ -164,7 +163,7 @@ fn read_name(user: &Section<'_>, administrator: &str, errors: &mut Diagnostics) 
         Ok(()) if name == administrator => {
             "this is the administrator in `credentials`; choose another name"
         }
-        Ok(()) if name == shovels::USER => "`mqctl migrate` needs this user; choose another name",
+        Ok(()) if name == shovels::USER => "reserved for `mqctl migrate`; choose another name",
         Ok(()) => return Some(name.to_owned()),
     };
     errors.at_value(&user.path("name"), problem);
@@ -188,7 +187,10 @@ fn read_password(user: &Section<'_>, errors: &mut Diagnostics) -> Option<Passwor
     match password.generate {
         Some(true) => Some(PasswordSource::Generated),
         Some(false) => {
-            errors.at_value(&source.path("generate"), "expected true; or write `secret` instead");
+            errors.at_value(
+                &source.path("generate"),
+                "expected true; to supply your own password, use `secret`",
+            );
             None
         }
         None => password.secret.map(|SecretKey { name, key }| PasswordSource::Secret { name, key }),
@@ -199,11 +201,10 @@ fn read_binding(user: &Section<'_>, errors: &mut Diagnostics) -> Option<RawBindi
     user.mapping("binding", errors)?;
     let binding = user.section::<RawBinding>("binding", errors);
 
-    let namespace =
-        binding.required_text("namespace", "the name of a namespace", is_dns_label, errors);
-    let name = binding.required_text("name", "the name of a Secret", is_dns_name, errors)?;
+    let namespace = binding.required_text("namespace", "a namespace name", is_dns_label, errors);
+    let name = binding.required_text("name", "a Secret name", is_dns_name, errors)?;
     if name.contains("-mqctl-") {
-        let text = "`-mqctl-` marks the Secrets of a release; choose another name";
+        let text = "names containing `-mqctl-` are reserved for mqctl; choose another name";
         errors.at_value(&binding.path("name"), text);
     }
     Some(RawBinding { namespace: namespace?, name })
@@ -212,14 +213,14 @@ fn read_binding(user: &Section<'_>, errors: &mut Diagnostics) -> Option<RawBindi
 fn read_tags(user: &Section<'_>, errors: &mut Diagnostics) -> Vec<String> {
     let tags = user.words("tags", errors).unwrap_or_default();
     for &tag in &tags {
-        let meant = if tag == "admin" { Some("administrator") } else { nearest(tag, &TAGS) };
+        let suggestion = if tag == "admin" { Some("administrator") } else { nearest(tag, &TAGS) };
         if !(1..=64).contains(&tag.len()) || !tag.chars().all(is_name_char) {
-            let text = "expected tags with 1 to 64 of a-z, A-Z, 0-9, `.`, `_` and `-`";
+            let text = "expected tags of 1 to 64 letters, digits, `.`, `_` or `-`";
             errors.at_value(&user.path("tags"), text);
-        } else if let Some(meant) = meant
-            && meant != tag
+        } else if let Some(suggestion) = suggestion
+            && suggestion != tag
         {
-            let text = format!("RabbitMQ ignores `{tag}`; did you mean `{meant}`?");
+            let text = format!("RabbitMQ ignores `{tag}`; did you mean `{suggestion}`?");
             errors.at_value(&user.path("tags"), text);
         }
     }
@@ -237,7 +238,7 @@ fn read_permissions(user: &Section<'_>, errors: &mut Diagnostics) -> Vec<RawPerm
     user.each_entry::<RawPermission>("permissions", errors, &mut |entry, errors| {
         let vhost = entry.text("vhost", Expected::Text, errors).unwrap_or(DEFAULT_VHOST);
         if !(1..=255).contains(&vhost.len()) || vhost.contains(char::is_control) {
-            let text = "expected the name of a virtual host, 1 to 255 bytes";
+            let text = "expected a virtual host name of 1 to 255 bytes";
             errors.at_value(&entry.path("vhost"), text);
         } else if permissions.iter().any(|earlier| earlier.vhost == vhost) {
             errors.at_value(&entry.path("vhost"), "an earlier entry has the same virtual host");
@@ -253,11 +254,11 @@ fn read_permissions(user: &Section<'_>, errors: &mut Diagnostics) -> Vec<RawPerm
     permissions
 }
 
-/// Finds only the most common mistake. RabbitMQ uses PCRE, so a broker checks the rest.
+/// Catches only the most common mistake. RabbitMQ uses PCRE, so the rest is left to the broker.
 fn read_pattern(permission: &Section<'_>, key: &str, errors: &mut Diagnostics) -> Option<String> {
     let pattern = permission.text(key, Expected::Form("a regular expression"), errors)?;
     if pattern.starts_with('*') || pattern.contains(char::is_control) {
-        let text = "expected a regular expression on one line; '.*' matches all names";
+        let text = "expected a single-line regular expression; use '.*' to match everything";
         errors.at_value(&permission.path(key), text);
     }
     Some(pattern.to_owned())

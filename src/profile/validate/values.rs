@@ -1,5 +1,6 @@
-//! Checks the `values:` of a profile. Refuses keys that mqctl sets, keys that the chart refuses or
-//! ignores, values that Kubernetes refuses, settings that contradict the profile, and secrets.
+//! Validates a profile's `values:`. Rejects keys that mqctl sets, keys that the chart disallows or
+//! ignores, values that are invalid in Kubernetes, settings that contradict the profile, and
+//! secrets.
 
 use serde_json::{Map, Value};
 
@@ -16,7 +17,7 @@ use crate::system::secret::in_values::at;
 use crate::system::secret::references::reference;
 use crate::system::yaml::{self, sanitize};
 
-/// Keys of other charts, and the keys of the built-in chart with the same meaning.
+/// Keys from other charts, and their equivalents in the built-in chart.
 const EQUIVALENT_KEYS: [(&str, &str); 13] = [
     ("advancedConfig", "advancedConfiguration"),
     ("config", "configuration"),
@@ -33,7 +34,7 @@ const EQUIVALENT_KEYS: [(&str, &str); 13] = [
     ("replicaCount", "replicas"),
 ];
 
-/// Keys under which users expect to write a broker's definitions.
+/// Keys where users tend to put broker definitions.
 const DEFINITION_KEYS: [&str; 10] = [
     "bindings",
     "definitions",
@@ -47,8 +48,7 @@ const DEFINITION_KEYS: [&str; 10] = [
     "vhosts",
 ];
 
-/// Checks the values, including those that the shortcuts stand for. `schema` is the chart's
-/// values.schema.json.
+/// Validates the values, including expanded shortcuts. `schema` is the chart's values.schema.json.
 pub(super) fn check(
     values: &Map<String, Value>,
     schema: &Value,
@@ -69,17 +69,17 @@ pub(super) fn warnings(profile: &Profile) -> Vec<Warning> {
     let mut warnings = kubernetes::warnings(&profile.values);
     for (path, value) in yaml::walk(&profile.values) {
         if value.as_str().is_some_and(wants_proxy_protocol) {
-            let text = "`proxy_protocol` refuses clients inside the cluster: it accepts only \
-                        connections from a proxy";
+            let text = "with `proxy_protocol`, the listener only accepts connections from a proxy, \
+                 so in-cluster clients cannot connect directly";
             warnings.push(Warning::new(path_in_profile(&profile.shortcuts, &path).join("."), text));
         }
     }
     warnings
 }
 
-/// Returns the content of `values:`. Refuses keys that mqctl sets itself, keys that must keep the
-/// chart's default, and keys that the chart ignores. Removes such a key if it only repeats the
-/// chart's default or a field of the profile.
+/// Returns the contents of `values:`, rejecting keys that mqctl sets itself, that must keep the
+/// chart default, or that the chart ignores. Such a key is silently dropped if it merely repeats
+/// the chart default or a profile field.
 pub(super) fn without_reserved_keys(
     file: &RawProfile,
     chart: &ChartRef,
@@ -110,10 +110,10 @@ pub(super) fn without_reserved_keys(
     values
 }
 
-/// A value of the chart that `values:` must not change.
+/// A chart value that `values:` must not change.
 struct ReservedKey<'a> {
     path: Vec<&'a str>,
-    /// The field of the profile from which mqctl sets the value, if there is one.
+    /// The profile field that mqctl sets the value from, if any.
     field: Option<&'static str>,
     reason: String,
 }
@@ -132,7 +132,7 @@ fn reserved_keys(chart: &ChartRef) -> Vec<ReservedKey<'_>> {
     reserved
 }
 
-/// Whether a value of the chart says the same as this field of the profile.
+/// Whether a chart value merely repeats this profile field.
 fn repeats_field(file: &RawProfile, field: &str, value: &Value) -> bool {
     if field == "replicas" {
         return file.replicas.is_some() && value.as_i64() == file.replicas;
@@ -140,7 +140,7 @@ fn repeats_field(file: &RawProfile, field: &str, value: &Value) -> bool {
 
     let Some(text) = value.as_str() else { return false };
     match field {
-        // Some charts have a separate value for the registry, so a part of the name is enough.
+        // Some charts take the registry separately, so a partial match is enough.
         "image.repository" => file.image.repository.is_some_and(|whole| {
             whole == text
                 || whole.ends_with(&format!("/{text}"))
@@ -154,7 +154,7 @@ fn repeats_field(file: &RawProfile, field: &str, value: &Value) -> bool {
     }
 }
 
-/// Removes a value, and the mappings that are empty without it.
+/// Removes a value, along with any mappings left empty.
 pub(crate) fn remove(values: &mut Map<String, Value>, path: &[&str]) {
     match path {
         [] => {}
@@ -169,7 +169,7 @@ pub(crate) fn remove(values: &mut Map<String, Value>, path: &[&str]) {
     }
 }
 
-/// Reports refused settings, except those at a value that already has a mistake.
+/// Reports rejected settings, skipping values that already have an error.
 fn report(
     mut refused: Vec<Refused>,
     values: &Map<String, Value>,
@@ -188,8 +188,7 @@ fn report(
     }
 }
 
-/// Refuses values that violate the chart's schema. Helm would refuse them when it renders the
-/// chart.
+/// Rejects values that violate the chart's schema, as Helm would when rendering it.
 fn refuse_by_schema(
     values: &Map<String, Value>,
     schema: &Value,
@@ -230,18 +229,18 @@ fn unknown_key_message(chart: &ChartRef, path: &[String], known: &[String]) -> S
         return format!("unknown key; did you mean `{}`?", sanitize(&suggestion));
     }
     if known.len() < 7 {
-        return format!("unknown key; known here: {}", known.join(", "));
+        return format!("unknown key; valid keys: {}", known.join(", "));
     }
     "unknown key".to_owned()
 }
 
-/// Where the setting belongs that a user has tried to write at this dotted path of the values.
+/// Suggests the right place for a setting that the user put at this dotted path in the values.
 fn advice_for_builtin_chart(path: &str) -> Option<String> {
     if matches!(path, "users" | "extraUsers") {
         return Some("list them under `users:` at the top level of the profile".to_owned());
     }
     if DEFINITION_KEYS.contains(&path) {
-        let advice = "the profile's `definitions: FILE` imports users, queues and policies";
+        let advice = "use the profile's `definitions: FILE` to import users, queues and policies";
         return Some(advice.to_owned());
     }
     if let Some((_, own)) = EQUIVALENT_KEYS.iter().find(|(other, _)| *other == path) {
@@ -249,16 +248,16 @@ fn advice_for_builtin_chart(path: &str) -> Option<String> {
     }
 
     let line = if path.starts_with("tls.") { "tls: {secret: NAME}" } else { line_for_guess(path)? };
-    Some(format!("at the top level of the profile, write `{line}`"))
+    Some(format!("try `{line}` at the top level of the profile"))
 }
 
-/// Warns about settings for an optional object of the built-in chart that is off by default.
+/// Warns about settings for an optional object that the built-in chart disables by default.
 pub(super) fn missing_switch_warnings(profile: &Profile) -> Vec<Warning> {
     let mut warnings = Vec::new();
     for (key, value) in &profile.values {
-        let lacks_switch =
+        let omits_enabled =
             value.as_object().is_some_and(|keys| !keys.is_empty() && !keys.contains_key("enabled"));
-        if lacks_switch
+        if omits_enabled
             && profile.builtin_default(key).is_some_and(|default| default["enabled"] == false)
         {
             let text = "has no effect without `enabled: true`";

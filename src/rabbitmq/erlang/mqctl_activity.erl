@@ -1,11 +1,11 @@
-%% The counters that show whether clients or expiry may have removed messages and queues. They start at zero with each
-%% boot, so mqctl samples them while a change runs.
+%% Counters that show whether clients or expiry may have removed messages and queues. They reset on
+%% every boot, so mqctl samples them while a change is in progress.
 -module(mqctl_activity).
 
 -export([sample/1]).
 
 
-%% Has one entry for each broker that runs and answers.
+%% Returns one entry for each running broker that responds.
 -spec sample(map()) -> [map()].
 sample(_Input) ->
     rabbit:is_running() orelse mqctl_errors:fail("the broker is not running"),
@@ -19,7 +19,7 @@ sample_of(Broker) ->
     Totals = [ {maps:from_list(rabbit_data_coercion:to_proplist(Labels)), Values}
                || {Labels, Values} <- maps:to_list(ask(Broker, rabbit_global_counters, overview, [])) ],
     #{
-      %% The external form of a pid differs with each start of the VM.
+      %% A pid's external form changes every time the VM starts.
       boot => erlang:phash2(term_to_binary(Supervisor)),
       openConnections => ask(Broker, ets, info, [connection_created, size]),
       openedConnections => Opened,
@@ -36,7 +36,7 @@ type(rabbit_quorum_queue) -> quorum;
 type(_Classic) -> classic.
 
 
-%% Counts `basic.get` too. Older versions count only for each channel, and forget the channels that have closed.
+%% Includes `basic.get`. Older versions count only per channel, and forget closed channels.
 deliveries(Broker) ->
     Queue = {resource, '$1', queue, '$2'},
     Sum = {'+', {'+', '$3', '$4'}, {'+', '$5', '$6'}},

@@ -1,25 +1,25 @@
-%% What a backup and a restore ask of a broker.
+%% The broker side of backup and restore.
 -module(mqctl_backup).
 
 -export([describe/1, count/1, disconnect/1, stop/1, start/1, await_leaders/1]).
 
 
-%% Where the data lies, and what a restore must know about it.
+%% Where the data is stored, and what a restore needs to know about it.
 -spec describe(map()) -> map().
 describe(_Input) ->
     rabbit:is_running() orelse mqctl_errors:fail("the broker is not running"),
-    Folder = mqctl_versions:data_folder(),
+    Dir = mqctl_versions:data_dir(),
     Others = [ Path || {Application, Key} <- [{ra, data_dir}, {ra, wal_data_dir}, {osiris, data_dir}], {ok, Path} <- [application:get_env(Application, Key)] ],
     #{
-      %% As text, so that the name stays as it is.
+      %% A string rather than an atom, so that the name is passed on unchanged.
       node => atom_to_binary(node()),
       version => list_to_binary(rabbit_misc:version()),
       khepri => mqctl_versions:uses_khepri() =:= true,
-      folder => path(Folder),
+      dir => path(Dir),
       flagsFile => path(rabbit_feature_flags:enabled_feature_flags_list_file()),
-      otherFolders => [ path(Path) || Path <- Others, not lists:prefix(filename:split(Folder), filename:split(Path)) ],
-      bytes => mqctl_files:folder_size(Folder),
-      vhostFolders => mqctl_holds:folders(),
+      otherDirs => [ path(Path) || Path <- Others, not lists:prefix(filename:split(Dir), filename:split(Path)) ],
+      bytes => mqctl_files:dir_size(Dir),
+      vhostDirs => mqctl_holds:dirs(),
       diskLimit => rabbit_disk_monitor:get_disk_free_limit(),
       links => [ #{plugin => Plugin, name => mqctl_text:from_bytes(proplists:get_value(name, Parameter))}
                  || {Component, Plugin} <- [{<<"shovel">>, shovel}, {<<"federation-upstream">>, federation}],
@@ -31,7 +31,8 @@ path(Path) ->
     unicode:characters_to_binary(filename:absname(Path)).
 
 
-%% The messages of all queues of the cluster, and what can explain a later difference. Fails if a queue does not answer.
+%% Message counts for every queue in the cluster, plus whatever could explain a later difference.
+%% Fails if a queue doesn't respond.
 -spec count(map()) -> map().
 count(_Input) ->
     Earlier = deliveries(mqctl_activity:sample(#{})),
@@ -53,7 +54,7 @@ count(_Input) ->
       uptime => element(1, erlang:statistics(wall_clock)),
       delivered => lists:sum([ Count || #{delivered := Count} <- Samples ]),
       discarded => lists:sum([ Count || #{expired := Groups} <- Samples, #{deadLettered := false, count := Count} <- Groups ]),
-      memberFolders => [ [Broker, member_folders(Broker)] || Broker <- mqctl_versions:running_members() ]
+      memberDirs => [ [Broker, member_dirs(Broker)] || Broker <- mqctl_versions:running_members() ]
      }.
 
 
@@ -62,14 +63,15 @@ deliveries(Samples) ->
     lists:foldl(fun({Vhost, Name, Count}, Sums) -> Sums#{{Vhost, Name} => Count + maps:get({Vhost, Name}, Sums, 0)} end, #{}, Rows).
 
 
-%% Many queues share a route, so each has an id. A target that ends with its broker can't show what it has received.
+%% Many queues share a route, so each route gets an ID. Temporary targets are left out: they vanish
+%% with their broker, so they can't show what they received.
 routes(Queues) ->
-    Lasting = maps:from_list([ {amqqueue:get_name(Queue), true} || {Queue, _} <- Queues, not is_temporary(Queue) ]),
+    Permanent = maps:from_list([ {amqqueue:get_name(Queue), true} || {Queue, _} <- Queues, not is_temporary(Queue) ]),
     Starts = lists:usort([ Start || {Queue, Settings} <- Queues, Start <- route_start(Queue, Settings) ]),
 
     Describe = fun({Vhost, Exchange, Key}) ->
                        {Certainty, Names} = mqctl_dead_letters:route(Vhost, Exchange, Key),
-                       Targets = [ Name || Name <- Names, is_map_key({resource, Vhost, queue, Name}, Lasting) ],
+                       Targets = [ Name || Name <- Names, is_map_key({resource, Vhost, queue, Name}, Permanent) ],
                        #{vhost => mqctl_text:from_bytes(Vhost), targets => mqctl_text:all_from_bytes(Targets), isCertain => Certainty =:= certain}
                end,
     maps:from_list([ {route_id(Start), Describe(Start)} || Start <- Starts ]).
@@ -90,8 +92,9 @@ route_id(Start) ->
     base64:encode(erlang:md5(io_lib:write(Start))).
 
 
-%% A dead letter that moves between two readings could be counted twice, or not at all. So the queues on a route are read twice:
-%% `messages` is the lower reading, which a backup can promise, and `mostMessages` the higher one, which a restore has at least.
+%% A dead letter that moves during the count could be counted twice or not at all, so queues on a
+%% route are read twice. `messages` is the lower reading, which a backup can promise. `mostMessages`
+%% is the higher one, which is the least that a restore has brought back.
 count_queues(Queues, Routes) ->
     Targets = maps:from_list([ {[Vhost, Name], true} || #{vhost := Vhost, targets := Names} <- maps:values(Routes), Name <- Names ]),
     IsOnRoute = fun({Queue, Settings}) -> route_start(Queue, Settings) =/= [] orelse is_map_key(mqctl_queues:names(Queue), Targets) end,
@@ -110,7 +113,7 @@ if_present(Queue, Count) ->
     catch
         _:_ ->
             IsDeleted = not lists:keymember(amqqueue:get_name(Queue), 2, mqctl_queues:all()),
-            IsDeleted orelse mqctl_errors:fail("the queue `~ts` does not answer", [mqctl_queues:title(Queue)]),
+            IsDeleted orelse mqctl_errors:fail("the queue `~ts` is not responding", [mqctl_queues:title(Queue)]),
             []
     end.
 
@@ -166,7 +169,7 @@ duration(Type, Key, Settings) ->
     end.
 
 
-%% Whether the queue is at one of its length limits, or within two average messages of the one in bytes.
+%% Whether the queue is at its length limit, or within two average messages of its byte limit.
 is_full(Queue, Settings) when is_map_key(<<"max-length">>, Settings); is_map_key(<<"max-length-bytes">>, Settings) ->
     #{length := Length, bytes := Bytes} = mqctl_messages:depth(Queue),
     Length >= maps:get(<<"max-length">>, Settings, infinity) orelse
@@ -191,7 +194,7 @@ messages(classic, Queue) ->
     [{_, Messages}, {_, Persistent}] = rabbit_amqqueue:info(Queue, [messages, messages_persistent]),
     #{messages => Messages, mostMessages => Messages, transient => max(Messages - Persistent, 0)};
 messages(quorum, Queue) ->
-    %% A dead letter that awaits its confirm is still here, and may be in its target already.
+    %% An unconfirmed dead letter is still here, but may already be in its target too.
     {ok, {_, #{num_messages := Messages} = Overview}, _} = ra:local_query(amqqueue:get_pid(Queue), fun rabbit_fifo:overview/1),
     #{messages => Messages - maps:get(num_discard_checked_out, Overview, 0), mostMessages => Messages, transient => 0};
 messages(stream, Queue) ->
@@ -201,14 +204,14 @@ messages(stream, Queue) ->
     #{messages => Messages, mostMessages => Messages, transient => 0, firstOffset => max(First, 0)}.
 
 
-%% A member of a quorum queue has a folder with a name that is never used again.
-member_folders(Broker) ->
-    #{data_dir := Folder} = erpc:call(Broker, ra_system, fetch, [quorum_queues], 5000),
-    Configurations = erpc:call(Broker, filelib, wildcard, ["*/config", Folder], 30000),
-    [ path(filename:join(Folder, filename:dirname(File))) || File <- Configurations ].
+%% Each quorum queue member has a directory whose name is never reused.
+member_dirs(Broker) ->
+    #{data_dir := Dir} = erpc:call(Broker, ra_system, fetch, [quorum_queues], 5000),
+    Configurations = erpc:call(Broker, filelib, wildcard, ["*/config", Dir], 30000),
+    [ path(filename:join(Dir, filename:dirname(File))) || File <- Configurations ].
 
 
-%% Closes the ports for clients and all their connections, until `start`.
+%% Closes the client ports and all client connections until `start` is called.
 -spec disconnect(map()) -> ok.
 disconnect(_Input) ->
     rabbit_maintenance:suspend_all_client_listeners(),
@@ -216,16 +219,17 @@ disconnect(_Input) ->
     ok.
 
 
-%% As `rabbitmqctl stop_app`. Afterwards no process has a file of the broker open.
+%% Like `rabbitmqctl stop_app`. Afterward, none of the broker's files are open.
 -spec stop(map()) -> ok.
 stop(_Input) ->
     ok = rabbit:stop(),
     Writers = [ Name || Name <- [ra_log_wal, ra_coordination_log_wal, osiris_sup, mnesia_sup], is_pid(whereis(Name)) ],
-    Writers =:= [] orelse mqctl_errors:fail("RabbitMQ has not stopped ~0p", [Writers]),
+    Writers =:= [] orelse mqctl_errors:fail("some RabbitMQ processes did not stop: ~0p", [Writers]),
     ok.
 
 
-%% Undoes `stop` and `disconnect`. Fails unless the broker runs within `seconds`; its start goes on.
+%% Undoes `stop` and `disconnect`. Fails if the broker isn't running within `seconds`, but lets it
+%% keep booting.
 -spec start(map()) -> ok.
 start(#{<<"seconds">> := Seconds}) ->
     mqctl_health:is_stopped() andalso spawn(rabbit, start, []),
@@ -237,12 +241,12 @@ start(#{<<"seconds">> := Seconds}) ->
     ok.
 
 
-%% Fails unless `size` brokers run, and everything that has a majority among them has a leader.
+%% Fails unless `size` brokers are running and everything with a majority among them has a leader.
 -spec await_leaders(map()) -> ok.
 await_leaders(#{<<"size">> := Size}) ->
     rabbit:is_running() orelse mqctl_errors:fail("the broker is not running"),
     #{brokers := Brokers, running := Running, queues := Listed} = mqctl_queues:report(impaired, false),
-    length(Running) >= Size orelse mqctl_errors:fail("~b of ~b brokers run", [length(Running), Size]),
+    length(Running) >= Size orelse mqctl_errors:fail("only ~b of ~b brokers running", [length(Running), Size]),
 
     %% Only streams start without their virtual host.
     Held = mqctl_text:all_from_bytes(mqctl_holds:held()),
@@ -264,28 +268,31 @@ await_leaders(#{<<"size">> := Size}) ->
     ok.
 
 
-%% If a queue is younger than the copies of all its members, they start empty, and none of them calls an election.
+%% If a queue was created after all of its members were copied, they start empty, and none of them
+%% calls an election.
 call_election(#{online := Online} = Queue) ->
     [ catch ra:trigger_election({element(1, amqqueue:get_pid(lookup(Queue))), Broker}) || Broker <- lists:sublist(Online, 1) ].
 
 
-%% A restore leaves out the folder of a queue that was deleted during the backup, but its name stays registered. In RabbitMQ 3.10, a
-%% later queue of that name would lose its member on this broker. The names of `Impaired` queues are left to `replace_stale_member`.
+%% A restore skips the directory of a queue that was deleted during the backup, but its name stays
+%% registered. In RabbitMQ 3.10, a later queue with that name would lose its member on this broker.
+%% `replace_stale_member` handles the names of `Impaired` queues.
 drop_stale_names(Broker, Impaired) ->
     #{names := #{directory_rev := Registry}} = ra_system:fetch(quorum_queues),
     InUse = [ element(1, amqqueue:get_pid(lookup(Queue))) || #{type := quorum} = Queue <- Impaired ] ++ erpc:call(Broker, erlang, registered, [], 5000),
-    Folders = lists:map(fun filename:basename/1, member_folders(Broker)),
+    Dirs = lists:map(fun filename:basename/1, member_dirs(Broker)),
 
     [ erpc:call(Broker, dets, delete, [Registry, Name], 5000)
-      || {Name, Id} <- erpc:call(Broker, dets, match_object, [Registry, '_'], 5000), not lists:member(Name, InUse), not lists:member(Id, Folders) ].
+      || {Name, Id} <- erpc:call(Broker, dets, match_object, [Registry, '_'], 5000), not lists:member(Name, InUse), not lists:member(Id, Dirs) ].
 
 
-%% A restore leaves out the folder of a queue's deleted predecessor. RabbitMQ 3.10 still has it registered, and starts no member.
+%% A restore skips the directory of a queue's deleted predecessor. RabbitMQ 3.10 still has it
+%% registered, and won't start a member.
 replace_stale_member(Queue, Broker) ->
     Id = identity(quorum, Queue, Broker),
-    case is_binary(Id) andalso not lists:member(Id, lists:map(fun filename:basename/1, member_folders(Broker))) of
+    case is_binary(Id) andalso not lists:member(Id, lists:map(fun filename:basename/1, member_dirs(Broker))) of
         true ->
-            %% Its `ra_directory:unregister_name` ignores a member that has not started.
+            %% In 3.10, `ra_directory:unregister_name` ignores a member that hasn't started.
             #{names := #{directory_rev := Registry}} = ra_system:fetch(quorum_queues),
             erpc:call(Broker, dets, delete, [Registry, element(1, amqqueue:get_pid(Queue))], 5000),
             erpc:call(Broker, rabbit_quorum_queue, recover, [amqqueue:get_vhost(Queue), [Queue]], 10000);

@@ -1,16 +1,18 @@
-%% What each channel of this broker publishes, consumes and holds. The tables are those of `rabbit_core_metrics`.
+%% What each channel on this broker publishes, consumes and holds, based on the
+%% `rabbit_core_metrics` tables.
 -module(mqctl_channels).
 
 -export([ids/1, counters/0, flows/3, consumers/0, local_consumers/0, pending/0, ask/2]).
 
 
-%% These identify channels or connections within one answer.
+%% These identify channels or connections within a single response.
 -spec ids([pid()]) -> [binary()].
 ids(Pids) ->
     lists:map(fun erlang:list_to_binary/1, lists:map(fun erlang:pid_to_list/1, Pids)).
 
 
-%% Channels count only if `collect_statistics` is `fine`, which the management and Prometheus plugins both set.
+%% Channels keep counters only if `collect_statistics` is `fine`, which the management and
+%% Prometheus plugins both set.
 -spec counters() -> #{{atom(), pid(), Resource :: tuple(), Exchange :: term()} => pos_integer()}.
 counters() ->
     %% `get`, `get_no_ack`, `deliver`, `deliver_no_ack`, `redeliver`, `ack`
@@ -25,7 +27,8 @@ counters() ->
                                   || {Kind, Table, Row, Exchange, Value} <- Counters ])).
 
 
-%% Rows of kind, channel, queue and count. Unroutable messages have their exchange in place of a queue.
+%% Rows of kind, channel, queue and count. For unroutable messages, the exchange takes the place of
+%% the queue.
 -spec flows(map(), map(), number()) -> [list()].
 flows(Before, After, Seconds) ->
     {Keys, Totals} = lists:unzip(maps:to_list(After)),
@@ -43,8 +46,8 @@ consumers() ->
     lists:map(fun erlang:tuple_to_list/1, lists:zip3(ids(Channels), mqctl_text:resource_names(Queues), Prefetches)).
 
 
-%% The queue, channel, prefetch and arguments of each consumer that is connected to this broker. The broker of a classic
-%% queue records its consumers, wherever they are connected.
+%% The queue, channel, prefetch and arguments of each consumer connected to this broker. All brokers
+%% are queried, because a classic queue's consumers are recorded on the broker that hosts it.
 -spec local_consumers() -> [{tuple(), pid(), term(), term()}].
 local_consumers() ->
     Local = [{{{'$1', '$2', '$3'}, '_', '_', '$4', '_', '_', '$5'}, [{'=:=', {node, '$2'}, node()}], [{{{{'$1', '$2', '$3'}}, '$4', '$5'}}]}],
@@ -53,8 +56,8 @@ local_consumers() ->
     mqctl_columns:match(Consumers, {{{'$1', '$2', '_'}, '$3', '$4'}, [], [{{'$1', '$2', '$3', '$4'}}]}).
 
 
-%% The channels with unacknowledged deliveries or an open transaction. If there are many channels, the statistics select
-%% those that are asked.
+%% Channels with unacknowledged deliveries or an open transaction. If there are many channels, the
+%% ones that look idle in the statistics are skipped.
 -spec pending() -> [map()].
 pending() ->
     All = ets:select(channel_created, [{{'$1', '_'}, [], ['$1']}]),
@@ -76,7 +79,7 @@ pending_in(Channel) ->
     end.
 
 
-%% Returns no facts if the channel doesn't answer within half a second.
+%% Returns an empty list if the channel doesn't respond within half a second.
 -spec ask(pid(), [atom()]) -> [{atom(), term()}].
 ask(Channel, Keys) ->
     try gen_server2:call(Channel, {{info, Keys}, erlang:monotonic_time(millisecond) + 500}, 500) of
@@ -94,8 +97,8 @@ bytes(Channel) ->
     end.
 
 
-%% Only the state of a channel tells the queue and the time of each delivery: in its sixth element, from RabbitMQ 3.10 to
-%% 4.3. The copy takes about 200 bytes for each, so a huge state is left alone.
+%% The queue and time of each delivery are only available in the channel state (element 6, from
+%% RabbitMQ 3.10 to 4.3). Copying it takes about 200 bytes per delivery, so huge states are skipped.
 held(_Channel, Unacked) when Unacked =:= 0; Unacked > 100000 ->
     [];
 held(Channel, _Unacked) ->
@@ -111,6 +114,7 @@ held(Channel, _Unacked) ->
     end.
 
 
-%% Seconds. RabbitMQ 3.10 records the time of day, and later versions the monotonic time, which is negative.
+%% In seconds. RabbitMQ 3.10 records wall-clock time. Later versions record monotonic time, which is
+%% negative.
 age({Time, _Tag}) when Time > 0 -> max(os:system_time(millisecond) - Time, 0) div 1000;
 age({Time, _Tag}) -> (erlang:monotonic_time(millisecond) - Time) div 1000.

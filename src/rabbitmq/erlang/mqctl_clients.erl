@@ -1,11 +1,11 @@
-%% The client connections of all protocols, on all running brokers.
+%% Client connections across all protocols and running brokers.
 -module(mqctl_clients).
 
 -export([list/1, addresses/1, is_selected/2, text/1]).
 
 
-%% Each pair of user and virtual host that has a connection. They are the elements 11 and 4 of the record
-%% `tracked_connection`, from RabbitMQ 3.10 to 4.3.
+%% Every user and virtual host pair with a connection. These are elements 11 and 4 of the
+%% `tracked_connection` record, from RabbitMQ 3.10 to 4.3.
 -spec list(map()) -> [#{user := binary(), vhost := binary()}].
 list(_Input) ->
     lists:usort([ #{user => text(element(11, Tracked)), vhost => text(element(4, Tracked))}
@@ -18,7 +18,8 @@ is_selected(#{user := User, vhost := Vhost}, #{<<"user">> := WantedUser, <<"vhos
     lists:member(WantedUser, [null, User]) andalso lists:member(WantedVhost, [null, Vhost]).
 
 
-%% Each connection from outside the brokers, except those whose name contains this text. Fails if a broker does not answer.
+%% All connections from outside the brokers, except those whose name contains `Excluded`. Fails if a
+%% broker doesn't respond.
 -spec addresses(binary()) -> [map()].
 addresses(Excluded) ->
     [ #{host => host(Facts), port => port(proplists:get_value(peer_port, Facts)), user => text(proplists:get_value(user, Facts))}
@@ -33,7 +34,7 @@ select(Broker, Specification) ->
     erpc:call(Broker, ets, select, [connection_created, Specification], 5000).
 
 
-%% Clients choose how large their properties are, and an answer from another broker arrives in one piece.
+%% Client properties can be arbitrarily large, and another broker's response arrives in one piece.
 chunks(Pids) when length(Pids) =< 200 ->
     [Pids];
 chunks(Pids) ->

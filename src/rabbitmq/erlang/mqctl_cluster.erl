@@ -1,20 +1,21 @@
-%% What a restart and a recovery ask of a broker, which may be waiting for its peers.
+%% The broker side of restart and recovery. The broker may still be waiting for its peers.
 -module(mqctl_cluster).
 
--export([evidence/1, await_dispensable/1, force_load/1, shrink_quorum_queues/1, require_forgotten/1]).
+-export([evidence/1, await_safe_to_stop/1, force_load/1, shrink_quorum_queues/1, require_forgotten/1]).
 -export([register_projections/1, write_to_khepri/1]).
 
 
-%% What the broker knows of the last stop. A fact that it cannot tell, or that its store does not have, is `null`.
+%% What the broker knows about the last shutdown. Facts that are unavailable or don't apply to its
+%% metadata store are `null`.
 -spec evidence(map()) -> map().
 evidence(_Input) ->
     Khepri = mqctl_versions:uses_khepri(),
-    OfStore =
+    StoreFields =
         case Khepri of
             true -> [members, raft];
             _ -> [downs, up, tables]
         end,
-    Facts = [ {Field, mqctl_errors:or_null(fun() -> fact(Field) end)} || Field <- [version, running, stopped | OfStore] ],
+    Facts = [ {Field, mqctl_errors:or_null(fun() -> fact(Field) end)} || Field <- [version, running, stopped | StoreFields] ],
     maps:from_list([{khepri, Khepri} | Facts]).
 
 
@@ -29,18 +30,20 @@ fact(members) -> [ Broker || {_, Broker} <- rabbit_khepri:locally_known_members(
 fact(raft) -> #{term := _} = maps:with([term, last_index, commit_index], ra:key_metrics({rabbitmq_metadata, node()})).
 
 
-%% Fails unless `size` members run. Then it waits up to 10 seconds until no quorum queue, stream or Raft component needs this
-%% broker for its majority. What still needs the broker then always does, such as a queue with a single member.
--spec await_dispensable(map()) -> ok.
-await_dispensable(#{<<"size">> := Size}) ->
+%% Fails unless `size` members are running. Then waits up to 10 seconds until no quorum queue,
+%% stream or Raft component needs this broker for its majority. Anything that still needs it by then
+%% always will, such as a single-member queue.
+-spec await_safe_to_stop(map()) -> ok.
+await_safe_to_stop(#{<<"size">> := Size}) ->
     rabbit:is_running() orelse mqctl_errors:fail("the broker is not running"),
     Running = length(mqctl_versions:running_members()),
-    Running =:= Size orelse mqctl_errors:fail("~b of ~b brokers run", [Running, Size]),
+    Running =:= Size orelse mqctl_errors:fail("~b of ~b brokers running", [Running, Size]),
     Size >= 3 andalso rabbit_upgrade_preparation:await_online_quorum_plus_one(10000),
     ok.
 
 
-%% Makes a Mnesia broker that waits for its peers load its own copy of the metadata. A running broker stays as it is.
+%% Makes a Mnesia broker that is waiting for its peers load its own copy of the metadata. Does
+%% nothing on a running broker.
 -spec force_load(map()) -> ok.
 force_load(_Input) ->
     case {rabbit:is_running(), mqctl_versions:uses_khepri()} of
@@ -57,25 +60,28 @@ shrink_quorum_queues(_Input) ->
     ok.
 
 
-%% Khepri routes messages through tables called projections, whose names differ between versions. In a store that 4.3 has
-%% made, an older broker finds no binding of a direct exchange until it has its own (seen on 4.0.5).
+%% Khepri routes messages through tables called projections, whose names differ between versions. In
+%% a store created by 4.3, an older broker can't find direct exchange bindings until it registers
+%% its own projections (seen on 4.0.5).
 -spec register_projections(map()) -> ok.
 register_projections(_Input) ->
     mqctl_versions:uses_khepri() =:= true orelse mqctl_errors:fail("the broker does not use Khepri"),
     ok = mqctl_versions:register_projections().
 
 
-%% Adds an entry to the log of Khepri that changes no metadata. A member that has lost its log waits until the leader has
-%% such a new entry for it: only then does the leader see what else the member lacks (seen on 4.3.6).
+%% Appends a no-op entry to the Khepri log. A member that lost its log is stuck until the leader has
+%% a new entry to send, because only then does the leader notice what else it's missing (seen on
+%% 4.3.6).
 -spec write_to_khepri(map()) -> ok.
 write_to_khepri(_Input) ->
     mqctl_versions:uses_khepri() =:= true orelse mqctl_errors:fail("the broker does not use Khepri"),
     ok = khepri:delete(rabbitmq_metadata, [mqctl_never_created], #{timeout => 20000}).
 
 
-%% A member that runs counts as forgotten: an earlier recovery was killed after it had joined again.
+%% A running member counts as forgotten: it had already rejoined when an earlier recovery was
+%% killed.
 -spec require_forgotten(map()) -> ok.
 require_forgotten(#{<<"broker">> := Name}) ->
     Stopped = mqctl_versions:members() -- mqctl_versions:running_members(),
-    lists:member(binary_to_atom(Name, utf8), Stopped) andalso mqctl_errors:fail("~ts is still a member", [Name]),
+    lists:member(binary_to_atom(Name, utf8), Stopped) andalso mqctl_errors:fail("`~ts` is still a member", [Name]),
     ok.

@@ -1,10 +1,11 @@
-%% Works on whole lists with compiled functions. The interpreter needs a hundred times as long for a call per element.
+%% Processes whole lists with compiled functions. An interpreted call per element is a hundred times
+%% slower.
 -module(mqctl_columns).
 
 -export([match/2, lookup/3, once_per_key/3]).
 
 
-%% Does the work of a comprehension with one clause of an ETS match specification.
+%% Like a list comprehension, but written as one clause of an ETS match specification.
 -spec match(list(), tuple()) -> list().
 match(Rows, Clause) ->
     ets:match_spec_run(Rows, ets:match_spec_compile([Clause])).

@@ -1,10 +1,11 @@
-%% The connections of this broker, of all protocols, grouped by the address and the user of their client.
+%% This broker's connections across all protocols, grouped by client address and user.
 -module(mqctl_connections).
 
 -export([describe/1, sessions/0, close/1]).
 
 
-%% `Events` come from `rabbit_event_consumer`, and add the connections and channels that have already ended.
+%% `Events` come from `rabbit_event_consumer` and add connections and channels that have already
+%% closed.
 -spec describe([map()]) -> map().
 describe(Events) ->
     Open = open(),
@@ -32,7 +33,7 @@ describe(Events) ->
      }.
 
 
-%% Each session of AMQP 1.0 with its connection. RabbitMQ 3 has channels for them instead.
+%% Each AMQP 1.0 session with its connection. RabbitMQ 3 represents sessions as channels instead.
 -spec sessions() -> [{pid(), pid()}].
 sessions() ->
     Deadline = erlang:monotonic_time(millisecond) + 3000,
@@ -42,7 +43,8 @@ sessions() ->
          Session <- sessions_of(Pid) ].
 
 
-%% The function has no time limit of its own. Don't call the connection directly: 4.0 lacks this item, and would crash.
+%% `info` has no timeout of its own. Don't call the connection directly: 4.0 doesn't know this item
+%% and would crash.
 sessions_of(Connection) ->
     try erpc:call(node(), rabbit_amqp_reader, info, [Connection, [session_pids]], 500) of
         [{session_pids, Sessions}] when is_list(Sessions) -> Sessions;
@@ -52,13 +54,13 @@ sessions_of(Connection) ->
     end.
 
 
-%% The row of a connection that was killed stays for up to two minutes.
+%% A killed connection's row lingers for up to two minutes.
 open() ->
     [ {{proplists:get_value(peer_host, Facts), proplists:get_value(user, Facts)}, Pid}
       || {Pid, Facts} <- ets:tab2list(connection_created), node(Pid) =:= node() andalso is_process_alive(Pid) ].
 
 
-%% An event has each term as text.
+%% Events encode every term as a string.
 client_of(#{peer_host := <<"{", _/binary>> = Text} = Event) ->
     Numbers = lists:map(fun erlang:binary_to_integer/1, string:lexemes(Text, "{,}")),
     {list_to_tuple(Numbers), maps:get(user, Event, <<>>)};
@@ -88,7 +90,7 @@ by_id(Pairs) ->
     maps:from_list(lists:zip(mqctl_channels:ids(Channels), mqctl_channels:ids(Connections))).
 
 
-%% What the newest connection tells about itself.
+%% What the newest connection reports about itself.
 about([]) ->
     #{};
 about(Pids) ->
@@ -101,20 +103,22 @@ about(Pids) ->
     maps:from_list([{usesChannels, proplists:get_value(protocol, Facts) =:= {0, 9, 1}} | Properties]).
 
 
-%% Closes the connections of these `clients`, and returns their number when all have ended.
+%% Closes the connections of these `clients`, waits until they're gone, and returns the count.
 -spec close(map()) -> non_neg_integer().
 close(#{<<"clients">> := Clients, <<"reason">> := Reason}) ->
     Pids = [ Pid
-             || {{Host, User}, OfClient} <- maps:to_list(group(open())),
+             || {{Host, User}, ClientPids} <- maps:to_list(group(open())),
                 lists:member(#{<<"address">> => address(Host), <<"user">> => mqctl_clients:text(User)}, Clients),
-                Pid <- OfClient ],
+                Pid <- ClientPids ],
 
-    %% RabbitMQ closes each protocol in its own way. The pid is the sixth element of the record `tracked_connection`.
+    %% RabbitMQ closes each protocol differently. The pid is element 6 of the `tracked_connection`
+    %% record.
     Closers = [ spawn(rabbit_connection_tracking, close_connections, [[Tracked], binary_to_list(Reason), 0])
                 || Tracked <- rabbit_connection_tracking:list_on_node(node()), lists:member(element(6, Tracked), Pids) ],
 
-    %% RabbitMQ would wait 30 seconds for the answer of a client that hangs, and in an alarm it reads none. This message ends
-    %% that wait. The exit signal is for other protocols, and causes a crash report.
+    %% RabbitMQ would wait 30 seconds for a hung client to respond, and during an alarm it doesn't
+    %% read responses at all. `terminate_connection` cuts that wait short. The exit signal is for
+    %% other protocols, and causes a crash report.
     AreClosed = fun() -> [] = lists:filter(fun erlang:is_process_alive/1, Pids), ok end,
     catch mqctl_errors:retry(AreClosed, 8),
     [ Pid ! terminate_connection || Pid <- Pids ],

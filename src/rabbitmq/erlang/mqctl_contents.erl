@@ -22,7 +22,7 @@ read(_Input) ->
      }.
 
 
-%% Everything that `describe` says about a group as a whole follows from these.
+%% These determine everything that `describe` reports about a group as a whole.
 traits(Queues) ->
     Column = fun(Function) -> lists:map(fun amqqueue:Function/1, Queues) end,
     ArgumentNames = lists:map(fun proplists:get_keys/1, Column(get_arguments)),
@@ -52,8 +52,8 @@ describe([First | _] = Queues, Counts) ->
      }.
 
 
-%% Returns `[Messages, Consumers]` for each queue that this broker leads and that answers. The queues are asked directly,
-%% because the statistics are up to five seconds old.
+%% Returns `[Messages, Consumers]` for each responsive queue that this broker leads. Queries the
+%% queues directly, because the statistics are up to five seconds old.
 counts_on(Broker, Queues) ->
     Counters = [fun() -> classic_counts(Broker, Queues) end,
                 fun() -> quorum_counts(Broker, Queues) end,
@@ -75,7 +75,7 @@ classic_counts(Broker, Queues) ->
     mqctl_columns:match(Answers, {Answer, [], [{{'$1', [{'-', '$2', '$3'}, '$4']}}]}).
 
 
-%% A member that is not the leader may not have applied its log yet, and would report too few messages.
+%% A follower may not have applied its log yet, and would report too few messages.
 quorum_counts(Broker, Queues) ->
     States = ask(Broker, ets, tab2list, [ra_state]),
     Leaders = mqctl_columns:match(States, {'$1', [{'=:=', {element, 2, '$1'}, leader}], [{element, 1, '$1'}]}),

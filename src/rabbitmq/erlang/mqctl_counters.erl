@@ -1,4 +1,5 @@
-%% What one broker has counted since its start, for all protocols. These counters need no plugin and no setting.
+%% One broker's counters since it started, across all protocols. They don't depend on any plugin or
+%% setting.
 -module(mqctl_counters).
 
 -export([read/0, changes/3, activity/0]).
@@ -6,7 +7,7 @@
 
 -spec read() -> #{atom() => non_neg_integer()}.
 read() ->
-    %% The labels are a list before RabbitMQ 4.2, and a map since.
+    %% The labels are a list before RabbitMQ 4.2, and a map from then on.
     Groups = [ {proplists:to_map(rabbit_data_coercion:to_proplist(Labels)), Values}
                || {Labels, Values} <- maps:to_list(rabbit_global_counters:overview()) ],
     All = [ Values || {_, Values} <- Groups ],
@@ -33,13 +34,13 @@ column(Position, Table) ->
 %% Returns the total, the increase, and the increase per second of each counter.
 -spec changes([integer()], [integer()], number()) -> [[number()]].
 changes(Before, After, Seconds) ->
-    %% A counter that has fallen was reset, and has no increase.
+    %% A counter that went down was reset, so report no increase.
     Starts = lists:zipwith(fun erlang:min/2, Before, After),
     Increase = {'-', '$2', '$1'},
     mqctl_columns:match(lists:zip(Starts, After), {{'$1', '$2'}, [], [['$2', Increase, {'*', Increase, 1 / Seconds}]]}).
 
 
-%% The connections, and the messages per second. Takes half a second if clients are connected.
+%% The connection count and message rates. Takes half a second if clients are connected.
 -spec activity() -> map().
 activity() ->
     case ets:info(connection_created, size) of

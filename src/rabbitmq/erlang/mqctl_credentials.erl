@@ -1,14 +1,15 @@
 %% Tests, reads and changes passwords and the Erlang cookie.
 %%
-%% The CLI cannot do this: `rabbitmqctl authenticate_user` and `change_password` show the password in the list of
-%% processes, or hang on RabbitMQ 4.
+%% The CLI isn't an option: `rabbitmqctl authenticate_user` and `change_password` either expose the
+%% password in the process list or hang on RabbitMQ 4.
 -module(mqctl_credentials).
 
 -export([disclose/1, change_password/1, open_users/1]).
 -export([accepts/2, fingerprint/1, next_cookie/0, is_created_by_mqctl/1]).
 
 
-%% The cookie that the broker runs with, and the password that it was started with, each as base64 or `null`.
+%% The broker's current Erlang cookie and the password it was started with, each as base64 or
+%% `null`.
 -spec disclose(map()) -> map().
 disclose(_Input) ->
     #{
@@ -17,7 +18,7 @@ disclose(_Input) ->
      }.
 
 
-%% The database has only a hash. The built-in chart passes the password in a file of its own.
+%% The database stores only a hash. The built-in chart passes the password in a separate file.
 initial_password() ->
     try
         {ok, Password} = application:get_env(rabbit, default_pass),
@@ -34,8 +35,8 @@ change_password(#{<<"username">> := Username, <<"password">> := Password}) ->
     ok = rabbit_auth_backend_internal:change_password(Username, Password, <<"mqctl">>).
 
 
-%% The users whose password is their own name or one of the guesses. The broker accepts `loopback_users` only from its own
-%% host, so they are not open.
+%% Users whose password is their username or one of the guesses. `loopback_users` don't count,
+%% because they can only connect from the broker's own host.
 -spec open_users(map()) -> [binary()].
 open_users(#{<<"guesses">> := Guesses}) ->
     Local = application:get_env(rabbit, loopback_users, []),
@@ -46,20 +47,21 @@ open_users(#{<<"guesses">> := Guesses}) ->
          lists:any(fun(Password) -> accepts(Name, Password) end, [Name | Guesses]) ].
 
 
-%% Asks only the internal backend, and writes nothing to the log.
+%% Checks only the internal backend, and logs nothing.
 -spec accepts(binary(), binary()) -> boolean().
 accepts(Username, Password) ->
     element(1, rabbit_auth_backend_internal:user_login_authentication(Username, [{password, Password}])) =:= ok.
 
 
-%% SHA-256 in hexadecimal, in lower case.
+%% SHA-256 as lowercase hex.
 -spec fingerprint(iodata()) -> binary().
 fingerprint(Data) ->
     <<Hash:256>> = crypto:hash(sha256, Data),
     iolist_to_binary(io_lib:format("~64.16.0b", [Hash])).
 
 
-%% The cookie that the broker would read at its next start. Fails if the variable overrides the file.
+%% The cookie that the broker would read on its next start. Fails if the environment variable
+%% overrides the file.
 -spec next_cookie() -> binary().
 next_cookie() ->
     "" = os:getenv("RABBITMQ_ERLANG_COOKIE", ""),

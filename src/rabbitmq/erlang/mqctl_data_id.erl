@@ -1,5 +1,6 @@
-%% The ID of a broker's data: a small file that is copied, restored and lost together with the messages. A backup that finds
-%% another ID than the previous backup did, or none, knows that the data has been lost in between.
+%% The ID of a broker's data: a small file that is copied, restored and lost along with the
+%% messages. If the ID is missing or has changed since the previous backup, the data was lost in
+%% between.
 -module(mqctl_data_id).
 
 -export([read/0, write/1]).
@@ -26,8 +27,9 @@ write(#{<<"id">> := Id}) ->
     end.
 
 
-%% The migration to Khepri deletes unknown files at the top of the data folder, but leaves the message stores alone. With
-%% Khepri, so does `rabbitmqctl reset`. But that gives the cluster a new ID, and so leads to another file.
+%% The Khepri migration deletes unknown files at the top of the data directory, but leaves the
+%% message stores alone. With Khepri, so does `rabbitmqctl reset`, but a reset changes the cluster
+%% ID and therefore the file name.
 path() ->
     Cluster = erlang:phash2(rabbit_runtime_parameters:value_global(internal_cluster_id)),
-    filename:join([mqctl_versions:data_folder(), "msg_stores", "mqctl-data-id-" ++ integer_to_list(Cluster)]).
+    filename:join([mqctl_versions:data_dir(), "msg_stores", "mqctl-data-id-" ++ integer_to_list(Cluster)]).

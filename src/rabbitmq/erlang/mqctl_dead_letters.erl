@@ -9,7 +9,8 @@
 -type queue() :: tuple().
 
 
-%% The number of such queues, and the fullest ones. A queue that isn't counted within two seconds has `null` messages.
+%% Counts the queues at risk and lists the fullest ones. `messages` is `null` for a queue that isn't
+%% counted within two seconds.
 -spec at_risk(map()) -> map().
 at_risk(#{<<"limit">> := Limit}) ->
     %% One search covers the arguments and the policies, and is much faster than `settings`.
@@ -40,8 +41,8 @@ messages(#{ready := Ready, unacked := Unacked}) -> Ready + Unacked;
 messages(null) -> null.
 
 
-%% Any message may have a time to live of its own, and any consumer may reject one. A queue with a time to live is a delay queue
-%% even while it's empty.
+%% Any message may have its own TTL, and any consumer may reject one. A queue with a message TTL is
+%% a delay queue even while it's empty.
 is_in_use(#{ready := 0, unacked := 0, consumers := 0}, Settings) -> is_map_key(<<"message-ttl">>, Settings);
 is_in_use(_Counts, _Settings) -> true.
 
@@ -75,11 +76,11 @@ is_at_most_once(_Queue, _Settings) ->
     false.
 
 
-%% For this one setting of a quorum queue, the policy wins over the argument.
+%% This is the one quorum queue setting where the policy wins over the argument.
 overflow(Queue, Settings) ->
     case rabbit_policy:get(<<"overflow">>, Queue) of
         undefined -> maps:get(<<"overflow">>, Settings, none);
-        OfPolicy -> OfPolicy
+        FromPolicy -> FromPolicy
     end.
 
 
@@ -111,11 +112,11 @@ follow({resource, _, exchange, <<>>}, Key, {Certainty, Names, Seen}) ->
 follow(Name, Key, {Certainty, Names, Seen} = Found) ->
     case not lists:member(Name, Seen) andalso rabbit_exchange:lookup(Name) of
         {ok, Exchange} ->
-            {OfExchange, Matches} = destinations(element(3, Exchange), Name, Key),
-            Alternate = [ Other || OfExchange =:= uncertain orelse Matches =:= [], Other <- alternate(Name, Exchange) ],
+            {HopCertainty, Matches} = destinations(element(3, Exchange), Name, Key),
+            Alternate = [ Other || HopCertainty =:= uncertain orelse Matches =:= [], Other <- alternate(Name, Exchange) ],
 
             Next =
-                case OfExchange of
+                case HopCertainty of
                     certain -> {Certainty, Names, [Name | Seen]};
                     uncertain -> {uncertain, Names, [Name | Seen]}
                 end,
@@ -141,10 +142,11 @@ alternate({resource, Vhost, _, _}, Exchange) ->
     [ rabbit_misc:r(Vhost, exchange, Name) || is_binary(Name) ].
 
 
-%% Keeps the set of all possible rests of the key, because backtracking would take forever on a pattern with many `#`.
+%% Tracks every possible remainder of the key, because backtracking would take forever on a pattern
+%% with many `#`.
 -spec matches_topic([binary()], [binary()]) -> boolean().
 matches_topic(Pattern, Words) ->
-    Step = fun(<<"#">>, Rests) -> lists:usort([ lists:nthtail(Count, Rest) || Rest <- Rests, Count <- lists:seq(0, length(Rest)) ]);
-              (Expected, Rests) -> [ Rest || [Word | Rest] <- Rests, Expected =:= Word orelse Expected =:= <<"*">> ]
+    Step = fun(<<"#">>, Suffixes) -> lists:usort([ lists:nthtail(Count, Rest) || Rest <- Suffixes, Count <- lists:seq(0, length(Rest)) ]);
+              (Expected, Suffixes) -> [ Rest || [Word | Rest] <- Suffixes, Expected =:= Word orelse Expected =:= <<"*">> ]
            end,
     lists:member([], lists:foldl(Step, [Words], Pattern)).

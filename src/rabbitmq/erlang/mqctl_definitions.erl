@@ -10,9 +10,9 @@ export(_Input) ->
     Definitions = all_definitions(),
     Json = iolist_to_binary(rabbit_json:encode(Definitions)),
 
-    %% RabbitMQ 3.10 encodes bytes that are not UTF-8 as U+FFFD, which would change a routing key without an error.
+    %% RabbitMQ 3.10 encodes invalid UTF-8 as U+FFFD, which would silently change a routing key.
     replacements(Json) =:= 0 orelse replacements(Json) =:= replacements(term_to_binary(Definitions)) orelse
-    mqctl_errors:fail("RabbitMQ cannot export its definitions: a name or a routing key is not UTF-8"),
+    mqctl_errors:fail("RabbitMQ cannot export its definitions: a name or routing key is not valid UTF-8"),
     {json, Json}.
 
 
@@ -23,7 +23,7 @@ all_definitions() ->
         error:Reason:Stack ->
             lists:keymember(runtime_parameter_definition, 2, Stack) andalso
             mqctl_errors:fail(
-              "RabbitMQ cannot export its definitions; 3.10 fails at a parameter such as a `federation-upstream-set`"),
+              "RabbitMQ cannot export its definitions: 3.10 fails on parameters such as `federation-upstream-set`"),
             erlang:raise(error, Reason, Stack)
     end.
 
@@ -62,7 +62,7 @@ reason_text(Reason) ->
     end.
 
 
-%% Repeats a refused import in parts, because most reasons of RabbitMQ do not name the entry.
+%% Retries a rejected import piece by piece, because most RabbitMQ errors don't identify the entry.
 -spec find_refused(map()) -> #{kind := binary(), position := non_neg_integer(), reason := binary()} | null.
 find_refused(#{<<"definitions">> := Definitions}) ->
     require_running(),
@@ -89,7 +89,7 @@ find_refused([Kind | Later], Definitions, Header) ->
     end.
 
 
-%% Halves a refused list until one entry is left. `First` is the position of the first of these entries.
+%% Bisects a rejected list down to one entry. `First` is the offset of `Entries` in the full list.
 -spec first_refused(fun((list()) -> ok | {error, term()}), list(), non_neg_integer()) -> {non_neg_integer(), term()} | none.
 first_refused(Import, Entries, First) ->
     case Import(Entries) of
@@ -106,7 +106,8 @@ first_refused(Import, Entries, First) ->
     end.
 
 
-%% Deletes the entries, last one first. An entry that clients use now must have `inUse`, which means that the user has agreed.
+%% Deletes the entries in reverse order. An entry that clients are using must be marked `inUse`,
+%% which means that the user confirmed it.
 -spec delete(map()) -> ok.
 delete(#{<<"entries">> := Entries}) ->
     require_running(),
@@ -117,7 +118,7 @@ delete(#{<<"entries">> := Entries}) ->
          mqctl_clients:is_selected(Client, Filter) ],
     [ deletable_queue(Entry) || #{<<"kind">> := <<"queues">>} = Entry <- Entries ],
 
-    %% Parameters come first, because a shovel would declare its queues again.
+    %% Parameters go first, because a shovel would redeclare its queues.
     {Parameters, Others} = lists:partition(fun(#{<<"kind">> := Kind}) -> Kind =:= <<"parameters">> end, Entries),
     Delete = fun(#{<<"kind">> := Kind, <<"names">> := Names} = Entry) ->
                      mqctl_limits:safe_point(),
@@ -156,7 +157,7 @@ delete(<<"vhosts">>, [Vhost], Entry, By) ->
     rabbit_vhost:delete(Vhost, By).
 
 
-%% Returns a list with the queue, which is empty if the queue is gone.
+%% Returns `[Queue]`, or `[]` if the queue is gone.
 deletable_queue(#{<<"names">> := [Vhost, Name], <<"inUse">> := InUse} = Entry) ->
     case rabbit_amqqueue:lookup(rabbit_misc:r(Vhost, queue, Name)) of
         {ok, Queue} ->
@@ -167,13 +168,13 @@ deletable_queue(#{<<"names">> := [Vhost, Name], <<"inUse">> := InUse} = Entry) -
     end.
 
 
-%% The counts of a stream are some seconds old.
+%% Stream counts lag by a few seconds, so they can't prove that a stream is unused.
 is_unused(Queue) ->
     mqctl_queues:type(Queue) =/= stream andalso mqctl_queues:counts(Queue) =:= #{ready => 0, unacked => 0, consumers => 0}.
 
 
 refuse(#{<<"description">> := Description}) ->
-    mqctl_errors:fail("~ts is in use now; run the command again for a new plan", [Description]).
+    mqctl_errors:fail("~ts is now in use; rerun the command to get a new plan", [Description]).
 
 
 as_in_json([]) -> #{};

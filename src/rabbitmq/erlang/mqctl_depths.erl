@@ -1,13 +1,15 @@
-%% The messages in the queues that this broker leads, and the settings that explain them.
+%% Message counts for the queues that this broker leads, and the settings that explain them.
 %%
-%% RabbitMQ's statistics cover all queues at no cost, but are up to five seconds old. So the largest queues are asked too.
+%% RabbitMQ's statistics cover all queues for free but are up to five seconds old, so the largest
+%% queues are also queried directly.
 -module(mqctl_depths).
 
 -export([select/1, read/1, are_empty/1, describe/3]).
 
 
-%% `Selection` is `none`, `all`, `active` for the queues with messages or consumers, `notable` for these and the queues
-%% with limits or a dead-letter exchange, or `#{named}`. Each broker includes the queues of the brokers that are down.
+%% `Selection` is `none`, `all`, `active` (queues with messages or consumers), `notable` (active
+%% queues plus those with limits or a dead-letter exchange), or `#{named}`. Every broker also
+%% reports the queues on brokers that are down.
 -spec select(binary() | map()) -> map().
 select(<<"none">> = Selection) ->
     #{selection => Selection, count => 0, records => #{}, asked => []};
@@ -29,13 +31,13 @@ select(Selection) ->
     #{selection => Selection, count => length(All), records => Records, asked => Largest ++ Unmeasured}.
 
 
-%% Returns for each queue that is asked its counts, and the time of its answer in milliseconds.
+%% Returns the counts of each queried queue, with a timestamp in milliseconds.
 -spec read(map()) -> #{tuple() => {map() | null, integer()}}.
 read(#{records := Records, asked := Names}) ->
     maps:from_list(ask(maps:to_list(maps:with(Names, Records)), 2)).
 
 
-%% A queue that hangs would keep the others from being asked, so another process asks, and is given up.
+%% A hung queue would block the rest, so the queries run in a separate process that can be killed.
 ask(Queues, Attempts) when Queues =:= []; Attempts =:= 0 ->
     [];
 ask(Queues, Attempts) ->
@@ -67,9 +69,9 @@ are_empty(Depths) ->
 describe(#{selection := Selection, records := Records, asked := Asked}, Before, After) ->
     Unanswered = Asked -- maps:keys(After),
     InUse = mqctl_columns:match(maps:to_list(After), {{'$1', {'$2', '_'}}, [{'=/=', '$2', {const, #{ready => 0, unacked => 0, consumers => 0}}}], ['$1']}),
-    Filled = ets:select(queue_coarse_metrics, [{{'$1', '_', '_', '$2', '_'}, [{'>', '$2', 0}], ['$1']}]),
+    NonEmpty = ets:select(queue_coarse_metrics, [{{'$1', '_', '_', '$2', '_'}, [{'>', '$2', 0}], ['$1']}]),
     Consumed = ets:select(consumer_created, [{{{'$1', '_', '_'}, '_', '_', '_', '_', '_', '_'}, [], ['$1']}]),
-    Active = Unanswered ++ InUse ++ Filled ++ Consumed,
+    Active = Unanswered ++ InUse ++ NonEmpty ++ Consumed,
 
     Selected =
         case Selection of
@@ -89,8 +91,9 @@ describe(#{selection := Selection, records := Records, asked := Asked}, Before, 
     end.
 
 
-%% One search covers the arguments and both policies. Quorum queues have a delivery limit by default. A first search in all queues
-%% at once saves time, unless their arguments are too large to copy.
+%% One search covers the arguments and both policies. Quorum queues have a delivery limit by
+%% default. Searching all queues in one pass first saves time, unless their arguments are too large
+%% to copy.
 configured(Records) ->
     Words = binary:compile_pattern([<<"dead-letter-exchange">>, <<"max-length">>, <<"rabbit_quorum_queue">>]),
     case erlang:external_size(Records) < 16 bsl 20 andalso binary:match(term_to_binary(Records), Words) of
@@ -110,7 +113,8 @@ rows(Records, Before, After) ->
     mqctl_columns:match(Columns, {{'$1', '$2', {'$3', '$4'}}, [], [#{id => '$1', type => '$2', counts => '$3', growth => '$4'}]}).
 
 
-%% Leaves out the queues that have no statistics yet. Those of a queue take 2 KB, so they are read one at a time.
+%% Skips queues that have no statistics yet. Statistics take 2 KB per queue, so they're read one
+%% queue at a time.
 recent_counts(Names) ->
     maps:from_list([ {Name, #{ready => Ready, unacked => Unacked, consumers => proplists:get_value(consumers, Facts, 0)}}
                      || Name <- Names,
@@ -118,7 +122,7 @@ recent_counts(Names) ->
                         {_, Facts, _} <- ets:lookup(queue_metrics, Name) ]).
 
 
-%% Messages per second, for the queues that answered twice.
+%% Messages per second, for queues that responded both times.
 growth(Before, After) ->
     Readings = lists:zip3(maps:keys(After), mqctl_columns:lookup(maps:keys(After), Before, none), maps:values(After)),
     Pattern = {'$1', {#{ready => '$2', unacked => '$3'}, '$4'}, {#{ready => '$5', unacked => '$6'}, '$7'}},
@@ -150,7 +154,8 @@ details(Name, Queue, #{counts := Counts, type := Type}, IsNamed) ->
      }.
 
 
-%% The queues that dead letters can reach, or `null` if only the messages or further exchanges tell.
+%% The queues that dead letters can reach, or `null` if that depends on the message or on other
+%% exchanges.
 dead_letter_targets(_Name, #{<<"dead-letter-exchange">> := <<>>, <<"dead-letter-routing-key">> := Key}) ->
     [Key];
 dead_letter_targets({resource, Vhost, _, _}, #{<<"dead-letter-exchange">> := Exchange}) when is_binary(Exchange), Exchange =/= <<>> ->

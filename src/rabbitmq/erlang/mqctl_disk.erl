@@ -7,8 +7,9 @@
 -export([by_queue/1]).
 
 
-%% Takes the result of `mqctl_depths:select`, and returns rows of queue and bytes. Measuring takes a call for each file, so
-%% it covers only the longest queues. A disk alarm is worth more time, and its cause may have its leader on another broker.
+%% Takes the result of `mqctl_depths:select` and returns rows of queue and bytes. Measuring costs a
+%% call per file, so only the longest queues are covered. A disk alarm justifies more time, and the
+%% queue that caused it may have its leader on another broker.
 -spec by_queue(map()) -> [list()].
 by_queue(#{selection := Selection, records := Records, asked := Names}) ->
     Longest = mqctl_columns:lookup(lists:sublist(Names, 200), Records, none),
@@ -24,7 +25,7 @@ replicated() ->
     [ Queue || {Queue, Type} <- lists:zip(Queues, lists:map(fun amqqueue:get_type/1, Queues)), Type =/= rabbit_classic_queue ].
 
 
-%% Leaves out the queues that have no directory here, and those for which the time runs out.
+%% Skips queues that have no directory here, and any that are left when time runs out.
 measure(Queues, Milliseconds) ->
     Deadline = erlang:monotonic_time(millisecond) + Milliseconds,
     [ [mqctl_queues:names(Queue), Bytes]
@@ -39,7 +40,7 @@ measure(Queues, Milliseconds) ->
 bytes(Queue) ->
     Directory = directory(mqctl_queues:type(Queue), Queue),
     true = filelib:is_dir(Directory),
-    max(mqctl_files:folder_size(Directory), stored_bodies(Queue)).
+    max(mqctl_files:dir_size(Directory), stored_bodies(Queue)).
 
 
 directory(classic, Queue) ->

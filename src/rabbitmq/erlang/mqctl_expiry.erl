@@ -1,5 +1,6 @@
-%% When a queue will lose messages by itself. RabbitMQ has no interface for that, so this reads the state of the queue, whose
-%% fields have the same positions in all supported versions. Times are in milliseconds since 1970, and `null` means never.
+%% When a queue will lose messages to expiry. RabbitMQ has no API for that, so this reads the
+%% queue's internal state, whose fields are in the same positions in all supported versions. Times
+%% are Unix milliseconds, and `null` means never.
 -module(mqctl_expiry).
 
 -export([first_message/1, last_use/1]).
@@ -14,7 +15,7 @@ first_message(Queue) ->
 
 
 first_expiry(classic, Pid) ->
-    %% A fun written here would carry all of the interpreter's modules into the heap of the queue.
+    %% A fun literal here would drag all of the interpreter's modules onto the queue's heap.
     {ok, Tokens, _} = erl_scan:string("fun(State) -> {element(15, State), element(16, State)} end."),
     {ok, [Expression]} = erl_parse:parse_exprs(Tokens),
     {value, ReadTimer, _} = erl_eval:expr(Expression, erl_eval:new_bindings()),
@@ -32,7 +33,7 @@ first_expiry(stream, _Writer) ->
     null.
 
 
-%% The time from which a quorum queue measures its `expires`. A classic queue starts over at each boot.
+%% When a quorum queue's `expires` countdown started. A classic queue starts over on every boot.
 -spec last_use(queue()) -> integer() | null.
 last_use(Queue) ->
     case mqctl_queues:type(Queue) of

@@ -1,10 +1,12 @@
-%% What this broker and its clients rely on that a later RabbitMQ may lack. `habits.rs` knows which version ends each habit.
+%% Features that this broker and its clients rely on and that a later RabbitMQ may drop. `habits.rs`
+%% knows which version breaks each habit.
 -module(mqctl_habits).
 
 -export([read/0]).
 
 
-%% Each of the `uses` has a `habit`, and the `queue`, the `policy` or the `holder` (a connection or a channel) that shows it.
+%% Each entry in `uses` has a `habit`, plus the `queue`, `policy` or `holder` (a connection or
+%% channel) where it was seen.
 -spec read() -> map().
 read() ->
     #{
@@ -13,11 +15,11 @@ read() ->
       flagsOff => lists:sort(maps:keys(rabbit_feature_flags:list(disabled, stable))),
       plugins => mqctl_errors:or_null(fun() -> rabbit_plugins:read_enabled(rabbit_plugins:enabled_plugins_file()) end),
       settings => mqctl_errors:or_null(fun() -> settings() end),
-      uses => of_queues() ++ of_policies() ++ of_consumers() ++ small_frames() ++ large_messages() ++ old_addresses()
+      uses => from_queues() ++ from_policies() ++ from_consumers() ++ small_frames() ++ large_messages() ++ old_addresses()
      }.
 
 
-%% The keys of rabbitmq.conf. Most values are left out, because they may be secret.
+%% The keys in rabbitmq.conf. Most values are left out because they may be secret.
 settings() ->
     #{config_files := Files} = rabbit_prelaunch_conf:get_config_state(),
     maps:from_list([ {text(lists:join(".", Key)), public_value(Key, Value)} || {Key, Value} <- cuttlefish_conf:files(Files) ]).
@@ -28,8 +30,8 @@ public_value(["classic_queue", "default_version"], Value) -> text(Value);
 public_value(_Key, _Value) -> <<>>.
 
 
-%% Each broker reports its own queues, and those of the brokers that are down.
-of_queues() ->
+%% Each broker reports its own queues, plus the queues on brokers that are down.
+from_queues() ->
     All = mqctl_queues:all(),
     Guards = [ {'=/=', '$1', Peer} || Peer <- nodes() ],
     Queues = mqctl_columns:match(lists:zip(lists:map(fun amqqueue:qnode/1, All), All), {{'$1', '$2'}, Guards, ['$2']}),
@@ -39,7 +41,8 @@ of_queues() ->
     Argument = fun(Key) -> lists:zipwith3(fun lists:keyfind/3, Each(Key), Each(1), Column(get_arguments)) end,
     Policy = fun(Key) -> lists:zipwith(fun rabbit_policy:get/2, Each(Key), Queues) end,
 
-    %% In the guards, '$1' is the type of the queue, '$2' its exclusive owner, and '$3' its entry in the list before them.
+    %% In the guards, '$1' is the queue type, '$2' the exclusive owner, and '$3' the queue's value
+    %% in the preceding list.
     IsClassic = {'=:=', '$1', rabbit_classic_queue},
     IsQuorum = {'=:=', '$1', rabbit_quorum_queue},
     IsSet = {'=/=', '$3', false},
@@ -63,14 +66,14 @@ queue_uses(Habit, Matches) ->
     mqctl_columns:match(lists:zip(mqctl_text:resource_names(Names), Holders), {{'$1', '$2'}, [], [#{habit => Habit, queue => '$1', holder => '$2'}]}).
 
 
-of_policies() ->
+from_policies() ->
     [ #{habit => Habit, policy => [ mqctl_text:from_bytes(proplists:get_value(Field, Policy)) || Field <- [vhost, name] ]}
       || Policy <- rabbit_policy:list() ++ rabbit_policy:list_op(),
          {Habit, Key} <- [{mirroring, <<"ha-mode">>}, {masterLocator, <<"queue-master-locator">>}],
          lists:keymember(Key, 1, rabbit_data_coercion:to_proplist(proplists:get_value(definition, Policy))) ].
 
 
-of_consumers() ->
+from_consumers() ->
     Consumers = mqctl_channels:local_consumers(),
     Timeouts = [ #{habit => consumerTimeout, holder => id(Channel)}
                  || {Name, Channel, _Prefetch, Arguments} <- Consumers,
@@ -95,7 +98,8 @@ small_frames() ->
          is_integer(Size) andalso Size > 0 andalso Size < 8192 ].
 
 
-%% RabbitMQ 3 doesn't record the size of each message, so only an average above the limit shows one.
+%% RabbitMQ 3 doesn't record individual message sizes, so large messages show up only if they push
+%% the average over the limit.
 large_messages() ->
     Limit = 16 bsl 20,
     Queues = [ Name
@@ -110,8 +114,9 @@ large_messages() ->
     queue_uses(largeMessages, [ {Name, none} || Name <- Queues ]) ++ Publishers.
 
 
-%% A channel adds up the bytes that it publishes, but starts again after each gigabyte. Its connection never does, but also
-%% counts other channels. So the first has to exceed `Recent`, and the second `Total`.
+%% A channel counts the bytes that it publishes, but resets after each gigabyte. Its connection's
+%% counter never resets, but includes other channels. So the channel has to exceed `Recent`, and the
+%% connection `Total`.
 has_published(Channel, Total, Recent) ->
     Received = [ Bytes
                  || {_, Facts} <- ets:lookup(channel_created, Channel),
@@ -123,8 +128,8 @@ has_published(Channel, Total, Recent) ->
     end.
 
 
-%% RabbitMQ 3 has only the old addresses of AMQP 1.0. 4.0 can't list the addresses of a session, but notes when any client
-%% has used an old one.
+%% RabbitMQ 3 supports only the old AMQP 1.0 address format. 4.0 can't list a session's addresses,
+%% but records whether any client has used an old one.
 old_addresses() ->
     case rabbit_misc:version() of
         "3." ++ _ ->

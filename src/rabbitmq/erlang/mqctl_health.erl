@@ -1,4 +1,4 @@
-%% Whether one broker serves clients, beyond the fact that it runs.
+%% Whether a broker is actually serving clients, and not just running.
 -module(mqctl_health).
 
 -export([serving/0, is_paused/0, is_stopped/0, peers/0, closed_ports/0, raft_role/1, unknown_queues/0, is_other_data/2]).
@@ -21,21 +21,23 @@ serving() ->
      }.
 
 
-%% This process waits for the end of a partition while the broker is in the minority.
+%% This process exists while a broker on the minority side is waiting for a partition to heal.
 -spec is_paused() -> boolean().
 is_paused() ->
     is_pid(whereis(rabbit_outside_app_process)).
 
 
-%% Whether the Erlang VM runs without RabbitMQ, and will not start it by itself, as after `rabbitmqctl stop_app`.
+%% Whether the Erlang VM is running without RabbitMQ and won't start it on its own, as after
+%% `rabbitmqctl stop_app`.
 -spec is_stopped() -> boolean().
 is_stopped() ->
     {Boot, _} = init:get_status(),
     Boot =:= started andalso rabbit_boot_state:get() =:= stopped andalso not is_paused().
 
 
-%% The members whose Erlang VM answers, and those of them that share the metadata with this broker. RabbitMQ's own list
-%% waits 10 seconds for a member that is cut off, and does not show that Mnesia stays split after the network has healed.
+%% The members whose Erlang VM responds, and which of them share metadata with this broker.
+%% RabbitMQ's own list waits 10 seconds for an unreachable member, and doesn't show that Mnesia
+%% stays split after the network heals.
 -spec peers() -> #{reachable := [node()], up := [node()]}.
 peers() ->
     Members = lists:sort(mqctl_versions:members()),
@@ -51,8 +53,8 @@ peers() ->
      }.
 
 
-%% The ports for clients that the configuration has, but on which no listener accepts connections. A test connection
-%% would leave a line in the log at each check.
+%% Client ports that are configured but not accepting connections. Probing them would add a log line
+%% on every check.
 -spec closed_ports() -> [inet:port_number()].
 closed_ports() ->
     Running = [ Application || {Application, _, _} <- application:which_applications() ],
@@ -72,7 +74,7 @@ is_loopback({127, _, _, _}) -> true;
 is_loopback(Host) -> Host =:= {0, 0, 0, 0, 0, 0, 0, 1}.
 
 
-%% The virtual hosts whose limit allows no connection at all.
+%% Virtual hosts with a connection limit of zero.
 closed_vhosts() ->
     [ mqctl_text:from_bytes(Vhost) || {Vhost, Limits} <- rabbit_vhost_limit:list(), {<<"max-connections">>, 0} <- rabbit_data_coercion:to_proplist(Limits) ].
 
@@ -86,7 +88,7 @@ port(WithAddress) when is_tuple(WithAddress) -> element(2, WithAddress);
 port(Port) -> Port.
 
 
-%% The role of this broker's member in the Raft cluster of this name.
+%% This broker's role in the named Raft cluster.
 -spec raft_role(atom()) -> leader | follower | down.
 raft_role(Name) ->
     case is_pid(whereis(Name)) andalso ets:lookup(ra_state, Name) of
@@ -96,15 +98,15 @@ raft_role(Name) ->
     end.
 
 
-%% The number of durable queues that a peer serves, but that clients of this broker do not find. Mnesia routes with tables
-%% in memory, and never compares them between brokers after it has loaded them.
+%% The number of durable queues that a peer serves but this broker's clients can't find. Mnesia
+%% routes with in-memory tables, and never compares them across brokers once they're loaded.
 -spec unknown_queues() -> non_neg_integer().
 unknown_queues() ->
     case mqctl_versions:uses_khepri() =/= true andalso not_in_memory(mnesia:dirty_all_keys(rabbit_durable_queue)) of
         [_ | _] = Missing ->
             Replies = erpc:multicall(mnesia:system_info(running_db_nodes), mnesia, dirty_all_keys, [rabbit_queue], 3000),
             MissingEverywhere = Missing -- lists:append([ Names || {ok, Names} <- Replies ]),
-            %% A queue may have started meanwhile.
+            %% A queue may have started in the meantime.
             length(not_in_memory(Missing -- MissingEverywhere));
         _ ->
             0
@@ -115,18 +117,19 @@ not_in_memory(Queues) ->
     Queues -- mnesia:dirty_all_keys(rabbit_queue).
 
 
-%% A broker ignores the folders of other node names, such as those on a volume that was restored into another namespace.
+%% A broker ignores directories that belong to other node names, for example on a volume restored
+%% into another namespace.
 other_data() ->
-    Own = mqctl_versions:data_folder(),
+    Own = mqctl_versions:data_dir(),
     Parent = filename:dirname(Own),
-    [ #{path => mqctl_text:from_bytes(unicode:characters_to_binary(Folder)), bytes => mqctl_files:folder_size(Folder)}
+    [ #{path => mqctl_text:from_bytes(unicode:characters_to_binary(Dir)), bytes => mqctl_files:dir_size(Dir)}
       || Name <- filelib:wildcard("*@*", Parent),
          is_other_data(Name, filename:basename(Own)),
-         Folder <- [filename:join(Parent, Name)],
-         filelib:is_dir(filename:join(Folder, "msg_stores")) ].
+         Dir <- [filename:join(Parent, Name)],
+         filelib:is_dir(filename:join(Dir, "msg_stores")) ].
 
 
-%% RabbitMQ and mqctl keep copies beside the broker's own folder.
+%% RabbitMQ and mqctl keep copies next to the broker's own directory.
 -spec is_other_data(string(), string()) -> boolean().
 is_other_data(Name, Own) ->
     Name =/= Own andalso not lists:prefix("mqctl-", Name) andalso not lists:suffix("-upgrade-backup", Name).

@@ -1,18 +1,21 @@
 %% Keeps virtual hosts from starting until mqctl can start their queues in the right order.
 %%
-%% A queue expires its overdue messages the moment it starts, and by default RabbitMQ drops those whose dead-letter target isn't
-%% running yet. The first thing a virtual host does at its start is to write the file `.vhost`. If that is a directory, the start
-%% fails before it has touched a queue, and the broker boots without the virtual host. `unpack.sh` creates the same marker.
+%% A queue expires its overdue messages the moment it starts, and by default RabbitMQ drops them if
+%% their dead-letter target isn't running yet. The first thing a starting virtual host does is write
+%% the file `.vhost`. If that is a directory, startup fails before it touches a queue, and the
+%% broker boots without the virtual host. `unpack.sh` creates the same marker.
 %%
-%% The input has the `stages` of each virtual host: the quorum `queues` and the `brokers` with classic queues, the targets first.
+%% The input lists each virtual host's `stages`, targets first. A stage consists of quorum `queues`
+%% and `brokers` with classic queues.
 -module(mqctl_holds).
 
--export([folders/0, held/0, hold/1, release/1]).
+-export([dirs/0, held/0, hold/1, release/1]).
 
 
-%% The folder of each virtual host. There are none if this broker can't boot safely while one of them is down.
--spec folders() -> #{binary() => binary()}.
-folders() ->
+%% The directory of each virtual host. Empty if this broker can't boot safely while one of them is
+%% down.
+-spec dirs() -> #{binary() => binary()}.
+dirs() ->
     StopsBroker = lists:member(application:get_env(rabbit, vhost_restart_strategy, continue), [stop_node, permanent]),
     PublishesAtBoot = lists:keymember(rabbitmq_delayed_message_exchange, 1, application:which_applications()),
     CanHold = not (StopsBroker orelse PublishesAtBoot orelse rabbit_definitions:has_configured_definitions_to_load()),
@@ -27,12 +30,13 @@ held() ->
     Vhosts = rabbit_vhost:list_names(),
     lists:usort([ Vhost
                   || Broker <- mqctl_versions:running_members(),
-                     Folders <- [call(Broker, lists, map, [fun rabbit_vhost:msg_store_dir_path/1, Vhosts])],
-                     {Vhost, Folder} <- lists:zip(Vhosts, Folders),
-                     call(Broker, filelib, is_dir, [filename:join(Folder, ".vhost")]) ]).
+                     Dirs <- [call(Broker, lists, map, [fun rabbit_vhost:msg_store_dir_path/1, Vhosts])],
+                     {Vhost, Dir} <- lists:zip(Vhosts, Dirs),
+                     call(Broker, filelib, is_dir, [filename:join(Dir, ".vhost")]) ]).
 
 
-%% Prepares a shutdown of all brokers. The sources of dead letters stop here, while their targets still run.
+%% Prepares for a shutdown of all brokers by stopping dead-letter sources while their targets are
+%% still running.
 -spec hold(map()) -> ok.
 hold(#{<<"vhosts">> := Vhosts}) ->
     Brokers = mqctl_versions:running_members(),
@@ -62,14 +66,14 @@ stop_vhost(Vhost, Broker) ->
     [ call(Broker, supervisor, terminate_child, [rabbit_vhost_sup_sup, element(4, Row)]) || Row <- call(Broker, ets, lookup, [rabbit_vhost_sup_sup, Vhost]) ].
 
 
-%% Starts every held virtual host, whether or not the input has stages for it. `brokers` is in the order of the copies, the newest
-%% first. A call that has failed or was interrupted can be repeated.
+%% Starts every held virtual host, whether or not the input has stages for it. `brokers` is ordered
+%% by copy time, newest first. Safe to retry after a failure or interruption.
 -spec release(map()) -> ok.
 release(#{<<"vhosts">> := Vhosts, <<"brokers">> := NewestFirst}) ->
     rabbit:is_running() orelse mqctl_errors:fail("the broker is not running"),
     Running = mqctl_versions:running_members(),
     Named = [ Broker || Name <- NewestFirst, Broker <- Running, atom_to_binary(Broker) =:= Name ],
-    length(Named) =:= length(NewestFirst) orelse mqctl_errors:fail("~b of ~b brokers run", [length(Named), length(NewestFirst)]),
+    length(Named) =:= length(NewestFirst) orelse mqctl_errors:fail("only ~b of ~b brokers running", [length(Named), length(NewestFirst)]),
     Brokers = Named ++ (Running -- Named),
 
     Order = maps:from_list([ {mqctl_text:to_bytes(Name), Stages} || #{<<"name">> := Name, <<"stages">> := Stages} <- Vhosts ]),
@@ -80,7 +84,7 @@ release(#{<<"vhosts">> := Vhosts, <<"brokers">> := NewestFirst}) ->
 release(Vhost, Stages, Brokers) ->
     [ recover_routes(Vhost, Broker) || Broker <- Brokers ],
 
-    %% The queues that no stage names send no dead letters, but may receive them.
+    %% Queues that aren't in any stage don't send dead letters, but may receive them.
     Queues = quorum_queues(Vhost),
     start_queues(Vhost, Queues -- lists:append([ queues_in(Stage, Queues) || Stage <- Stages ]), Brokers),
     mqctl_errors:retry(fun() -> require_stream_leaders(Vhost) end, 40),
@@ -93,7 +97,8 @@ release(Vhost, Stages, Brokers) ->
     [ start_vhost(Vhost, Broker) || Broker <- Brokers ].
 
 
-%% Mnesia loads exchanges and bindings only with their virtual host, but the quorum queues need them earlier here.
+%% Mnesia doesn't load exchanges and bindings until their virtual host starts, but here the quorum
+%% queues need them sooner.
 recover_routes(Vhost, Broker) ->
     Names = [ amqqueue:get_name(Queue) || Queue <- mqctl_queues:shared(), amqqueue:get_vhost(Queue) =:= Vhost ],
     mqctl_versions:uses_khepri() =:= true orelse
@@ -113,7 +118,7 @@ start_queues(Vhost, Queues, Brokers) ->
     lists:foldl(Join, [], Brokers).
 
 
-%% A member drops a dead letter unless it knows the leader, so every member is asked.
+%% A member drops dead letters unless it knows the leader, so check every member.
 await_leader(Queue, Started) ->
     mqctl_limits:safe_point(),
     All = mqctl_versions:member_brokers(Queue),
@@ -124,7 +129,7 @@ await_leader(Queue, Started) ->
                       [] ->
                           ok;
                       _Leaderless ->
-                          %% Members that have started empty call no election by themselves.
+                          %% Members that started empty don't call an election on their own.
                           catch ra:trigger_election(hd(Members)),
                           mqctl_errors:fail("the queue `~ts` has no leader", [mqctl_queues:title(Queue)])
                   end
@@ -169,6 +174,6 @@ member(Queue, Broker) ->
     {element(1, amqqueue:get_pid(Queue)), Broker}.
 
 
-%% The start of a virtual host takes as long as its message store needs.
+%% No timeout, because a virtual host takes as long to start as its message store does.
 call(Broker, Module, Function, Arguments) ->
     erpc:call(Broker, Module, Function, Arguments, infinity).

@@ -1,13 +1,14 @@
-%% Runs the modules of this folder from their source, in any version of Erlang, and loads no code into the broker.
+%% Runs the modules in this directory from source on any Erlang version, without loading code into
+%% the broker.
 %%
-%% The other modules must therefore do without macros, records and `fun name/1`. This module has one function, because
-%% mqctl sends it as an expression.
+%% As a result, the other modules can't use macros, records or `fun name/1`. This module is a single
+%% function because mqctl sends it as an expression.
 -module(mqctl_interpreter).
 
 -export([load/1]).
 
 
-%% Returns a fun that calls a function of these modules, as in `Call('mqctl_text:from_bytes', [Name])`.
+%% Returns a fun that calls into these modules, as in `Call('mqctl_text:from_bytes', [Name])`.
 -spec load(binary()) -> fun((atom(), [term()]) -> term()).
 load(Source) ->
     %% `erl_eval` compares all variables in scope for each argument that it evaluates, and runs the linter for each key of a
@@ -29,7 +30,7 @@ load(Source) ->
             error:_ -> erl_eval:new_bindings()
         end,
 
-    %% To `erl_eval`, a call of another of these modules must look like a local call.
+    %% Calls between these modules must look like local calls to `erl_eval`.
     Text = re:replace(Source, "(mqctl_[a-z_]+:[a-z_0-9]+)[(]", "'\\1'(", [global, {return, list}]),
 
     Parse = fun Parse(Rest, Module) ->

@@ -1,16 +1,17 @@
-%% Bounds the memory and the time of a call, and ends it when mqctl stops waiting.
+%% Caps a call's memory and run time, and stops the call when mqctl stops waiting.
 %%
-%% The work runs in a process of its own, while the calling process watches it, the processes that it spawns, and its `erpc`
-%% calls on other brokers. A read is killed when it reaches a limit. A change is asked to stop at its next `safe_point`.
+%% The work runs in its own process. The calling process watches it, the processes that it spawns,
+%% and its `erpc` calls on other brokers. A read is killed when it hits a limit. A change is asked
+%% to stop at its next `safe_point`.
 -module(mqctl_limits).
 
 -export([run/2, safe_point/0, memory_limit/0, binary_bytes/1]).
 
-%% `lifeline` is a process of the container that ends when mqctl stops waiting: see `call.sh`.
+%% `lifeline` is an OS process in the container that exits when mqctl stops waiting. See `call.sh`.
 -type limits() :: #{kind := read | change, seconds := number(), bytes := pos_integer(), lifeline := pos_integer()}.
 
 
-%% Returns the result of the fun, or a sentence that says why there is none.
+%% Returns the fun's result, or an error message.
 -spec run(fun(() -> Result), limits()) -> {ok, Result} | {failed, binary()}.
 run(Work, #{lifeline := Lifeline} = Limits) ->
     %% A broker that was frozen can get a call long after mqctl has given up on it.
@@ -20,11 +21,12 @@ run(Work, #{lifeline := Lifeline} = Limits) ->
     end.
 
 
-%% A change calls this wherever it can end without losing anything. Fails if the call has reached a limit.
+%% A change calls this wherever it can stop without losing anything. Fails if the call has hit a
+%% limit.
 -spec safe_point() -> ok.
 safe_point() ->
     receive
-        {mqctl_stop, Sentence} -> mqctl_errors:fail("~ts", [Sentence])
+        {mqctl_stop, Message} -> mqctl_errors:fail("~ts", [Message])
     after
         0 ->
             ok
@@ -35,13 +37,13 @@ safe_point() ->
 %% minimum lets mqctl look at a broker that is nearly full.
 -spec memory_limit() -> pos_integer().
 memory_limit() ->
-    %% Older brokers report the memory of the node, unless their chart tells them the container's limit.
-    OfContainer = [ Bytes
-                    || File <- ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"],
-                       {ok, Text} <- [prim_file:read_file(File)],
-                       {Bytes, _} <- [string:to_integer(Text)] ],
-    OfBroker = mqctl_errors:or_null(fun vm_memory_monitor:get_total_memory/0),
-    Total = lists:min([8 bsl 30 | lists:filter(fun erlang:is_integer/1, [OfBroker | OfContainer])]),
+    %% Older brokers report the node's memory, unless their chart tells them the container limit.
+    ContainerLimits = [ Bytes
+                        || File <- ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"],
+                           {ok, Text} <- [prim_file:read_file(File)],
+                           {Bytes, _} <- [string:to_integer(Text)] ],
+    BrokerLimit = mqctl_errors:or_null(fun vm_memory_monitor:get_total_memory/0),
+    Total = lists:min([8 bsl 30 | lists:filter(fun erlang:is_integer/1, [BrokerLimit | ContainerLimits])]),
     max(64 bsl 20, (Total - erlang:memory(total)) div 6).
 
 
@@ -49,16 +51,17 @@ start(Work, #{seconds := Seconds} = Limits) ->
     Watcher = self(),
     Binaries = erlang:memory(binary),
     Run = fun() ->
-                  %% Tracing tells the watcher of each new process, even one that RabbitMQ's code spawns. It fails if an operator is
-                  %% already tracing all processes.
+                  %% Tracing notifies the watcher of every new process, including ones spawned by
+                  %% RabbitMQ code. It fails if an operator is already tracing all processes.
                   catch erlang:trace(self(), true, [procs, set_on_spawn, {tracer, Watcher}]),
                   Watcher ! {self(), mqctl_errors:attempt(Work)}
           end,
 
-    %% The interpreter makes much garbage. A heap of 4 MB from the start saves a third of its time.
+    %% The interpreter produces a lot of garbage. Starting with a 4 MB heap cuts its run time by a
+    %% third.
     {Worker, Monitor} = spawn_opt(Run, [monitor, {min_heap_size, 500000}]),
 
-    %% On a busy broker, the watcher must not have to wait behind the work.
+    %% On a busy broker, the watcher must not get stuck behind the work.
     process_flag(priority, high),
     Limits#{
       worker => Worker,
@@ -90,7 +93,8 @@ enforce(#{kind := Kind, bytes := Limit, worker := Worker, processes := Known} = 
             watch(Call);
         {read, Cause, _} ->
             finish(Call, {failed, describe(Cause, Call)});
-        %% The kernel would kill the whole broker next, which interrupts the change just the same.
+        %% Otherwise the kernel would soon kill the whole broker, which would interrupt the change
+        %% anyway.
         {change, _, _} when Bytes > 3 * Limit ->
             kill(Call),
             {failed, describe(memory, Call#{bytes := 3 * Limit})};
@@ -102,7 +106,7 @@ enforce(#{kind := Kind, bytes := Limit, worker := Worker, processes := Known} = 
     end.
 
 
-%% What a change has started goes on, such as the boot of the broker. A read leaves nothing behind.
+%% Whatever a change started keeps running, such as a broker boot. A read leaves nothing behind.
 finish(#{kind := Kind} = Call, Outcome) ->
     Kind =:= read andalso kill(Call),
     Outcome.
@@ -122,14 +126,15 @@ exceeded(Bytes, #{bytes := Limit, deadline := Deadline, lifeline := Lifeline}) -
 
 
 describe(memory, #{bytes := Limit}) ->
-    iolist_to_binary(io_lib:format("stopped to protect the broker: the request needs more than ~bMi of its memory", [Limit bsr 20]));
+    iolist_to_binary(io_lib:format("stopped to protect the broker: the request needed more than ~bMi of memory", [Limit bsr 20]));
 describe(time, #{seconds := Seconds}) ->
-    iolist_to_binary(io_lib:format("stopped to protect the broker: the request takes more than ~w seconds", [Seconds]));
+    iolist_to_binary(io_lib:format("stopped to protect the broker: the request took more than ~w seconds", [Seconds]));
 describe(abandoned, _Limits) ->
-    <<"stopped because mqctl is no longer waiting for the answer">>.
+    <<"stopped because mqctl is no longer waiting for the response">>.
 
 
-%% A process that has ended stays a zombie until the shell waits for it. `prim_file` does not queue at the file server.
+%% A process that exited stays a zombie until the shell reaps it. `prim_file` bypasses the file
+%% server's queue.
 is_running(OsPid) ->
     case prim_file:read_file("/proc/" ++ integer_to_list(OsPid) ++ "/stat") of
         {ok, Stat} -> binary:match(Stat, <<") Z ">>) =:= nomatch;
@@ -137,7 +142,7 @@ is_running(OsPid) ->
     end.
 
 
-%% The processes that the work has spawned on this broker since the last look.
+%% The processes that the work has spawned on this broker since the last check.
 spawned() ->
     receive
         {trace, _Parent, spawn, Child, _Function} -> [Child | spawned()];
@@ -148,7 +153,8 @@ spawned() ->
     end.
 
 
-%% Returns the bytes of heap and of binaries for each of these processes that still runs, and for their calls on other brokers.
+%% Returns the heap and binary bytes of each process that is still alive, and of its calls on other
+%% brokers.
 measure(Pids) ->
     Awaited = [ Pid || Caller <- Pids, node(Caller) =:= node(), {monitors, Monitors} <- [process_info(Caller, monitors)], {process, Pid} <- Monitors, is_pid(Pid) ],
     Remote = [ Pid || Pid <- Awaited -- Pids, node(Pid) =/= node(), [{_, {erpc, execute_call, _}}] <- [info(Pid, [initial_call])] ],
@@ -157,8 +163,8 @@ measure(Pids) ->
       || Pid <- lists:usort(Pids ++ Remote), [{memory, Heap}, {_, Collector}] <- [info(Pid, [memory, garbage_collection_info])] ].
 
 
-%% From the `garbage_collection_info` of a process. A binary of more than 64 bytes is stored outside the heap, where
-%% `max_heap_size` would miss it.
+%% Takes a process's `garbage_collection_info`. Binaries over 64 bytes are stored off the heap,
+%% where `max_heap_size` would miss them.
 -spec binary_bytes([{atom(), integer()}]) -> non_neg_integer().
 binary_bytes(Collector) ->
     (proplists:get_value(bin_vheap_size, Collector) + proplists:get_value(bin_old_vheap_size, Collector)) * erlang:system_info(wordsize).
@@ -170,7 +176,8 @@ info(Pid, Items) ->
     lists:member(node(Pid), nodes()) andalso (catch erpc:call(node(Pid), erlang, process_info, [Pid, Items], 100)).
 
 
-%% A call also refers to binaries that the broker had anyway, such as the arguments of queues. Those cost nothing.
+%% A call also references binaries that the broker already had, such as queue arguments. Those cost
+%% nothing.
 bytes(Usage, #{bytes := Limit, binaries_before := Before}) ->
     Heaps = lists:sum([ Heap || {_, Heap, _} <- Usage ]),
     OnPeers = lists:sum([ Binaries || {Pid, _, Binaries} <- Usage, node(Pid) =/= node() ]),

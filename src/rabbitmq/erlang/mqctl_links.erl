@@ -1,10 +1,12 @@
-%% The shovels and federation links of this broker. Their URIs and their errors can contain passwords, which stay here.
+%% This broker's shovels and federation links. Their URIs and errors can contain passwords, which
+%% must not leave the broker.
 -module(mqctl_links).
 
 -export([list/0]).
 
 
-%% A shovel can appear twice: with its definition, which all brokers have, and with its state.
+%% A shovel can appear twice: once with its definition, which all brokers have, and once with its
+%% state.
 -spec list() -> [map()].
 list() ->
     Defined = [ definition(maps:from_list(Parameter)) || Parameter <- rabbit_runtime_parameters:list_component(<<"shovel">>) ],
@@ -48,7 +50,8 @@ id(Vhost, Name) ->
     [mqctl_clients:text(Vhost), mqctl_clients:text(Name)].
 
 
-%% `USER@HOST:PORT`, or nothing for this cluster. A URI with `@` after its host has a password that is not escaped.
+%% `USER@HOST:PORT`, or nothing for the local cluster. An `@` after the host means an unescaped
+%% password, so such URIs are skipped.
 peer(Uri) ->
     case catch re:run(Uri, "^amqps?://(?:([^:@/]*)(?::[^@/]*)?(@))?([^@/?]+)[^@]*$", [{capture, all_but_first, binary}]) of
         {match, Parts} -> [mqctl_text:from_bytes(iolist_to_binary(Parts))];

@@ -1,19 +1,21 @@
-%% Changes which brokers have members of quorum queues and streams, and removes a broker from its cluster. Each call can be
-%% repeated.
+%% Changes which brokers host the members of quorum queues and streams, and removes brokers from the
+%% cluster. Every call is safe to retry.
 -module(mqctl_members).
 
 -export([place/1, leave/1, forget/1, join/1, restore_stream_coordinator/0, lock/0, ordinal/1]).
 
 
-%% If mqctl is killed, a call goes on until its next safe point. The next call waits here until that has ended.
+%% If mqctl is killed, its call keeps running until the next safe point. A new call waits here for
+%% it to finish.
 -spec lock() -> ok.
 lock() ->
     global:set_lock({mqctl_membership, self()}, [node()]),
     mqctl_limits:safe_point().
 
 
-%% Gives each quorum queue and stream one member on each of the first `size` brokers, and no other. With `onlyTooSmall`, it
-%% changes only those that have fewer members than they were declared with. Fails as long as queues are left.
+%% Places the members of each quorum queue and stream on exactly the first `size` brokers. With
+%% `onlyTooSmall`, it only changes queues that have fewer members than they were declared with.
+%% Fails until all queues are done.
 -spec place(map()) -> ok.
 place(#{<<"size">> := Size, <<"onlyTooSmall">> := OnlyTooSmall, <<"seconds">> := Seconds}) ->
     lock(),
@@ -27,7 +29,7 @@ place(#{<<"size">> := Size, <<"onlyTooSmall">> := OnlyTooSmall, <<"seconds">> :=
             end,
     Errors = [ Place(Queue) || Queue <- misplaced(Staying, OnlyTooSmall), erlang:monotonic_time(second) < Deadline ],
 
-    %% The record of a stream changes a moment after its members.
+    %% A stream's record lags slightly behind its membership.
     catch mqctl_errors:retry(fun() -> misplaced(Staying, OnlyTooSmall) =:= [] andalso ok end, 8),
     case misplaced(Staying, OnlyTooSmall) of
         [] ->
@@ -35,11 +37,11 @@ place(#{<<"size">> := Size, <<"onlyTooSmall">> := OnlyTooSmall, <<"seconds">> :=
         [First | _] = Left ->
             Title = mqctl_queues:title(First),
             Cause = mqctl_errors:cause(proplists:get_value(Title, Errors, unfinished)),
-            mqctl_errors:fail("the members of ~b queues are not in place, such as `~ts`: ~ts", [length(Left), Title, Cause])
+            mqctl_errors:fail("some queues still need membership changes (~b in total), such as `~ts`: ~ts", [length(Left), Title, Cause])
     end.
 
 
-%% The number at the end of a broker's pod.
+%% The number at the end of a broker's pod name.
 -spec ordinal(node()) -> non_neg_integer().
 ordinal(Broker) ->
     {match, [Digits]} = re:run(atom_to_list(Broker), "@[^.]*-([0-9]+)([.]|$)", [{capture, [1], list}]),
@@ -55,9 +57,10 @@ misplaced(Staying, OnlyTooSmall) ->
          not OnlyTooSmall orelse length(Members) < min(mqctl_queues:declared_size(Queue), length(Staying)) ].
 
 
-%% Each change waits until the members before it have the messages. RabbitMQ deletes a member even if it has the only copy.
-%% And a stream elects a leader after each change: two new members are a majority that empties it (seen on 4.3.6).
-%% A Raft cluster accepts one change of its members at a time, and none right after an election.
+%% Each change waits for the existing members to catch up, because RabbitMQ will delete a member
+%% even if it holds the only copy. Streams also elect a leader after each change, and two new
+%% members form a majority that empties the stream (seen on 4.3.6). The retries are needed because a
+%% Raft cluster accepts one membership change at a time, and none right after an election.
 place_queue(Queue, Staying) ->
     Members = mqctl_versions:member_brokers(Queue),
     Add = fun(New) ->
@@ -107,7 +110,7 @@ await_copies(Queue, Brokers, Staying) ->
     mqctl_errors:retry(HaveCopies, 20).
 
 
-%% How much of the queue its leader and each member that stays have.
+%% The log position of the leader and of each member that is staying.
 positions(Outdated, Staying) ->
     {ok, Queue} = rabbit_amqqueue:lookup(amqqueue:get_name(Outdated)),
     case amqqueue:get_pid(Queue) of
@@ -129,7 +132,8 @@ applied_index(Server) ->
     Index.
 
 
-%% No stream runs without a majority of the coordinator, which looks for new brokers only once a minute.
+%% Streams can't run unless the coordinator has a majority, and it only looks for new brokers once a
+%% minute.
 grow_stream_coordinator(Staying) ->
     Id = rabbit_stream_coordinator,
     case [ {Id, Broker} || Broker <- Staying, is_pid(erpc:call(Broker, erlang, whereis, [Id], 20000)) ] of
@@ -143,14 +147,15 @@ grow_stream_coordinator(Staying) ->
                                    ok;
                                _Missing ->
                                    ra:cast_aux_command(Leader, maybe_resize_coordinator_cluster),
-                                   mqctl_errors:fail("the stream coordinator does not have a member on each broker")
+                                   mqctl_errors:fail("the stream coordinator does not have a member on every broker")
                            end
                    end,
             mqctl_errors:retry(Grow, 120)
     end.
 
 
-%% Starts this broker's member of the coordinator. One without data must leave first, because it has forgotten its votes.
+%% Starts this broker's coordinator member. A member without data must leave first, because it has
+%% forgotten its votes.
 -spec restore_stream_coordinator() -> ok.
 restore_stream_coordinator() ->
     Id = rabbit_stream_coordinator,
@@ -160,7 +165,7 @@ restore_stream_coordinator() ->
         true ->
             ok;
         false when Others =:= [] ->
-            mqctl_versions:members() =:= [node()] orelse mqctl_errors:fail("no other broker runs the stream coordinator"),
+            mqctl_versions:members() =:= [node()] orelse mqctl_errors:fail("no other broker is running the stream coordinator"),
             mqctl_streams:replace_coordinator();
         false ->
             leave_stream_coordinator(element(2, hd(Others))),
@@ -168,14 +173,15 @@ restore_stream_coordinator() ->
     end.
 
 
-%% Removes a broker that does not run from the cluster, with its classic queues and its members of quorum queues.
+%% Removes a stopped broker from the cluster, along with its classic queues and quorum queue
+%% members.
 -spec forget(map()) -> ok.
 forget(#{<<"broker">> := Name}) ->
     lock(),
     Broker = binary_to_atom(Name, utf8),
-    (catch erpc:call(Broker, rabbit, is_running, [], 5000)) =:= true andalso mqctl_errors:fail("~s still runs", [Broker]),
+    (catch erpc:call(Broker, rabbit, is_running, [], 5000)) =:= true andalso mqctl_errors:fail("`~s` is still running", [Broker]),
 
-    %% The connection to a node that was switched off ends only after a minute.
+    %% The connection to a powered-off node takes a minute to time out.
     erlang:disconnect_node(Broker),
     mqctl_versions:uses_khepri() =:= true orelse keep_streams_led_by(Broker),
     IsMember = fun() -> lists:member(Broker, mqctl_versions:members()) end,
@@ -183,14 +189,15 @@ forget(#{<<"broker">> := Name}) ->
     IsMember() andalso mqctl_errors:fail("the cluster did not forget the broker: ~ts", [mqctl_errors:cause(Result)]),
 
     rabbit_quorum_queue:shrink_all(Broker),
-    %% RabbitMQ 3.10 refuses this. Its coordinator starts the member again when the broker returns.
+    %% RabbitMQ 3.10 rejects this. Its coordinator restarts the member when the broker comes back.
     [ catch delete_member(Queue, Broker, [])
       || Queue <- mqctl_queues:shared(), mqctl_queues:type(Queue) =:= stream, lists:member(Broker, mqctl_versions:member_brokers(Queue)) ],
     ok.
 
 
-%% RabbitMQ 3.10 deletes a stream together with the broker that its record names as the leader, also while the other members
-%% elect a new one. The record gets a process of this broker instead, until the coordinator writes the result of the election.
+%% RabbitMQ 3.10 deletes a stream along with its recorded leader's broker, even while the other
+%% members are electing a new leader. Point the record at a process on this broker until the
+%% coordinator writes the election result.
 keep_streams_led_by(Broker) ->
     Redirect = fun(Name) ->
                        [ mnesia:write(rabbit_durable_queue, amqqueue:set_pid(Stream, self()), write)
@@ -202,7 +209,8 @@ keep_streams_led_by(Broker) ->
       || Queue <- mqctl_versions:durable_queues(), mqctl_queues:type(Queue) =:= stream ].
 
 
-%% Makes a broker that has started alone join the cluster of `peer`. Peer discovery does not, if the first pod is the new one.
+%% Makes a broker that started alone join `peer`'s cluster. Peer discovery won't do that if the new
+%% broker is in the first pod.
 -spec join(map()) -> ok.
 join(#{<<"peer">> := PeerName}) ->
     lock(),
@@ -220,31 +228,33 @@ join(#{<<"peer">> := PeerName}) ->
     ok.
 
 
-%% Joining wipes the broker, and clients may have published to it while it ran alone. A queue that doesn't answer may
-%% have messages too.
+%% Joining wipes the broker, and clients may have published to it while it was running alone. An
+%% unresponsive queue may contain messages too.
 require_no_messages() ->
     IsEmpty = fun(#{ready := 0, unacked := 0}) -> true; (_Counts) -> false end,
-    Filled = [ mqctl_queues:title(Queue) || Queue <- mqctl_queues:shared(), not IsEmpty(mqctl_queues:counts(Queue)) ],
-    Filled =:= [] orelse mqctl_errors:fail("it has accepted messages while it ran alone; consume or purge them first: ~ts", [hd(Filled)]).
+    NonEmpty = [ mqctl_queues:title(Queue) || Queue <- mqctl_queues:shared(), not IsEmpty(mqctl_queues:counts(Queue)) ],
+    NonEmpty =:= [] orelse mqctl_errors:fail("the broker accepted messages while running alone; consume or purge them first, starting with `~ts`", [hd(NonEmpty)]).
 
 
-%% Stops this broker, makes the cluster of `peer` forget it, and renames its data folder. Fails, and the broker runs on, if it
-%% has a member of a queue, or a classic queue that is not in `lost`.
+%% Stops this broker, makes `peer`'s cluster forget it, and renames its data directory. Fails and
+%% leaves the broker running if it hosts a queue member, or a classic queue that isn't in `lost`.
 %%
-%% The Erlang VM runs until the end: with two brokers, the peer alone would have no majority to forget the other one.
+%% The Erlang VM stays up throughout, because in a two-broker cluster the peer alone wouldn't have
+%% the majority needed to forget it.
 -spec leave(map()) -> ok.
 leave(#{<<"peer">> := PeerName, <<"lost">> := Lost}) ->
     lock(),
     Peer = binary_to_atom(PeerName, utf8),
     rabbit:is_booting() andalso mqctl_errors:fail("the broker is booting"),
     ask(Peer, rabbit, is_running, []) andalso lists:member(Peer, mqctl_versions:members_known_to(Peer)) orelse
-    mqctl_errors:fail("~s does not run", [Peer]),
+    mqctl_errors:fail("`~s` is not running", [Peer]),
 
     case is_member_for(Peer) of
         true ->
             leave_cluster(Peer, Lost);
         false ->
-            %% An interrupted run has forgotten the broker, or it runs alone and may have queues of its own.
+            %% Either an interrupted run already removed the broker, or it's running alone and may
+            %% have its own queues.
             rabbit:is_running() andalso refuse_for(rabbit_amqqueue:list()),
             ok = rabbit:stop()
     end,
@@ -288,10 +298,10 @@ is_held_here(Queue, Lost) ->
 refuse_for([]) ->
     ok;
 refuse_for([First | _] = Queues) ->
-    mqctl_errors:fail("~b queues still need this broker, such as `~ts`", [length(Queues), mqctl_queues:title(First)]).
+    mqctl_errors:fail("some queues still need this broker (~b in total), such as `~ts`", [length(Queues), mqctl_queues:title(First)]).
 
 
-%% The coordinator is a Raft cluster of its own, which may need this broker for the change.
+%% The coordinator is a separate Raft cluster, which may need this broker's vote for the change.
 leave_stream_coordinator(Peer) ->
     Id = rabbit_stream_coordinator,
     case is_pid(whereis(Id)) orelse is_pid(ask(Peer, erlang, whereis, [Id])) of
@@ -310,12 +320,13 @@ leave_stream_coordinator(Peer) ->
     end.
 
 
-%% A forgotten broker cannot boot from its data. Without it, a later pod on this volume joins as a new broker.
+%% A forgotten broker can't boot from its old data. With that out of the way, a later pod on this
+%% volume joins as a new broker.
 set_data_aside() ->
     application:stop(ra),
     Prefix = "mqctl-removed-" ++ integer_to_list(erlang:system_time(second)) ++ "-",
     [ ok = file:rename(Path, filename:join(filename:dirname(Path), Prefix ++ filename:basename(Path)))
-      || Path <- [mqctl_versions:data_folder(), rabbit_feature_flags:enabled_feature_flags_list_file()],
+      || Path <- [mqctl_versions:data_dir(), rabbit_feature_flags:enabled_feature_flags_list_file()],
          filelib:is_file(Path) ],
     ok.
 

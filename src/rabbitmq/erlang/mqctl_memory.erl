@@ -1,7 +1,8 @@
-%% Makes a broker let go of the messages that a peek or a move has passed through it.
+%% Makes a broker free the messages that a peek or move has passed through it.
 %%
-%% RabbitMQ keeps them for a while: as garbage of its processes, in the write-ahead log of quorum queues, and before 3.12 in
-%% classic queues. That suits clients, but a move is faster than they are, and would raise a memory alarm.
+%% RabbitMQ holds on to them for a while: as process garbage, in the quorum queue write-ahead log,
+%% and (before 3.12) in classic queues. That's fine at client speeds, but a move is faster and would
+%% trigger a memory alarm.
 -module(mqctl_memory).
 
 -export([start/1, release/4, baseline/1]).
@@ -10,7 +11,8 @@
 -type tally() :: #{bytes := non_neg_integer(), baseline := non_neg_integer()}.
 
 
-%% `Baseline` is the size of the broker before the work began. Only an earlier call of the same move knows one.
+%% `Baseline` is the broker's memory use before the work began. It's `null` unless an earlier call
+%% in the same move measured it.
 -spec start(non_neg_integer() | null) -> tally().
 start(null) -> start(resident_bytes());
 start(Baseline) -> #{bytes => 0, baseline => Baseline}.
@@ -21,8 +23,8 @@ baseline(#{baseline := Baseline}) ->
     Baseline.
 
 
-%% Call this with the sizes of the messages that were read from the source and confirmed by the targets. The caller must no
-%% longer refer to the messages.
+%% Call this with the sizes of the messages that were read from the source and confirmed by the
+%% targets. The caller must have dropped its references to them.
 -spec release(queue(), [queue()], [non_neg_integer()], tally()) -> tally().
 release(Source, Targets, Sizes, #{bytes := Before, baseline := Baseline} = Tally) ->
     case Before + lists:sum(Sizes) of
@@ -58,8 +60,8 @@ write_out(quorum, Queue) ->
     Brokers = running_members(Queue),
     erpc:multicall(Brokers, ra_log_wal, force_roll_over, [ra_log_wal], 5000),
     erpc:multicall(Brokers, ra_log_segment_writer, await, [ra_log_segment_writer], 5000);
-%% A queue pages out only when its target falls. The memory monitor sets its own again within seconds. RabbitMQ 4 has neither
-%% the function nor the need.
+%% A queue only pages out when its target drops. The memory monitor resets the target within
+%% seconds. RabbitMQ 4 doesn't have this function and doesn't need it.
 write_out(classic, Queue) ->
     [ rabbit_amqqueue:set_ram_duration_target(amqqueue:get_pid(Queue), Seconds)
       || erlang:function_exported(rabbit_amqqueue, set_ram_duration_target, 2), Seconds <- [infinity, 0] ].
@@ -69,7 +71,8 @@ collect_garbage(Queue) ->
     [ catch collect_garbage(Broker, Pid) || Broker <- running_members(Queue), Pid <- processes_of(Queue, Broker), is_pid(Pid) ].
 
 
-%% The collection copies the heap, which is large in a long queue. So it must free more than it costs.
+%% Collecting copies the heap, which is large for a long queue, so only do it if it frees more than
+%% it costs.
 collect_garbage(Broker, Pid) ->
     [{_, Heap}, {_, Collector}] = ask(Broker, erlang, process_info, [Pid, [memory, garbage_collection_info]]),
     mqctl_limits:binary_bytes(Collector) > max(Heap, 4000000) andalso ask(Broker, erlang, garbage_collect, [Pid]).

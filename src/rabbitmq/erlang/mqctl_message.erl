@@ -1,5 +1,6 @@
-%% One message as a queue stores it: the record `basic_message` before RabbitMQ 3.13, and a message container since then.
-%% Functions take lists if a move needs them, because the interpreter is slow to call a function.
+%% A message as a queue stores it: a `basic_message` record before RabbitMQ 3.13, and a message
+%% container since then. The functions used by a move take lists, because interpreted calls are
+%% slow.
 -module(mqctl_message).
 
 -export([describe/3, exchanges/1, to_origins/1, as_published/1, persistent/1, bytes/1]).
@@ -7,7 +8,8 @@
 -type message() :: tuple().
 
 
-%% Returns the message as a client of AMQP 0-9-1 would get it, with at most this many bytes of its body and of its headers.
+%% Returns the message as an AMQP 0-9-1 client would see it, with the body and headers truncated to
+%% these sizes.
 -spec describe(message(), non_neg_integer(), non_neg_integer()) -> map().
 describe(Message, BodyBytes, HeaderBytes) ->
     [{content, _, Properties, _, _, Fragments}] = contents([Message]),
@@ -27,7 +29,7 @@ describe(Message, BodyBytes, HeaderBytes) ->
                     bodyBase64 => base64:encode(iolist_to_binary(first_bytes(Body, BodyBytes)))
                    },
 
-    %% A part of a binary would keep the whole message in memory.
+    %% Make a deep copy, because a sub-binary would keep the whole message in memory.
     binary_to_term(term_to_binary(Description)).
 
 
@@ -48,7 +50,7 @@ address({basic_message, {resource, _, exchange, Exchange}, Keys, _, _, _}) -> {E
 address(Message) -> {mc:exchange(Message), mc:routing_keys(Message)}.
 
 
-%% The exchange through which each message has reached its queue.
+%% The exchange that each message arrived through.
 -spec exchanges([message()]) -> [binary()].
 exchanges(Messages) ->
     [ element(1, address(Message)) || Message <- Messages ].
@@ -58,14 +60,15 @@ death_to_json(none) -> null;
 death_to_json(#{queue := Queue, reason := Reason, time := Time}) -> #{queue => to_json(Queue), reason => to_json(Reason), time => Time}.
 
 
-%% The smallest come first, so that one huge header doesn't use up the bytes of all others.
+%% Smallest first, so that one huge header doesn't use up the whole byte budget.
 headers_to_json(Headers, Bytes) ->
     {_Sizes, BySize} = lists:unzip(lists:keysort(1, lists:zip(lists:map(fun erlang:external_size/1, Headers), Headers))),
     {Json, _Left} = field_to_json(table, BySize, 32, Bytes),
     Json.
 
 
-%% Also returns how many of the bytes are left. A publisher can nest headers deeper than a parser of JSON accepts.
+%% Also returns the remaining byte budget. Depth is limited because a publisher can nest headers
+%% deeper than a JSON parser allows.
 field_to_json(_Type, _Value, 0, Bytes) ->
     {<<"...">>, Bytes};
 field_to_json(table, Fields, Depth, Bytes) ->
@@ -82,7 +85,8 @@ field_to_json(_Type, Value, _Depth, Bytes) ->
     {to_json(Value), Bytes}.
 
 
-%% Each field costs 32 bytes besides its text, because a message can have a hundred thousand empty ones.
+%% Each field costs 32 bytes on top of its text, because a message can have a hundred thousand empty
+%% ones.
 fields_to_json([], _Depth, Bytes) ->
     {[], Bytes};
 fields_to_json(Fields, _Depth, Bytes) when Bytes =< 0 ->
@@ -100,7 +104,7 @@ to_json(Value) when is_number(Value); is_boolean(Value) -> Value;
 to_json(_Void) -> null.
 
 
-%% Messages that have failed together have the same header, which is parsed once.
+%% Messages that failed together have identical headers, so parse each distinct header only once.
 last_deaths(Messages) ->
     Fields = [ is_list(Headers) andalso
                case lists:keyfind(<<"x-death">>, 1, Headers) of
@@ -112,7 +116,8 @@ last_deaths(Messages) ->
     [ map_get(Field, Deaths) || Field <- Fields ].
 
 
-%% Returns the first entry of the header `x-death`, which is the latest. A publisher can write anything into that header.
+%% Returns the first (most recent) entry in the `x-death` header. A publisher can put anything in
+%% that header.
 last_death(Header) ->
     try
         {_, array, [{table, Death} | _]} = Header,
@@ -131,7 +136,8 @@ last_death(Header) ->
     end.
 
 
-%% Returns each message with the queue that has dead-lettered it, and with the exchange and routing keys that it had there.
+%% Pairs each message with the queue that dead-lettered it, and restores the exchange and routing
+%% keys that it had there.
 -spec to_origins([message()]) -> [{binary() | none, message()}].
 to_origins(Messages) ->
     Restore = fun(none, Message) ->
@@ -144,13 +150,14 @@ to_origins(Messages) ->
     lists:zipwith(Restore, last_deaths(Messages), Messages).
 
 
-%% Returns the messages as if a client had consumed and published them. The broker's own record of a message's deaths would make
-%% it drop the message as a cycle, and its count of failed deliveries would exceed the limit of the next queue at once.
+%% Returns the messages as if a client had consumed and republished them. Otherwise a message's
+%% death history would make the broker drop it as a cycle, and its delivery count would immediately
+%% exceed the next queue's limit.
 -spec as_published([message()]) -> [message()].
 as_published(Messages) ->
     History = [deaths, delivery_count, acquired_count, <<"x-delivery-count">>, <<"x-acquired-count">>],
 
-    %% Most batches need no change, and the interpreter would take long to find that out.
+    %% Most batches need no change, and finding that out in the interpreter would be slow.
     IsUnchanged = [{{mc, '_', '_', '$1'}, [ {'not', {is_map_key, Key, '$1'}} || Key <- History ], [true]}],
     case ets:match_spec_run(Messages, ets:match_spec_compile(IsUnchanged)) of
         Unchanged when length(Unchanged) =:= length(Messages) -> Messages;
@@ -160,7 +167,8 @@ as_published(Messages) ->
 
 without_history(Messages, History) ->
     [ case Message of
-          %% A consumer gets the deaths as the header `x-death`. In a container, that header means nothing to the broker.
+          %% Consumers see the deaths as the `x-death` header. Inside a container, the broker
+          %% ignores that header.
           {mc, mc_amqpl, Content, #{deaths := Deaths} = Annotations} ->
               Fresh = maps:without(History, Annotations),
               {mc, mc_amqpl, mc_amqpl:prepare(store, mc_amqpl:protocol_state(Content, Fresh#{deaths => Deaths})), Fresh};
@@ -171,7 +179,8 @@ without_history(Messages, History) ->
       end || Message <- Messages ].
 
 
-%% Without containers, the header itself is the broker's record. Under another name, it still tells the origin of the message.
+%% Without containers, the header itself is the broker's record. Renaming it hides it from the
+%% broker but preserves the origin.
 without_history_headers({content, _, Properties, _, _, _} = Content) when is_list(element(4, Properties)) ->
     Headers = lists:keydelete(<<"x-delivery-count">>, 1, element(4, Properties)),
     Renamed =
@@ -184,7 +193,8 @@ without_history_headers(Content) ->
     Content.
 
 
-%% A classic queue guesses the size of headers that aren't encoded, and would keep large ones in its index in memory.
+%% A classic queue guesses the size of unencoded headers, and would keep large ones in its in-memory
+%% index.
 encoded(Content) ->
     case erlang:function_exported(rabbit_binary_generator, ensure_content_encoded, 2) of
         true -> rabbit_binary_generator:ensure_content_encoded(Content, rabbit_framing_amqp_0_9_1);
@@ -201,7 +211,7 @@ persistent(Messages) ->
       end || Message <- Messages ].
 
 
-%% The most that the message counts against `max-length-bytes`.
+%% An upper bound on how much the message counts against `max-length-bytes`.
 -spec bytes(message()) -> non_neg_integer().
 bytes({basic_message, _, _, {content, _, _, _, _, Fragments}, _, _}) ->
     iolist_size(Fragments);

@@ -1,4 +1,4 @@
-%% Counts, reads and deletes the messages of one queue.
+%% Counts, reads and deletes the messages in one queue.
 -module(mqctl_messages).
 
 -export([find/1, peek/1, purge/1, lookup/1, depth/1, setting/2, is_temporary/1]).
@@ -6,7 +6,8 @@
 -type queue() :: tuple().
 
 
-%% Describes the queues that have one of these names, in any virtual host. The names of all queues are for suggestions.
+%% Describes the queues with these names, in any virtual host. If one is missing, also returns all
+%% queue names for suggestions.
 -spec find(map()) -> map().
 find(#{<<"names">> := Names}) ->
     Wanted = [ mqctl_text:to_bytes(Name) || Name <- Names ],
@@ -49,7 +50,8 @@ setting(Queue, Key) ->
     maps:get(Key, mqctl_queues:settings(Queue), null).
 
 
-%% The counts of the queue, and the `length` and `bytes` to which its limits apply. Returns `null` if it does not answer.
+%% The queue's counts, plus the `length` and `bytes` that its limits apply to. Returns `null` if it
+%% doesn't respond.
 -spec depth(queue()) -> map() | null.
 depth(Queue) ->
     mqctl_errors:or_null(fun() -> depth(mqctl_queues:type(Queue), Queue) end).
@@ -73,7 +75,7 @@ lookup(#{<<"vhost">> := Vhost, <<"name">> := Name}) ->
     end.
 
 
-%% Returns the first ready messages. It reads one at a time, because each can have many megabytes.
+%% Returns the first ready messages. Reads one at a time, because each can be many megabytes.
 -spec peek(map()) -> [map()].
 peek(#{<<"queue">> := Names, <<"limit">> := Limit, <<"bodyBytes">> := BodyBytes, <<"headerBytes">> := HeaderBytes}) ->
     Queue = lookup(Names),
@@ -93,19 +95,20 @@ peek(#{<<"queue">> := Names, <<"limit">> := Limit, <<"bodyBytes">> := BodyBytes,
     Messages.
 
 
-%% Returns a list with the description of the message, if there is one, and its size.
+%% Returns the message's description in a list (empty if there is no message), and its size.
 read(quorum, Queue, Position, Describe, Client) ->
     Messages = mqctl_queue_client:read_at(Queue, [Position]),
     {[ {undelivered, Describe(Message)} || Message <- Messages ], erlang:external_size(Messages), Client};
-%% A classic queue shows a message only by delivering it. It has no delivery limit, and puts a returned message in its old place,
-%% also if this process is killed.
+%% The only way to see a message in a classic queue is to have it delivered. That's safe: there is
+%% no delivery limit, and a requeued message keeps its position, even if this process is killed.
 read(classic, Queue, _Position, Describe, Client) ->
     {Taken, Holding} = mqctl_queue_client:take(Queue, 1, Client),
     {[ {Id, Describe(Message)} || {Id, Message} <- Taken ], erlang:external_size(Taken), Holding}.
 
 
-%% A peek ends with the message that exceeds this. A classic queue of RabbitMQ 3 loads all returned messages into memory.
-%% Elsewhere, the limit is what a peek can read well within its time.
+%% A peek stops after the message that crosses this limit. In RabbitMQ 3, a classic queue loads all
+%% requeued messages into memory. Otherwise, the limit is what a peek can comfortably read before
+%% its timeout.
 bytes_to_peek(classic, "3." ++ _) -> 12000000;
 bytes_to_peek(_Type, _Version) -> 200000000.
 

@@ -1,13 +1,13 @@
-%% Moves the messages of one cluster to the queues of the same names in another, through shovels on the receiving cluster.
-%% `user` is the name with which the shovels log in to the old cluster, and `prefix` begins their own names.
+%% Moves messages from one cluster to the matching queues in another, using shovels on the receiving
+%% cluster. The shovels log in to the old cluster as `user`, and their names start with `prefix`.
 %%
-%% Source of the keys: RabbitMQ documentation, Configuring Dynamic Shovels.
+%% Source for the keys: RabbitMQ documentation, Configuring Dynamic Shovels.
 -module(mqctl_migration).
 
 -export([inventory/1, create_user/1, delete_user/1, create_shovels/1, delete_shovels/1, percent_encode/1]).
 
 
-%% What a cluster holds. `clients` is `null` if a broker did not answer.
+%% What a cluster contains. `clients` is `null` if a broker didn't respond.
 -spec inventory(map()) -> map().
 inventory(#{<<"user">> := User, <<"prefix">> := Prefix}) ->
     #{queues := Queues} = mqctl_queues:report(all, true),
@@ -30,12 +30,12 @@ can_move(Queue) ->
     amqqueue:is_durable(Queue) andalso not is_pid(amqqueue:get_exclusive_owner(Queue)) andalso not is_reserved(Name).
 
 
-%% No broker accepts such a name from a shovel or an import.
+%% Brokers reject these names from shovels and imports.
 is_reserved(<<"amq.", _/binary>>) -> true;
 is_reserved(_Name) -> false.
 
 
-%% Returns the virtual host and the name of the migration's shovels, and of all others.
+%% Returns `{Vhost, Name}` pairs, split into the migration's shovels and all others.
 shovels(Prefix) ->
     All = [ {proplists:get_value(vhost, Row), proplists:get_value(name, Row)} || Row <- parameters(<<"shovel">>) ],
     lists:partition(fun({_, Name}) -> binary:longest_common_prefix([Name, Prefix]) =:= byte_size(Prefix) end, All).
@@ -45,7 +45,7 @@ parameters(Component) ->
     rabbit_runtime_parameters:list_component(Component).
 
 
-%% Creates the user, or gives it the current password. It may only read the queues in these virtual hosts.
+%% Creates the user or updates its password. It only gets read access to these virtual hosts.
 -spec create_user(map()) -> ok.
 create_user(#{<<"user">> := User, <<"vhosts">> := Vhosts} = Input) ->
     By = <<"mqctl">>,
@@ -60,7 +60,7 @@ create_user(#{<<"user">> := User, <<"vhosts">> := Vhosts} = Input) ->
 
     case rabbit_access_control:check_user_pass_login(User, Password) of
         {ok, _} -> ok;
-        _ -> mqctl_errors:fail("the broker refuses the login of `~ts`", [User])
+        _ -> mqctl_errors:fail("the broker rejected the login for `~ts`", [User])
     end.
 
 
@@ -74,13 +74,13 @@ exists(User) ->
     rabbit_auth_backend_internal:lookup_user(User) =/= {error, not_found}.
 
 
-%% Both clusters have the same Erlang cookie and the same password of the profile. So nothing has to be transferred or
-%% stored, and the result reveals neither secret.
-password(#{<<"user">> := User, <<"password">> := OfProfile}) ->
-    mqctl_credentials:fingerprint([atom_to_binary(erlang:get_cookie(), utf8), 0, OfProfile, 0, User]).
+%% Both clusters share the Erlang cookie and the profile's password, so each can derive this without
+%% transferring or storing anything. The result reveals neither secret.
+password(#{<<"user">> := User, <<"password">> := ProfilePassword}) ->
+    mqctl_credentials:fingerprint([atom_to_binary(erlang:get_cookie(), utf8), 0, ProfilePassword, 0, User]).
 
 
-%% An existing shovel stays as it is: if it were created again, the messages in transit would be delivered twice.
+%% Leaves existing shovels alone, because recreating one would deliver its in-flight messages twice.
 -spec create_shovels(map()) -> ok.
 create_shovels(#{<<"user">> := User, <<"prefix">> := Prefix, <<"host">> := Host, <<"queues">> := Queues} = Input) ->
     Source = ["amqp://", User, ":", password(Input), "@", Host, "/"],

@@ -1,15 +1,15 @@
-%% Reads from Mnesia's own log when a broker saw which peer come and go. It runs in a VM of its own, beside a broker that
-%% may not run.
+%% Reads Mnesia's own log to find out when a broker saw each peer come and go. Runs in a separate
+%% VM, because the broker may be down.
 -module(mqctl_mnesia_log).
 
 -export([print/1]).
 
 
-%% Prints lines such as `down rabbit@q-1 1767225600`, with the time in seconds since 1970.
+%% Prints lines such as `down rabbit@q-1 1767225600`, with the time in Unix seconds.
 -spec print(file:filename()) -> ok.
-print(Folder) ->
+print(Dir) ->
     [ print_file(Name, Path)
-      || Name <- ["DECISION_TAB.LOG", "LATEST.LOG"], Path <- [filename:join(Folder, Name)], filelib:is_file(Path) ],
+      || Name <- ["DECISION_TAB.LOG", "LATEST.LOG"], Path <- [filename:join(Dir, Name)], filelib:is_file(Path) ],
     ok.
 
 

@@ -4,9 +4,10 @@
 -export([move/1]).
 
 
-%% Moves up to `limit` messages to the queue `to`, or to their origins if that is `null`. Those must be among `origins`. Starts
-%% no batch after three seconds, so that mqctl can show its progress. `obstacle` says why the next message cannot move. The next
-%% call gets the `memoryBaseline` of this one.
+%% Moves up to `limit` messages to the queue `to`. If that is `null`, each message goes back to its
+%% origin, which must be in `origins`. Stops starting new batches after three seconds, so that mqctl
+%% can show progress. `obstacle` says why the next message can't be moved. Pass the returned
+%% `memoryBaseline` to the next call.
 -spec move(map()) -> map().
 move(#{<<"queue">> := Names, <<"to">> := To, <<"limit">> := Limit} = Input) ->
     Destination =
@@ -27,9 +28,10 @@ move(#{<<"queue">> := Names, <<"to">> := To, <<"limit">> := Limit} = Input) ->
      }.
 
 
-%% The last call of a killed mqctl may still run, and two calls would mix the order. The lock ends with its process.
+%% A killed mqctl's last call may still be running, and concurrent calls would reorder messages. The
+%% lock is released when its process exits.
 lock(_Names, 0) ->
-    mqctl_errors:fail("another process moves the messages of this queue");
+    mqctl_errors:fail("another process is already moving messages from this queue");
 lock(Names, Attempts) ->
     case global:set_lock({{mqctl_move, Names}, self()}, [node()], 0) of
         true ->
@@ -43,7 +45,7 @@ lock(Names, Attempts) ->
 batches(#{limit := Limit}, #{moved := Limit} = Progress, _Client) ->
     Progress;
 batches(#{names := Names, destination := Destination, limit := Limit, deadline := Deadline} = Job, Progress, Client) ->
-    %% Between two batches, this process holds no message.
+    %% This process holds no messages between batches.
     mqctl_limits:safe_point(),
 
     #{moved := Moved, memory := Memory} = Progress,
@@ -81,14 +83,14 @@ empty_batch(Obstacle) ->
     #{moved => 0, obstacle => Obstacle, targets => [], sizes => []}.
 
 
-%% Other consumers take their share meanwhile. A batch would wait for the messages that it lacks, or get larger ones than its
-%% preview has seen.
+%% Other consumers keep taking their share. A full batch would wait for messages that never arrive,
+%% or get larger ones than the preview saw.
 share(Count, #{consumers := 0}) -> Count;
 share(Count, #{ready := Ready, consumers := Consumers}) -> max(1, min(Count div 2, Ready div (1 + Consumers))).
 
 
-%% Returns how many messages to take. A quorum queue must not deliver more than fit into a batch, nor one that cannot move: see
-%% `give_back`.
+%% Returns how many messages to take. A quorum queue must not deliver more than a batch holds, or a
+%% message that can't be moved. See `give_back`.
 preview(Type, Source, Destination, MaxCount) ->
     case {Type, is_tuple(Destination) orelse target(Source, Destination)} of
         {_, {obstacle, Obstacle}} ->
@@ -143,8 +145,9 @@ give_back(_Type, _Source, [], Client) ->
     Client;
 give_back(classic, Source, Taken, Client) ->
     mqctl_queue_client:settle(Source, requeue, [ Id || {Id, _} <- Taken ], Client);
-%% A return counts against the delivery limit, and can delete the message. So the queue gets a copy at its end. Another
-%% client sends it, because a late confirm of the target must not pass for that of the copy.
+%% Requeuing counts against the delivery limit and can delete the message, so append a copy to the
+%% queue instead. A second client sends it, so that a late confirm from the target isn't mistaken
+%% for the copy's.
 give_back(quorum, Source, Taken, Client) ->
     Copies = [ {Id, Source, Message} || {Id, Message} <- Taken ],
     {Copied, _} = mqctl_queue_client:run(fun(Other) -> mqctl_queue_client:deliver(Copies, Other) end),
@@ -153,7 +156,7 @@ give_back(quorum, Source, Taken, Client) ->
     mqctl_queue_client:settle(Source, requeue, [ Id || {Id, _} <- Taken ] -- Copied, Settled).
 
 
-%% Returns the deliveries up to the first message that cannot move, and the obstacle of that one.
+%% Returns the deliveries up to the first message that can't be moved, and what is blocking it.
 route(Source, Destination, Ids, Messages) ->
     {Names, Addressed} =
         case Destination of
@@ -191,7 +194,7 @@ admit([{Id, Name, Message} | Rest], Targets, Admitted) ->
     end.
 
 
-%% Returns the queue of this name with its room in messages and in bytes.
+%% Returns the named queue with its remaining capacity in messages and bytes.
 target(Source, none) ->
     {obstacle, obstacle(noOrigin, name(Source))};
 target(Source, {forged, Name}) ->
@@ -207,12 +210,13 @@ target(Source, Name) ->
     end.
 
 
-%% The plan names the risks of a given target. No one has agreed to those of an origin.
+%% The plan lists the risks of an explicit target, but the user hasn't accepted any risks for an
+%% origin.
 if_safe({origins, _}, {Queue, _Length, _Bytes} = Target) ->
     Settings = mqctl_queues:settings(Queue),
     DeletesExpired = is_map_key(<<"message-ttl">>, Settings) andalso not is_map_key(<<"dead-letter-exchange">>, Settings),
     case DeletesExpired orelse mqctl_messages:is_temporary(Queue) of
-        true -> {obstacle, obstacle(fleeting, name(Queue))};
+        true -> {obstacle, obstacle(transient, name(Queue))};
         false -> Target
     end;
 if_safe(_Destination, Target) ->

@@ -1,19 +1,21 @@
-%% The queues from which the dead letters in a queue can really have come.
+%% Works out which queues a dead letter could really have come from.
 %%
-%% A message names its origin in the header `x-death`, which any publisher can write. Trusting it would let a publisher deliver
-%% into queues that it may not write to. So an origin counts only if its dead-letter exchange routes to this queue, and if the
-%% message has arrived through that exchange.
+%% A message states its origin in the `x-death` header, which any publisher can forge. Trusting it
+%% would let a publisher deliver to queues that it isn't allowed to write to. So an origin counts
+%% only if its dead-letter exchange routes to this queue and the message arrived through that
+%% exchange.
 -module(mqctl_origins).
 
 -export([list/1, trusted/2, check/3, topic_matches/2]).
 
 -type queue() :: tuple().
-%% The name of each origin, with the name of its dead-letter exchange.
+%% Maps each origin to its dead-letter exchange.
 -type origins() :: #{binary() => binary()}.
 
 
-%% `possible` has all queues that dead-letter to this one, and `next` has the origins that its next messages name, up to
-%% `limit`. That is empty for a classic queue, which shows a message only by delivering it.
+%% `possible` lists all queues that dead-letter to this one. `next` lists the origins claimed by up
+%% to `limit` of its next messages. It's empty for a classic queue, whose messages can't be read
+%% without delivering them.
 -spec list(map()) -> map().
 list(#{<<"queue">> := Names, <<"limit">> := Limit}) ->
     Source = mqctl_messages:lookup(Names),
@@ -39,14 +41,15 @@ to_json({forged, Name}) -> #{queue => mqctl_text:from_bytes(Name), isTrusted => 
 to_json(Name) -> #{queue => mqctl_text:from_bytes(Name), isTrusted => true}.
 
 
-%% Those of the queues in a plan that still dead-letter to the source.
+%% Narrows the queues from a plan to the ones that still dead-letter to the source.
 -spec trusted([binary()], queue()) -> origins().
 trusted(Names, Source) ->
     Found = [ rabbit_amqqueue:lookup(rabbit_misc:r(vhost(Source), queue, mqctl_text:to_bytes(Name))) || Name <- Names ],
     among([ Queue || {ok, Queue} <- Found ], Source).
 
 
-%% Marks each origin that a message claims, unless it is trusted and the message has arrived through its dead-letter exchange.
+%% Marks each claimed origin as forged, unless it's trusted and the message arrived through its
+%% dead-letter exchange.
 -spec check([binary() | none], [binary()], origins()) -> [binary() | none | {forged, binary()}].
 check(Claimed, Exchanges, Origins) ->
     [ case Origins of
@@ -76,7 +79,7 @@ dead_letter_address(Queue) ->
     end.
 
 
-%% The default exchange leads to every queue, so it proves something only together with a fixed key.
+%% The default exchange routes to every queue, so it proves nothing without a fixed key.
 arrives(none, _Source, _Routes) -> false;
 arrives({<<>>, Key}, Source, _Routes) -> Key =:= element(4, Source);
 arrives({Exchange, Key}, Source, Routes) -> lists:member(setelement(3, setelement(4, Source, Exchange), exchange), senders([Source], Key, Routes, [])).
@@ -90,7 +93,7 @@ senders([Destination | Rest], Key, Routes, Found) ->
     senders(New ++ Rest, Key, Routes, New ++ Found).
 
 
-%% Maps each destination, and each exchange that leads to one, to the ways into it.
+%% Maps each destination, and each exchange that leads to one, to its incoming routes.
 routes([], _Alternates, Routes) ->
     Routes;
 routes([Destination | Rest], Alternates, Routes) when is_map_key(Destination, Routes) ->
@@ -99,29 +102,30 @@ routes([Destination | Rest], Alternates, Routes) ->
     Bound = [ {From, element(3, Exchange), Pattern}
               || {binding, From, Pattern, _, _} <- rabbit_binding:list_for_destination(Destination),
                  {ok, Exchange} <- [rabbit_exchange:lookup(From)] ],
-    Ways = Bound ++ [ {From, fanout, <<>>} || {From, Alternate} <- Alternates, Alternate =:= Destination ],
-    routes([ From || {From, _, _} <- Ways ] ++ Rest, Alternates, Routes#{Destination => Ways}).
+    Incoming = Bound ++ [ {From, fanout, <<>>} || {From, Alternate} <- Alternates, Alternate =:= Destination ],
+    routes([ From || {From, _, _} <- Incoming ] ++ Rest, Alternates, Routes#{Destination => Incoming}).
 
 
-%% Each exchange that has an alternate exchange, with that one.
+%% Pairs each exchange with its alternate exchange, if it has one.
 alternates(Vhost) ->
     Setting = <<"alternate-exchange">>,
     [ {element(2, Exchange), rabbit_misc:r(Vhost, exchange, Alternate)}
       || Exchange <- rabbit_exchange:list(Vhost), Alternate <- [rabbit_policy:get_arg(Setting, Setting, Exchange)], is_binary(Alternate) ].
 
 
-%% Other types of exchanges don't route by comparing the key.
+%% Other exchange types don't route by comparing the key.
 matches(_Type, _Pattern, any) -> true;
 matches(direct, Pattern, Key) -> Pattern =:= Key;
 matches(topic, Pattern, Key) -> topic_matches(Pattern, Key);
 matches(_Type, _Pattern, _Key) -> true.
 
 
-%% Follows all the ways to read the pattern at once. Backtracking would take forever for a pattern with many `#`.
+%% Tracks all possible matches in parallel. Backtracking would take forever on a pattern with many
+%% `#`.
 -spec topic_matches(binary(), binary()) -> boolean().
 topic_matches(Pattern, Key) ->
-    Advance = fun(<<"#">>, Rests) -> lists:usort([ lists:nthtail(Count, Rest) || Rest <- Rests, Count <- lists:seq(0, length(Rest)) ]);
-                 (Expected, Rests) -> [ Rest || [Word | Rest] <- Rests, Expected =:= <<"*">> orelse Expected =:= Word ]
+    Advance = fun(<<"#">>, Suffixes) -> lists:usort([ lists:nthtail(Count, Rest) || Rest <- Suffixes, Count <- lists:seq(0, length(Rest)) ]);
+                 (Expected, Suffixes) -> [ Rest || [Word | Rest] <- Suffixes, Expected =:= <<"*">> orelse Expected =:= Word ]
               end,
     lists:member([], lists:foldl(Advance, [words(Key)], words(Pattern))).
 

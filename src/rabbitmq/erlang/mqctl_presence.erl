@@ -1,4 +1,4 @@
-%% How steadily the clients of this broker use it. That tells which of them should be back soon after a restart.
+%% How steadily clients use this broker, which indicates who should reconnect soon after a restart.
 -module(mqctl_presence).
 
 -export([read/0]).
@@ -17,7 +17,7 @@ read() ->
      }.
 
 
-%% A channel notes the time when it begins to hibernate.
+%% A channel records the time when it starts hibernating.
 idle_for(Channel, Now) ->
     seconds_since(idle_since, lists:append([ Facts || {_, Facts} <- ets:lookup(channel_metrics, Channel) ]), Now).
 
@@ -29,7 +29,7 @@ seconds_since(Key, Facts, Now) ->
     end.
 
 
-%% Such a queue often gets a new name each time that its client connects.
+%% Temporary queues often get a new name every time their client connects.
 is_temporary({resource, _, queue, <<"amq.gen-", _/binary>>}) ->
     true;
 is_temporary(Name) ->

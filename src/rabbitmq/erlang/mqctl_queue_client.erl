@@ -10,24 +10,25 @@
 -type message() :: tuple().
 
 
-%% A process can have one client. When the process ends, the queues take back all unsettled messages.
+%% Only one client per process. When the process exits, the queues take back all unsettled messages.
 -spec new() -> client().
 new() ->
     #{queues => rabbit_queue_type:init(), tag => <<"mqctl">>, taken => [], confirmed => [], rejected => [], is_applied => false}.
 
 
-%% Runs the fun with a second client, in a process of its own.
+%% Runs the fun with a second client, in a separate process.
 -spec run(fun((client()) -> Result)) -> Result.
 run(Work) ->
     {_, Monitor} = spawn_monitor(fun() -> exit({shutdown, mqctl_errors:attempt(fun() -> Work(new()) end)}) end),
     receive
         {'DOWN', Monitor, process, _, {shutdown, {ok, Result}}} -> Result;
-        {'DOWN', Monitor, process, _, {shutdown, {failed, Sentence}}} -> mqctl_errors:fail("~ts", [Sentence]);
+        {'DOWN', Monitor, process, _, {shutdown, {failed, Error}}} -> mqctl_errors:fail("~ts", [Error]);
         {'DOWN', Monitor, process, _, Reason} -> error(Reason)
     end.
 
 
-%% Reads ready messages from the log of a quorum queue, which is no delivery. The first position is 1.
+%% Reads ready messages from a quorum queue's log, which doesn't count as a delivery. Positions
+%% start at 1.
 -spec read_at(queue(), [pos_integer()]) -> [message()].
 read_at(Queue, Positions) ->
     Leader = amqqueue:get_pid(Queue),
@@ -39,13 +40,13 @@ read_at(Queue, Positions) ->
                     end ].
 
 
-%% A batch ends with the message that exceeds this, so it has at least one.
+%% The message that crosses this limit is still included, so a batch always holds at least one.
 batch_bytes() ->
     2000000.
 
 
-%% How many of the next messages of a quorum queue fit into a batch, up to `Count`. Before RabbitMQ 4.3, the queue knows only
-%% the sizes of bodies, and the headers of each message can fill a frame of 128 KB.
+%% How many of a quorum queue's next messages fit in a batch, up to `Count`. Before RabbitMQ 4.3,
+%% the queue only knows body sizes, and each message's headers can fill a 128 KB frame.
 -spec batch_size(queue(), pos_integer()) -> pos_integer().
 batch_size(Queue, Count) ->
     case rabbit_fifo:version() >= 8 of
@@ -79,8 +80,9 @@ bytes_of_next(Queue, Count) ->
     end.
 
 
-%% Returns up to this many messages with their identifiers. A classic queue stops when the batch is full. A quorum queue sends
-%% all at once, so ask `batch_size` first, and settle them before the next call.
+%% Returns up to `Count` messages with their IDs. A classic queue stops when the batch is full. A
+%% quorum queue sends them all together, so check `batch_size` first, and settle them before the
+%% next call.
 -spec take(queue(), pos_integer(), client()) -> {[{integer(), message()}], client()}.
 take(Queue, Count, Client) ->
     case mqctl_queues:type(Queue) of
@@ -89,7 +91,7 @@ take(Queue, Count, Client) ->
     end.
 
 
-%% The end of a consumer would delete an auto-delete queue.
+%% Doesn't use a consumer, because canceling it would delete an auto-delete queue.
 dequeue(Queue, Count, #{queues := Queues, tag := Tag} = Client) ->
     Dequeue = fun(_, Room) when Room >= 0 ->
                       Reply = rabbit_queue_type:dequeue(Queue, false, none, Tag, Queues),
@@ -104,8 +106,8 @@ dequeue(Queue, Count, #{queues := Queues, tag := Tag} = Client) ->
     end.
 
 
-%% The consumer ends before it settles, so it never gets a message that it would have to return. RabbitMQ 3 reads
-%% `prefetch_count`, and RabbitMQ 4 reads `mode`.
+%% The consumer is canceled before it settles, so it never gets a message that it would have to
+%% requeue. RabbitMQ 3 reads `prefetch_count`, and RabbitMQ 4 reads `mode`.
 consume(Queue, Count, #{queues := Queues} = Client) ->
     Tag = <<"mqctl-", (integer_to_binary(erlang:unique_integer([positive])))/binary>>,
     Consumer = #{
@@ -125,8 +127,8 @@ consume(Queue, Count, #{queues := Queues} = Client) ->
 
     HasAll = fun(#{taken := SoFar}) -> length(SoFar) >= Count end,
     #{taken := Taken, queues := Served} = await(HasAll, 15, Client#{queues := Consuming}),
-    {ok, Cancelled} = cancel(Queue, Tag, Served),
-    {Taken, Client#{queues := Cancelled, tag := Tag}}.
+    {ok, Canceled} = cancel(Queue, Tag, Served),
+    {Taken, Client#{queues := Canceled, tag := Tag}}.
 
 
 cancel(Queue, Tag, Queues) ->
@@ -136,11 +138,11 @@ cancel(Queue, Tag, Queues) ->
     end.
 
 
-%% Returns the identifiers of the messages that their queues have confirmed.
+%% Returns the IDs of the confirmed messages.
 -spec deliver([{integer(), queue(), message()}], client()) -> {[integer()], client()}.
 deliver(Deliveries, #{queues := Queues} = Client) ->
     {Actions, Sent} = lists:mapfoldl(deliverer(), Queues, Deliveries),
-    Waiting = note(lists:append(Actions), Client#{queues := Sent}),
+    Waiting = track(lists:append(Actions), Client#{queues := Sent}),
 
     Count = length(Deliveries),
     HasAll = fun(#{confirmed := Accepted, rejected := Rejected}) -> length(Accepted) + length(Rejected) >= Count end,
@@ -148,8 +150,8 @@ deliver(Deliveries, #{queues := Queues} = Client) ->
     {lists:sort(Confirmed), Client#{queues := Answered}}.
 
 
-%% Returns a fun, because a call of a function for each message would take longer than its delivery. The second one is for
-%% versions before 3.13.
+%% Returns a fun, because an interpreted function call per message would take longer than the
+%% delivery. The second fun is for versions before 3.13.
 deliverer() ->
     case erlang:function_exported(rabbit_queue_type, deliver, 4) of
         true ->
@@ -173,15 +175,15 @@ settle(Queue, Outcome, Ids, #{queues := Queues, tag := Tag} = Client) ->
     Name = amqqueue:get_name(Queue),
     {ok, Sent, _} = rabbit_queue_type:settle(Name, Outcome, Tag, Ids, Queues),
 
-    %% A classic queue sends no answer, and handles requests in their order.
+    %% A classic queue doesn't reply, but handles requests in order.
     Waiting = Client#{queues := Sent, is_applied := mqctl_queues:type(Queue) =:= classic, settling => Name},
     case await(fun(#{is_applied := IsApplied}) -> IsApplied end, 20, Waiting) of
         #{is_applied := true, queues := Applied} -> Client#{queues := Applied};
-        _ -> mqctl_errors:fail("the queue did not confirm an acknowledgement")
+        _ -> mqctl_errors:fail("the queue did not confirm an acknowledgment")
     end.
 
 
-%% Handles the events of the queues until the condition holds, or the seconds have passed.
+%% Handles queue events until the condition holds or time runs out.
 await(Condition, Seconds, Client) ->
     await_until(Condition, erlang:monotonic_time(millisecond) + Seconds * 1000, Client).
 
@@ -203,18 +205,18 @@ await_until(Condition, Deadline, Client) ->
 handle({queue_event, Name, Event}, #{queues := Queues} = Client) ->
     case {rabbit_queue_type:handle_event(Name, Event, Queues), Event, Client} of
         {{ok, Next, _}, {_, {applied, _}}, #{settling := Name}} -> Client#{queues := Next, is_applied := true};
-        {{ok, Next, Actions}, _, _} -> note(Actions, Client#{queues := Next});
+        {{ok, Next, Actions}, _, _} -> track(Actions, Client#{queues := Next});
         _Deleted -> Client
     end;
-%% The classic queues of RabbitMQ 3.10 answer like this until all feature flags are enabled.
+%% Classic queues in RabbitMQ 3.10 reply like this until all feature flags are enabled.
 handle({Answer, _, Pid} = Event, #{queues := Queues} = Client) when Answer =:= confirm; Answer =:= reject_publish ->
     handle({queue_event, rabbit_queue_type:find_name_from_pid(Pid, Queues), Event}, Client);
 handle(_Other, Client) ->
     Client.
 
 
-%% Since RabbitMQ 4.3, a rejection has its reason before the identifiers.
-note(Actions, #{taken := Taken, confirmed := Confirmed, rejected := Rejected} = Client) ->
+%% Since RabbitMQ 4.3, a rejection includes a reason before the IDs.
+track(Actions, #{taken := Taken, confirmed := Confirmed, rejected := Rejected} = Client) ->
     Client#{
       taken := Taken ++ [ {Id, Message} || {deliver, _, _, Messages} <- Actions, {_, _, Id, _, Message} <- Messages ],
       confirmed := lists:append([ Ids || {settled, _, Ids} <- Actions ]) ++ Confirmed,

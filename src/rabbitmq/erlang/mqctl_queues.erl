@@ -1,7 +1,7 @@
-%% Lists the queues of a cluster, with their members and messages.
+%% Lists a cluster's queues with their members and message counts.
 %%
-%% `rabbitmqctl list_queues` is not enough for that: it shows a quorum queue without a majority as running, and leaves out
-%% the queues whose process does not answer.
+%% `rabbitmqctl list_queues` isn't good enough: it shows a quorum queue without a majority as
+%% running, and omits queues whose process doesn't respond.
 -module(mqctl_queues).
 
 -export([list/1, report/2, all/0, shared/0, streams/0, type/1, names/1, title/1, members/1, current/1, declared_size/1, counts/1]).
@@ -17,7 +17,7 @@ list(#{<<"withCounts">> := WithCounts}) ->
     maps:merge(report(all, WithCounts), #{vhostsWithExclusiveQueues => Vhosts, version => list_to_binary(rabbit_misc:version())}).
 
 
-%% Makes a fixed number of calls to each broker. Only the counts take a call for each queue.
+%% Makes a fixed number of calls to each broker. Only the counts cost a call per queue.
 -spec report(all | impaired, boolean()) -> map().
 report(Selection, WithCounts) ->
     Queues = shared(),
@@ -44,7 +44,8 @@ report(Selection, WithCounts) ->
      }.
 
 
-%% The queues that can't do without a broker even while all their members run: the number and some names, for each broker.
+%% For each broker, the queues that depend on it even when all their members are up, as a count and
+%% a few names.
 -spec dependents() -> [map()].
 dependents() ->
     Queues = shared(),
@@ -70,7 +71,8 @@ roles(Queue) ->
     Roles.
 
 
-%% A classic queue whose process runs lacks nothing, and a cluster can have very many of them.
+%% A classic queue with a live process is never impaired, and a cluster can have a huge number of
+%% them.
 candidates(all, Queues, _Processes) ->
     Queues;
 candidates(impaired, Queues, Processes) ->
@@ -79,7 +81,7 @@ candidates(impaired, Queues, Processes) ->
     [ Queue || {Queue, Type, Pid} <- Rows, Type =/= rabbit_classic_queue orelse not is_map_key(Pid, Alive) ].
 
 
-%% Leaves out the brokers that do not answer.
+%% Skips brokers that don't respond.
 processes_of(Brokers, Pids, Vhosts) ->
     maps:from_list([ {Broker, Found}
                      || Broker <- Brokers,
@@ -144,8 +146,8 @@ role(stream, Queue, Processes) ->
     end.
 
 
-%% The writer of a stream opens its files after its start. If that fails, it ends before it answers, and the coordinator starts
-%% another one. A writer that is only slow counts as running.
+%% A stream writer opens its files after it starts. If that fails, it exits without responding, and
+%% the coordinator starts another one. A writer that is merely slow counts as running.
 -spec has_opened_files(pid()) -> boolean().
 has_opened_files(Writer) ->
     try gen:call(Writer, '$gen_call', get_reader_context, 500) of
@@ -155,7 +157,7 @@ has_opened_files(Writer) ->
     end.
 
 
-%% Whether a queue lacks its leader or a member, in a cluster of this many brokers.
+%% Whether a queue is missing its leader or a member, given the cluster size.
 -spec is_impaired({pos_integer(), [{node(), leader | follower | joining | down}]}, pos_integer()) -> boolean().
 is_impaired({Size, Roles}, Brokers) ->
     not lists:keymember(leader, 2, Roles) orelse lists:keymember(down, 2, Roles) orelse
@@ -166,7 +168,7 @@ describe(Queue, {Size, Roles}, WithCounts) ->
     [Vhost, Name] = names(Queue),
     Leader = hd([ Broker || {Broker, leader} <- Roles ] ++ [null]),
 
-    %% Without a leader, the question would wait for its time limit.
+    %% Without a leader, the query would block until it timed out.
     Counts =
         case WithCounts andalso Leader =/= null of
             true -> counts(Queue);
@@ -187,14 +189,14 @@ describe(Queue, {Size, Roles}, WithCounts) ->
      }.
 
 
-%% Classic queues of stopped brokers, and those that failed to recover, may have only a durable record. The second
-%% element of a queue is its name.
+%% Classic queues that are on stopped brokers or failed to recover may have only a durable record.
+%% Element 2 of a queue is its name.
 -spec all() -> [queue()].
 all() ->
     lists:ukeysort(2, mqctl_versions:queues() ++ mqctl_versions:durable_queues()).
 
 
-%% The classic queues, quorum queues and streams, without those that belong to one connection.
+%% All classic queues, quorum queues and streams, except exclusive ones.
 -spec shared() -> [queue()].
 shared() ->
     element(1, shared_and_exclusive()).
@@ -207,7 +209,7 @@ streams() ->
     [ Queue || {Queue, rabbit_stream_queue} <- lists:zip(Queues, lists:map(fun amqqueue:get_type/1, Queues)) ].
 
 
-%% Calls no function of these modules for each queue, because the interpreter needs 50 microseconds for that.
+%% Avoids per-queue calls into these modules, which take 50 microseconds each in the interpreter.
 shared_and_exclusive() ->
     Queues = all(),
     Owners = lists:map(fun amqqueue:get_exclusive_owner/1, Queues),
@@ -235,13 +237,13 @@ names(Queue) ->
     [mqctl_text:from_bytes(Vhost), mqctl_text:from_bytes(Name)].
 
 
-%% `VHOST NAME`, for a sentence.
+%% `VHOST NAME`, for error messages.
 -spec title(queue()) -> binary().
 title(Queue) ->
     iolist_to_binary(lists:join(" ", names(Queue))).
 
 
-%% The brokers that should have a member. The record of the queue is read again, because a change leaves it outdated.
+%% The brokers that should have a member. Rereads the queue record, which goes stale after a change.
 -spec members(queue()) -> [node()].
 members(Queue) ->
     mqctl_versions:member_brokers(current(Queue)).
@@ -270,7 +272,8 @@ declared_size(Queue) ->
     end.
 
 
-%% Asks the queue itself, because the statistics are some seconds old. Returns `null` if it does not answer.
+%% Queries the queue directly, because the statistics lag by a few seconds. Returns `null` if it
+%% doesn't respond.
 -spec counts(queue()) -> #{ready := integer(), unacked := integer(), consumers := integer()} | null.
 counts(Queue) ->
     try counts(type(Queue), Queue) of
@@ -288,7 +291,7 @@ counts(classic, Queue) ->
         rabbit_amqqueue:info(Queue, [messages_ready, messages_unacknowledged, consumers]),
     {Ready, Unacked, Consumers};
 counts(quorum, Queue) ->
-    %% `rabbit_amqqueue:stat` would report a queue that does not answer as empty.
+    %% `rabbit_amqqueue:stat` would report an unresponsive queue as empty.
     {ok, Ready, Consumers} = rabbit_fifo_client:stat(amqqueue:get_pid(Queue), 5000),
     {Ready, unacknowledged(Queue), Consumers};
 counts(stream, Queue) ->
@@ -308,7 +311,8 @@ unacknowledged(Queue) ->
     end.
 
 
-%% The arguments without `x-`, and the policies. Of two numbers the lower one applies, and else the argument.
+%% Merges the arguments (without `x-`) with the policies. For numbers the lower value wins, and
+%% otherwise the argument does.
 -spec settings(queue()) -> map().
 settings(Queue) ->
     Policy = [ Pair || Pairs <- [rabbit_policy:effective_definition(Queue)], Pairs =/= undefined, Pair <- rabbit_data_coercion:to_proplist(Pairs) ],
@@ -326,7 +330,8 @@ settings(Queue) ->
     lists:foldl(Add, #{}, Policy ++ Arguments).
 
 
-%% A client can declare a queue with thousands of arguments. They must not hide those that can delete messages.
+%% A client can declare a queue with thousands of arguments. Cap them, but always keep the ones that
+%% can delete messages.
 arguments(Queue) ->
     case amqqueue:get_arguments(Queue) of
         Few when length(Few) =< 50 ->

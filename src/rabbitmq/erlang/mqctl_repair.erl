@@ -1,16 +1,17 @@
-%% Repairs queues and virtual hosts. Each repair tests again that it is needed. Only those that empty something lose messages.
+%% Repairs queues and virtual hosts. Each repair first checks that it's still needed. Only the ones
+%% that empty something lose messages.
 -module(mqctl_repair).
 
 -export([repair/1]).
 
 
-%% Runs in `broker`, unless that broker is lost. `names` has virtual hosts, or pairs of virtual host and queue. Returns what
-%% could not be repaired.
+%% Runs in `broker`, unless that broker is lost. `names` lists virtual hosts, or pairs of virtual
+%% host and queue. Returns what couldn't be repaired.
 -spec repair(map()) -> [#{name := binary(), reason := binary()}].
 repair(#{<<"repair">> := Repair, <<"broker">> := Broker, <<"names">> := Names}) ->
     mqctl_members:lock(),
 
-    %% Members need a moment to start, and to elect a leader. All queues share this time.
+    %% Members need a moment to start and elect a leader. All queues share this deadline.
     Job = #{broker => subject(Repair, Broker), deadline => erlang:monotonic_time(second) + 20},
     repair(binary_to_atom(Repair, utf8), maps:from_list([ {Name, true} || Name <- Names ]), Job).
 
@@ -28,7 +29,7 @@ repair(repair_stores, Wanted, _Job) ->
 repair(end_maintenance, _Wanted, _Job) ->
     attempt(node(), fun() -> ok = rabbit_maintenance:revive() end);
 repair(open_listeners, _Wanted, _Job) ->
-    %% Only a start creates a listener that was stopped, instead of suspended.
+    %% A suspended listener can be resumed, but a stopped one only comes back with a restart.
     [ catch ranch:resume_listener(Listener) || {Listener, _} <- ranch_server:get_listener_sups() ],
     attempt(node(), fun() -> mqctl_health:closed_ports() =:= [] orelse restart_broker() end);
 repair(start_khepri, _Wanted, _Job) ->
@@ -40,7 +41,7 @@ repair(start_coordinator, _Wanted, _Job) ->
 repair(restart_broker, _Wanted, _Job) ->
     attempt(node(), fun() -> is_pid(whereis(ra_log_wal)) orelse restart_broker() end);
 repair(Repair, Wanted, #{broker := Broker} = Job) ->
-    Repair =:= delete andalso lists:member(Broker, nodes()) andalso mqctl_errors:fail("the broker runs again"),
+    Repair =:= delete andalso lists:member(Broker, nodes()) andalso mqctl_errors:fail("the broker is running again"),
     lists:append([ attempt(Name, fun() -> repair_queue(Repair, mqctl_queues:type(Queue), Queue, Job) end)
                    || Queue <- mqctl_queues:shared(), [_, Name] = Names <- [mqctl_queues:names(Queue)], is_map_key(Names, Wanted) ]).
 
@@ -60,10 +61,10 @@ attempt(Name, Repair) ->
 
 
 start_vhost(Vhost) ->
-    Folder = rabbit_vhost:msg_store_dir_path(Vhost),
-    mqctl_files:make_accessible(Folder),
-    %% An abandoned restore can leave the marker of `mqctl_holds` behind.
-    file:del_dir(filename:join(Folder, ".vhost")),
+    Dir = rabbit_vhost:msg_store_dir_path(Vhost),
+    mqctl_files:make_accessible(Dir),
+    %% An abandoned restore can leave the `mqctl_holds` marker behind.
+    file:del_dir(filename:join(Dir, ".vhost")),
     case rabbit_vhost_sup_sup:start_vhost(Vhost) of
         {ok, _} -> ok;
         {error, {already_started, _}} -> ok;
@@ -72,10 +73,10 @@ start_vhost(Vhost) ->
 
 
 repair_queue(start, classic, Queue, _Job) ->
-    mqctl_files:make_accessible(mqctl_files:classic_folder(Queue)),
+    mqctl_files:make_accessible(mqctl_files:classic_dir(Queue)),
     is_alive(Queue) orelse start_classic_queue(Queue);
 repair_queue(start, quorum, Queue, Job) ->
-    [ mqctl_files:make_accessible(Folder) || Folder <- mqctl_files:quorum_folders(Queue) ],
+    [ mqctl_files:make_accessible(Dir) || Dir <- mqctl_files:quorum_dirs(Queue) ],
     runs_here(quorum, Queue) orelse
     case ra:restart_server(quorum_queues, server(Queue, Job)) of
         ok -> ok;
@@ -85,7 +86,7 @@ repair_queue(start, quorum, Queue, Job) ->
 repair_queue(repair_streams, stream, Queue, Job) ->
     repair_stream(Queue, Job);
 repair_queue(start, stream, Queue, _Job) ->
-    %% The coordinator starts the members of streams.
+    %% Stream members are started by the coordinator.
     [ catch ra:restart_server(coordination, {rabbit_stream_coordinator, Broker}) || Broker <- [node() | nodes()] ],
     is_pid(whereis(rabbit_stream_coordinator)) andalso mqctl_streams:announce(Queue);
 repair_queue(empty, classic, Queue, _Job) ->
@@ -93,22 +94,22 @@ repair_queue(empty, classic, Queue, _Job) ->
 repair_queue(empty, quorum, Queue, Job) ->
     mqctl_queues:members(Queue) =:= [node()] orelse mqctl_errors:fail("the queue has other members"),
 
-    %% A member that was just started ends when it reaches the damage.
-    soon(fun() -> not runs_here(quorum, Queue) orelse has_leader(quorum, Queue) end, Job),
+    %% A freshly started member doesn't crash until it reaches the damage.
+    eventually(fun() -> not runs_here(quorum, Queue) orelse has_leader(quorum, Queue) end, Job),
     runs_here(quorum, Queue) orelse empty_quorum_queue(Queue, Job);
 repair_queue(empty, stream, Queue, Job) ->
     mqctl_queues:members(Queue) =:= [node()] orelse mqctl_errors:fail("the stream has other members"),
-    mqctl_health:raft_role(rabbit_stream_coordinator) =:= leader orelse mqctl_errors:fail("the stream coordinator does not run"),
-    soon(fun() -> is_alive(Queue) end, Job) orelse
-    mqctl_streams:while_stopped(Queue, fun() -> mqctl_files:set_aside(mqctl_files:stream_folder(Queue)) end);
+    mqctl_health:raft_role(rabbit_stream_coordinator) =:= leader orelse mqctl_errors:fail("the stream coordinator is not running"),
+    eventually(fun() -> is_alive(Queue) end, Job) orelse
+    mqctl_streams:while_stopped(Queue, fun() -> mqctl_files:set_aside(mqctl_files:stream_dir(Queue)) end);
 repair_queue(elect, quorum, Queue, Job) ->
     ra:trigger_election(server(Queue, Job));
 repair_queue(elect, stream, Queue, Job) ->
     repair_queue(start, stream, Queue, Job),
     is_alive(Queue) orelse rabbit_stream_coordinator:restart_stream(Queue);
 repair_queue(replace, Type, Queue, Job) ->
-    %% Only the members of streams start in the background.
-    Runs = runs_here(Type, Queue) orelse (Type =:= stream andalso soon(fun() -> runs_here(Type, Queue) end, Job)),
+    %% Only stream members start in the background.
+    Runs = runs_here(Type, Queue) orelse (Type =:= stream andalso eventually(fun() -> runs_here(Type, Queue) end, Job)),
     [ repair_queue(Step, Type, Queue, Job) || not Runs, Step <- [delete, add] ];
 repair_queue(delete, Type, Queue, #{broker := Broker} = Job) ->
     require_leader(Type, Queue, Job),
@@ -127,15 +128,16 @@ repair_queue(add, stream, Queue, #{broker := Broker} = Job) ->
     {resource, Vhost, queue, Name} = amqqueue:get_name(Queue),
     mqctl_errors:retry(fun() -> rabbit_stream_queue:add_replica(Vhost, Name, Broker) end, 20),
 
-    %% The coordinator accepts a new member at once, and the record of the stream lists it only after the election. Until
-    %% then `require_copies` would count the old members, and let the next member be added too early.
+    %% The coordinator accepts a new member immediately, but the stream record doesn't list it until
+    %% after the election. In the meantime, `require_copies` would count the old members and let the
+    %% next one be added too early.
     HasMember = fun() ->
                         case lists:member(Broker, mqctl_queues:members(Queue)) andalso is_alive(Queue) of
                             true ->
                                 ok;
                             false ->
                                 rabbit_stream_queue:add_replica(Vhost, Name, Broker),
-                                mqctl_errors:fail("the stream did not get the member")
+                                mqctl_errors:fail("the new member did not join the stream")
                         end
                 end,
     mqctl_errors:retry(HasMember, 120).
@@ -147,14 +149,14 @@ empty_vhost(Vhost) ->
 
 
 empty_classic_queue(Queue) ->
-    mqctl_files:set_aside(mqctl_files:classic_folder(Queue)),
+    mqctl_files:set_aside(mqctl_files:classic_dir(Queue)),
     start_classic_queue(Queue).
 
 
-%% RabbitMQ starts a member that it does not find as a new one.
+%% When RabbitMQ can't find a member, it starts a new one.
 empty_quorum_queue(Queue, Job) ->
     Server = server(Queue, Job),
-    [ mqctl_files:set_aside(Folder) || Folder <- mqctl_files:quorum_folders(Queue) ],
+    [ mqctl_files:set_aside(Dir) || Dir <- mqctl_files:quorum_dirs(Queue) ],
     ra:force_delete_server(quorum_queues, Server),
 
     {resource, Vhost, queue, _} = amqqueue:get_name(Queue),
@@ -162,7 +164,7 @@ empty_quorum_queue(Queue, Job) ->
     ra:trigger_election(Server).
 
 
-%% A member with peers is replaced. The only member keeps what is intact.
+%% A member with peers is replaced. A sole member keeps whatever is intact.
 repair_stream(Stream, Job) ->
     Files = [ File || {File, _Fault} <- mqctl_files:damaged_in_stream(Stream) ],
     case mqctl_queues:members(Stream) of
@@ -177,7 +179,7 @@ repair_stream(Stream, Job) ->
     end.
 
 
-%% After a crash, the store reads all its files again, and the queues drop the messages that it has not found.
+%% After a crash, the store rescans its files, and the queues drop any messages that it didn't find.
 repair_store(Vhost) ->
     [ mqctl_files:make_accessible(File) || {File, forbidden} <- mqctl_files:damaged_in_store(Vhost) ],
     Files = [ File || {File, damaged} <- mqctl_files:damaged_in_store(Vhost) ],
@@ -189,16 +191,16 @@ repair_store(Vhost) ->
     Files =/= [] andalso exit(Old, kill) andalso mqctl_errors:retry(HasRestarted, 1200).
 
 
-%% The same calls as in the boot of a broker after a crash: the queue checks its files.
+%% Makes the same calls as a broker booting after a crash, so that the queue checks its files.
 start_classic_queue(Queue) ->
     Pid = mqctl_versions:start_queue_process(Queue),
     {new, _} = gen_server2:call(Pid, {init, {self(), non_clean_shutdown}}, infinity),
     Pid ! {self(), go}.
 
 
-%% RabbitMQ changes the members in the record of a queue even if the queue has no majority to agree.
+%% RabbitMQ updates the members in the queue record even if there is no majority to agree.
 require_leader(Type, Queue, Job) ->
-    soon(fun() -> has_leader(Type, Queue) end, Job) orelse mqctl_errors:fail("the queue has no leader with a majority").
+    eventually(fun() -> has_leader(Type, Queue) end, Job) orelse mqctl_errors:fail("the queue has no leader with a majority").
 
 
 has_leader(quorum, Queue) -> element(1, ra:consistent_query(leader(Queue), {erlang, is_tuple, []}, 1000)) =:= ok;
@@ -211,7 +213,7 @@ require_copies(Stream) ->
     HaveCopies = fun() ->
                          Copies = length([ Offset || Offset <- offsets(Stream), Offset >= Goal ]),
                          2 * Copies > length(mqctl_queues:members(Stream)) orelse
-                         mqctl_errors:fail("most members of the stream still copy its messages"),
+                         mqctl_errors:fail("too many stream members are still catching up"),
                          ok
                  end,
     mqctl_errors:retry(HaveCopies, 120).
@@ -225,11 +227,11 @@ restart_broker() ->
     Local = [ Queue || Queue <- mqctl_queues:all(), mqctl_queues:type(Queue) =/= other, amqqueue:qnode(Queue) =:= node() ],
     Classic = [ Queue || Queue <- Local, mqctl_queues:type(Queue) =:= classic ],
 
-    %% RabbitMQ 3.10 does not boot with a queue whose files are damaged.
+    %% RabbitMQ 3.10 won't boot if a queue's files are damaged.
     lists:all(fun(Queue) -> is_alive(Queue) end, Classic) orelse
-    mqctl_errors:fail("a classic queue of the broker is down, and may keep it from booting"),
+    mqctl_errors:fail("a classic queue on the broker is down and may keep it from booting"),
     lists:all(fun(Queue) -> is_stored(Queue) end, Classic) orelse
-    mqctl_errors:fail("a restart would lose messages that are not persistent"),
+    mqctl_errors:fail("a restart would lose transient messages"),
 
     [ catch rabbit_stream_queue:transfer_leadership(Stream, Successor)
       || Stream <- Local,
@@ -266,5 +268,5 @@ leader(Queue) ->
     amqqueue:get_pid(mqctl_queues:current(Queue)).
 
 
-soon(Holds, #{deadline := Deadline} = Job) ->
-    Holds() orelse (erlang:monotonic_time(second) < Deadline andalso timer:sleep(250) =:= ok andalso soon(Holds, Job)).
+eventually(Condition, #{deadline := Deadline} = Job) ->
+    Condition() orelse (erlang:monotonic_time(second) < Deadline andalso timer:sleep(250) =:= ok andalso eventually(Condition, Job)).

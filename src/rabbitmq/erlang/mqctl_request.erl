@@ -4,12 +4,14 @@
 -export([answer/5]).
 
 
-%% Prints `mqctl-result BASE64`, or `mqctl-failure BASE64`. Both are ASCII, because the programs that relay the line differ in
-%% how they encode other text. A function that has encoded its result as JSON already returns `{json, Binary}`.
+%% Prints `mqctl-result BASE64` or `mqctl-failure BASE64`. Both are ASCII, because the programs that
+%% relay the line disagree on how to encode anything else. A function that does its own JSON
+%% encoding returns `{json, Binary}`.
 -spec answer(fun((atom(), [term()]) -> term()), atom(), string(), map(), binary()) -> ok.
 answer(Call, Function, Pod, Limits, CompressedInput) ->
     Work = fun() ->
-                   %% RabbitMQ prints text when it boots, and must go on if the caller has gone.
+                   %% RabbitMQ prints output while it boots, and that must keep working if the
+                   %% caller goes away.
                    group_leader(whereis(user), self()),
                    Input = rabbit_json:decode(zlib:gunzip(CompressedInput)),
                    base64:encode(encode(with_pod_names(Call(Function, [Input]), Pod)))
@@ -17,13 +19,14 @@ answer(Call, Function, Pod, Limits, CompressedInput) ->
     Line =
         case mqctl_limits:run(Work, Limits#{bytes => mqctl_limits:memory_limit()}) of
             {ok, Result} -> ["mqctl-result ", Result];
-            {failed, Sentence} -> ["mqctl-failure ", base64:encode(Sentence)]
+            {failed, Message} -> ["mqctl-failure ", base64:encode(Message)]
         end,
     io:put_chars(iolist_to_binary([Line, "\n"])).
 
 
-%% mqctl reads the pod of a broker from its node name. If that is `rabbit@localhost` or has an address, the answer names the
-%% broker `rabbit@POD.localhost`. Only brokers are atoms with such a name; the names that clients choose are binaries.
+%% mqctl derives a broker's pod from its node name. If that is `rabbit@localhost` or contains an IP
+%% address, the pod is inserted, as in `rabbit@POD.localhost`. Only atoms are rewritten, so names
+%% chosen by clients (which are binaries) are safe.
 with_pod_names(Result, Pod) ->
     [_, Host] = string:split(atom_to_list(node()), "@"),
     case hd(string:split(Host, ".")) of
@@ -45,7 +48,7 @@ rename(List, Names) when is_list(List) -> [ rename(Element, Names) || Element <-
 rename(Term, Names) -> maps:get(Term, Names, Term).
 
 
-%% An alarm is the text of a term that ends with its broker.
+%% An alarm is a printed term that ends with the broker name.
 rename_field(alarms, [_ | _] = Alarms, Names) ->
     Replace = fun(Broker, Name, Alarm) -> re:replace(Alarm, ["\\Q", atom_to_list(Broker), "\\E(?='?})"], Name, [{return, binary}]) end,
     [ maps:fold(Replace, Alarm, Names) || Alarm <- Alarms ];

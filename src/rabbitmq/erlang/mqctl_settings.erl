@@ -1,7 +1,8 @@
-%% Finds the settings that a broker does not run with.
+%% Finds settings that aren't in effect on a broker.
 %%
-%% Its files prove nothing: the kubelet updates a mounted file, and the broker reads it only when it boots. So this module
-%% translates the lines as the boot does, and compares the result with the application environment.
+%% Its config files prove nothing: the kubelet updates mounted files, but the broker reads them only
+%% at boot. So this module translates the lines the same way, and compares the result with the
+%% application environment.
 %% Source: RabbitMQ, `rabbit_prelaunch_conf`.
 -module(mqctl_settings).
 
@@ -10,12 +11,12 @@
 -type path() :: [atom()].
 
 
-%% `Conf` has lines of rabbitmq.conf, and `Advanced` is the text of advanced.config.
+%% `Conf` contains rabbitmq.conf lines, and `Advanced` is the content of advanced.config.
 -spec differing(binary(), binary()) -> [#{key := binary(), found := binary() | null}].
 differing(Conf, Advanced) ->
     FromAdvanced = parse_advanced(Advanced),
 
-    %% advanced.config replaces whole keys of an application.
+    %% advanced.config replaces an application's top-level keys entirely.
     Wanted =
         [ {io_lib:format("~w.~w", Path), Path, Value} || {Path, Value} <- FromAdvanced ] ++
         [ Setting || {_, Path, _} = Setting <- translate(Conf), not lists:keymember(top(Path), 1, FromAdvanced) ],
@@ -32,7 +33,8 @@ top(Path) ->
     lists:sublist(Path, 2).
 
 
-%% Returns no settings for a text that is no Erlang term. No broker has booted with such a file.
+%% Returns no settings if the text isn't a valid Erlang term. No broker could have booted with such
+%% a file.
 -spec parse_advanced(binary()) -> [{path(), term()}].
 parse_advanced(Text) ->
     try
@@ -56,12 +58,13 @@ lookup(_Path, _Value) ->
     undefined.
 
 
-%% Texts and lists may contain secrets.
+%% Strings and lists may contain secrets.
 describe({ok, Value}) when is_number(Value); is_atom(Value) -> iolist_to_binary(io_lib:format("~w", [Value]));
 describe(_Other) -> null.
 
 
-%% RabbitMQ and its plugins write these values themselves. Source: the calls of `application:set_env` in RabbitMQ 4.3.
+%% RabbitMQ and its plugins set these values themselves. Source: the `application:set_env` calls in
+%% RabbitMQ 4.3.
 rewritten() ->
     HasTrustStore = lists:keymember(rabbitmq_trust_store, 1, application:which_applications()),
     [[rabbit, collect_statistics],
@@ -75,7 +78,8 @@ rewritten() ->
      [kernel, prevent_overlapping_partitions]] ++ [ [rabbit, ssl_options] || HasTrustStore ].
 
 
-%% Returns the key, the path and the value of each line. Settings of a plugin that does not run have no mapping.
+%% Returns the key, path and value of each line. Settings for a plugin that isn't running have no
+%% mapping.
 translate(<<>>) ->
     [];
 translate(Conf) ->
@@ -83,13 +87,14 @@ translate(Conf) ->
     Aliases = mqctl_versions:setting_aliases(Mappings),
     Requested = mapped_lines(conf_parse:parse(binary_to_list(Conf)), Aliases, Mappings),
 
-    %% Several lines can make up one value, such as the list of listeners. So the lines of the chart are needed too.
+    %% Several lines can make up one value, such as the list of listeners, so the chart's lines are
+    %% needed too.
     #{config_files := Files} = rabbit_prelaunch_conf:get_config_state(),
     Existing = mapped_lines(cuttlefish_conf:files(Files), Aliases, Mappings),
     Replace = fun({Name, Value, _, _}, Lines) -> lists:keystore(Name, 1, Lines, {Name, Value}) end,
     Merged = lists:foldl(Replace, [ {Name, Value} || {Name, Value, _, _} <- Existing ], Requested),
 
-    %% Without validators: they would look for files that only the next pod mounts.
+    %% Skip the validators, which would look for files that only the next pod will mount.
     Generated = cuttlefish_generator:map({Translations, Mappings, []}, Merged),
     true = is_list(Generated),
     [ {cuttlefish_variable:format(Written), Path, Value}
@@ -97,12 +102,12 @@ translate(Conf) ->
 
 
 schema_files() ->
-    [ filename:join(Folder, File)
+    [ filename:join(Dir, File)
       || {Application, _, _} <- application:which_applications(),
          Private <- [code:priv_dir(Application)],
          is_list(Private),
-         Folder <- [filename:join(Private, "schema")],
-         {ok, Files} <- [erl_prim_loader:list_dir(Folder)],
+         Dir <- [filename:join(Private, "schema")],
+         {ok, Files} <- [erl_prim_loader:list_dir(Dir)],
          File <- Files,
          lists:suffix(".schema", File) ].
 

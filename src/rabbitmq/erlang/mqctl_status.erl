@@ -1,4 +1,5 @@
-%% The status of one broker. A fact that the broker cannot tell is `null`: one that waits for its peers has no queues.
+%% The status of one broker. Unavailable facts are `null`. For example, a broker that is waiting for
+%% its peers has no queues.
 -module(mqctl_status).
 
 -export([read/1, password_backends/2]).
@@ -42,8 +43,8 @@ fact(memoryLimit, _) ->
 fact(watermark, _) ->
     integer(vm_memory_monitor:get_memory_limit());
 fact(wal, _) ->
-    #{wal_max_size_bytes := Limit, wal_data_dir := Folder} = ra_system:fetch(quorum_queues),
-    Sizes = [ filelib:file_size(filename:join(Folder, File)) || File <- filelib:wildcard("*.wal", Folder) ],
+    #{wal_max_size_bytes := Limit, wal_data_dir := Dir} = ra_system:fetch(quorum_queues),
+    Sizes = [ filelib:file_size(filename:join(Dir, File)) || File <- filelib:wildcard("*.wal", Dir) ],
     #{bytes => lists:sum(Sizes), limit => Limit};
 fact(dataId, _) ->
     mqctl_data_id:read();
@@ -81,7 +82,7 @@ fact(defined, _) ->
       policies => [ policy(maps:from_list(Row)) || Row <- rabbit_policy:list() ]
      };
 fact(applications, _) ->
-    %% Each plugin is an application. `rabbit_plugins:active` would read the folder of every plugin.
+    %% Each plugin is an application. `rabbit_plugins:active` would read every plugin's directory.
     lists:sort([ Application || {Application, _, _} <- application:which_applications() ]);
 fact(differingSettings, #{<<"conf">> := Conf, <<"advanced">> := Advanced}) ->
     mqctl_settings:differing(Conf, Advanced);
@@ -97,12 +98,12 @@ fact(impaired, _) ->
     Report = mqctl_queues:report(impaired, false),
     Report#{dependents => mqctl_errors:or_null(fun() -> mqctl_queues:dependents() end)};
 fact(queueReport, #{up := Up} = Input) ->
-    %% The first broker asks all others.
+    %% Only the first broker reports this, and it queries all the others.
     true = lists:min(Up) =:= node(),
     #{total => length(mqctl_queues:all()), impaired => mqctl_errors:or_null(fun() -> fact(impaired, Input) end)}.
 
 
-%% The monitors answer `unknown` or 'NaN' before their first measurement.
+%% The monitors return `unknown` or 'NaN' before their first measurement.
 integer(Value) when is_integer(Value) -> Value;
 integer(_Unknown) -> null.
 
@@ -117,7 +118,8 @@ authentication_backends() ->
     password_backends(Backends, Cached).
 
 
-%% The modules that check passwords. A pair names another module for the permissions, and the cache stands for `Cached`.
+%% The modules that check passwords. The second module in a pair only handles authorization, and the
+%% cache resolves to `Cached`.
 -spec password_backends([module() | {module(), term()}], module() | {module(), term()}) -> [module()].
 password_backends(Backends, Cached) ->
     [ case authenticator(Backend) of

@@ -1,4 +1,4 @@
-%% Repairs a segment of a stream and its index. Source for both formats: rabbitmq/osiris, `osiris_log`.
+%% Repairs a stream segment and its index. Source for both formats: rabbitmq/osiris, `osiris_log`.
 -module(mqctl_stream_files).
 
 -export([repair/1]).
@@ -6,8 +6,9 @@
 
 %% `Name` is the path of both files without their extensions. The stream must be stopped.
 %%
-%% The index is written again from the intact chunks at the beginning of the segment. RabbitMQ cuts a segment down to what its
-%% index lists, and it empties the index of a segment that it cannot open. A corrected mode alone would thus lose all messages.
+%% The index is rebuilt from the intact chunks at the start of the segment. RabbitMQ truncates a
+%% segment to what its index lists, and empties the index of a segment that it can't open, so just
+%% fixing the file mode would lose all messages.
 -spec repair(string()) -> ok.
 repair(Name) ->
     [Segment, Index] = Files = files([Name]),
@@ -18,7 +19,7 @@ repair(Name) ->
     ok = file:pwrite(Device, 0, <<"OSIL", 1:32>>),
     ok = file:close(Device),
 
-    %% No consumer gets past a gap. The name of a segment is its first offset.
+    %% Consumers can't get past a gap. A segment is named after its first offset.
     Names = lists:map(fun filename:rootname/1, filelib:wildcard(filename:join(filename:dirname(Name), "*.segment"))),
     {Older, [Name | Newer]} = lists:splitwith(fun(Other) -> Other =/= Name end, Names),
     HasGap = Newer =/= [] andalso list_to_integer(filename:basename(hd(Newer))) =/= NextOffset,

@@ -1,18 +1,21 @@
-%% Keeps the messages of streams when most of their members have lost their volumes, or their coordinator has lost its data.
+%% Preserves a stream's messages when most of its members have lost their volumes, or the
+%% coordinator has lost its data.
 -module(mqctl_streams).
 
 -export([shrink/1, verify/1, replace_coordinator/0, announce/1, while_stopped/2]).
 
 
-%% Makes the streams run without the `lost` brokers, and notes how far each stream reaches.
+%% Gets the streams running without the `lost` brokers, and records each stream's last offset.
 %%
-%% This must be done before these brokers return with blank volumes. Two empty members of three would elect one of
-%% themselves, and the member with the messages would cut its files to match (seen on 4.3.6).
+%% This must happen before those brokers come back with blank volumes. Two empty members out of
+%% three would elect one of themselves, and the member with the messages would truncate its files to
+%% match (seen on 4.3.6).
 -spec shrink(map()) -> ok.
 shrink(#{<<"lost">> := Names}) ->
     mqctl_members:lock(),
 
-    %% There is no coordinator before the first stream. RabbitMQ 3.10 cannot shrink it, so its streams stay down.
+    %% There is no coordinator until the first stream is declared. RabbitMQ 3.10 can't shrink it, so
+    %% its streams stay down.
     case is_pid(whereis(rabbit_stream_coordinator)) andalso mqctl_versions:can_shrink_raft_cluster() of
         true -> remove([ binary_to_atom(Name, utf8) || Name <- Names ]);
         false -> ok
@@ -20,7 +23,7 @@ shrink(#{<<"lost">> := Names}) ->
 
 
 remove(Lost) ->
-    [ mqctl_errors:fail("~s runs again", [Broker]) || Broker <- nodes(), lists:member(Broker, Lost) ],
+    [ mqctl_errors:fail("`~s` is running again", [Broker]) || Broker <- nodes(), lists:member(Broker, Lost) ],
     shrink_coordinator(Lost),
 
     %% `rabbit_stream_queue:delete_replica` refuses a broker that the cluster has forgotten.
@@ -41,40 +44,41 @@ shrink_coordinator(Lost) ->
 
 
 require_running_without(Lost) ->
-    Runs = fun(Stream) ->
-                   Members = mqctl_versions:member_brokers(Stream),
-                   Members -- Lost =:= Members andalso is_integer(catch last_offset(Stream))
-           end,
-    case [ Stream || Stream <- surviving(Lost), not Runs(Stream) ] of
+    IsRunning = fun(Stream) ->
+                        Members = mqctl_versions:member_brokers(Stream),
+                        Members -- Lost =:= Members andalso is_integer(catch last_offset(Stream))
+                end,
+    case [ Stream || Stream <- surviving(Lost), not IsRunning(Stream) ] of
         [] ->
             ok;
         [First | _] = Waiting ->
-            Format = "~b streams do not run without the lost brokers, such as `~ts`",
+            Format = "some streams are not running without the lost brokers (~b in total), such as `~ts`",
             mqctl_errors:fail(Format, [length(Waiting), mqctl_queues:title(First)])
     end.
 
 
-%% Fails if a stream ends earlier than `shrink` has noted on this broker.
+%% Fails if a stream ends before the offset that `shrink` recorded on this broker.
 -spec verify(map()) -> ok.
 verify(_Input) ->
     mqctl_members:lock(),
-    Noted =
+    Recorded =
         case file:read_file(offsets_file()) of
             {ok, Bytes} -> binary_to_term(Bytes);
             {error, enoent} -> #{}
         end,
 
-    case [ Stream || Stream <- mqctl_queues:streams(), {ok, Offset} <- [maps:find(id(Stream), Noted)], last_offset(Stream) < Offset ] of
+    case [ Stream || Stream <- mqctl_queues:streams(), {ok, Offset} <- [maps:find(id(Stream), Recorded)], last_offset(Stream) < Offset ] of
         [] ->
             file:delete(offsets_file()),
             ok;
         [First | _] = Shorter ->
-            Format = "~b streams have lost messages, such as `~ts`; to accept that, delete the file ~ts",
+            Format = "some streams have lost messages (~b affected), such as `~ts`; to accept the loss, delete the file ~ts",
             mqctl_errors:fail(Format, [length(Shorter), mqctl_queues:title(First), offsets_file()])
     end.
 
 
-%% Gives the only broker a new coordinator. The old one had nothing but the list of the streams and their members.
+%% Replaces the coordinator in a single-broker cluster. The old one held only the list of streams
+%% and their members.
 -spec replace_coordinator() -> ok.
 replace_coordinator() ->
     Id = rabbit_stream_coordinator,
@@ -83,8 +87,9 @@ replace_coordinator() ->
     lists:foreach(fun(Stream) -> announce(Stream) end, mqctl_queues:streams()).
 
 
-%% Tells the coordinator of a stream that it does not know. Only for a stream with one member: a new coordinator would let the
-%% first member lead, and the others would cut their files to match.
+%% Registers a stream that the coordinator doesn't know about. This is limited to single-member
+%% streams: a new coordinator would make the first member the leader, and the others would truncate
+%% their files to match.
 -spec announce(tuple()) -> term().
 announce(Stream) ->
     IsUnknown = not is_pid(whereis(rabbit_stream_coordinator)) orelse rabbit_stream_coordinator:members(id(Stream)) =:= {error, not_found},
@@ -92,14 +97,14 @@ announce(Stream) ->
     (catch rabbit_stream_coordinator:new_stream(Stream, node())).
 
 
-%% Runs the work while the only member of a stream is stopped. Otherwise the coordinator would start it again within
-%% milliseconds. No other stream of this coordinator can start meanwhile.
+%% Runs the work while a stream's only member is stopped. The coordinator is suspended, or it would
+%% restart the member within milliseconds. No other stream can start in the meantime.
 -spec while_stopped(tuple(), fun(() -> Result)) -> Result.
 while_stopped(Stream, Work) ->
     {ok, _, Coordinator} = ra:members({rabbit_stream_coordinator, node()}),
     ok = sys:suspend(Coordinator),
     try
-        %% A start may be under way.
+        %% The member may be starting right now.
         timer:sleep(1000),
         ok = osiris_server_sup:stop_child(node(), id(Stream)),
         Work()
@@ -112,7 +117,7 @@ surviving(Lost) ->
     [ Stream || Stream <- mqctl_queues:streams(), mqctl_versions:member_brokers(Stream) -- Lost =/= [] ].
 
 
-%% The id changes if a client deletes a stream and declares it again.
+%% The ID changes if a client deletes and redeclares the stream.
 id(Stream) ->
     maps:get(name, amqqueue:get_type_state(Stream)).
 
@@ -124,4 +129,4 @@ last_offset(Stream) ->
 
 
 offsets_file() ->
-    filename:join(filename:dirname(mqctl_versions:data_folder()), "mqctl-stream-offsets").
+    filename:join(filename:dirname(mqctl_versions:data_dir()), "mqctl-stream-offsets").

@@ -1,10 +1,11 @@
-%% Carries text from clients through JSON. Clients choose the names of queues and much else, with any bytes and any length.
+%% Carries client-supplied text through JSON. Queue names and many other values can contain any
+%% bytes and be of any length.
 -module(mqctl_text).
 
 -export([from_bytes/1, from_bytes/2, all_from_bytes/1, resource_names/1, to_bytes/1]).
 
 
-%% AMQP 0-9-1 allows 255 bytes for a name, so all such names arrive whole.
+%% AMQP 0-9-1 limits names to 255 bytes, so those are never truncated.
 -spec from_bytes(binary()) -> binary().
 from_bytes(Bytes) ->
     from_bytes(Bytes, 1024).
@@ -25,15 +26,16 @@ from_bytes(Bytes, MaxBytes) ->
     iolist_to_binary([as_utf8(WholeCharacters), Mark]).
 
 
-%% In a name that is not UTF-8, each byte beyond ASCII becomes a private character from U+10FE80 on. So does each byte of a
-%% name that has such characters, so that no two names get the same text. A zero byte becomes U+10FE00, because it would end
-%% the name in a printed command, which would then act on another queue.
+%% In a name that isn't valid UTF-8, each non-ASCII byte becomes a private-use character, starting
+%% at U+10FE80. The same goes for a name that already contains such characters, so that names never
+%% collide. NUL becomes U+10FE00, because it would cut the name short in a printed command, which
+%% would then act on a different queue.
 as_utf8(Bytes) ->
     case is_plain(Bytes) of
         true ->
             Bytes;
         false ->
-            %% The interpreter would need a hundred times as long for a comprehension.
+            %% An interpreted comprehension would be a hundred times slower.
             ToCharacter = ets:match_spec_compile([{'$1', [{'>', '$1', 0}, {'<', '$1', 128}], ['$1']}, {'$1', [], [{'+', '$1', 16#10FE00}]}]),
             unicode:characters_to_binary(ets:match_spec_run(binary_to_list(Bytes), ToCharacter))
     end.
@@ -43,7 +45,8 @@ is_plain(Bytes) ->
     unicode:characters_to_binary(Bytes) =:= Bytes andalso binary:match(Bytes, [<<0>>, <<16#F4, 16#8F>>]) =:= nomatch.
 
 
-%% `from_bytes` for many names. They rarely need a change, and one check of all is much faster than a call for each.
+%% `from_bytes` for many names. They rarely need changing, and one combined check is much faster
+%% than a call per name.
 -spec all_from_bytes([binary()]) -> [binary()].
 all_from_bytes(Names) ->
     AreShort = lists:max([0 | lists:map(fun erlang:byte_size/1, Names)]) =< 1024,
@@ -61,7 +64,7 @@ resource_names(Resources) ->
     mqctl_columns:match(lists:zip(Vhosts, Names), {{'$1', '$2'}, [], [['$1', '$2']]}).
 
 
-%% Undoes `from_bytes`, unless that has truncated the text.
+%% Undoes `from_bytes`, unless the text was truncated.
 -spec to_bytes(binary()) -> binary().
 to_bytes(Text) ->
     << <<(bytes_of(Character))/binary>> || <<Character/utf8>> <= Text >>.

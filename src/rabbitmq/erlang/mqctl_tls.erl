@@ -1,10 +1,11 @@
-%% A login over AMQP with TLS. It runs in the broker, because the user's computer may have no route to the pods.
+%% Tests an AMQP login over TLS. Runs in the broker, because the user's machine may have no route to
+%% the pods.
 -module(mqctl_tls).
 
 -export([log_in/1]).
 
 
-%% Returns the fingerprint of the certificate that the broker has shown, which the caller compares.
+%% Returns the fingerprint of the certificate that the broker presented, for the caller to verify.
 -spec log_in(map()) -> #{accepted | untested | failed => binary()}.
 log_in(#{<<"username">> := Username, <<"password">> := Password}) ->
     case obstacles() of
@@ -19,7 +20,7 @@ log_in(#{<<"username">> := Username, <<"password">> := Password}) ->
     end.
 
 
-%% The settings of rabbitmq.conf that rule the test out.
+%% The rabbitmq.conf settings that rule out the test.
 obstacles() ->
     Options = setting(ssl_options),
     Mounts = ["/mqctl/tls/tls.crt", "/etc/rabbitmq-tls/tls.crt"],
@@ -56,7 +57,7 @@ connect(Username, Password) ->
     %% A broker sends `tune` only after a valid login.
     case Answer of
         30 -> #{accepted => mqctl_credentials:fingerprint(Certificate)};
-        _ -> #{failed => <<"the broker refused the password">>}
+        _ -> #{failed => <<"the broker rejected the password">>}
     end.
 
 

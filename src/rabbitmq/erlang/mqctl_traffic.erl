@@ -4,12 +4,14 @@
 -export([sample/1]).
 
 
-%% The input has the `milliseconds` of the pause, the `queues` for `mqctl_depths:select`, and further `parts`.
+%% The input specifies the pause in `milliseconds`, the `queues` for `mqctl_depths:select`, and any
+%% extra `parts`.
 -spec sample(map()) -> map().
 sample(#{<<"milliseconds">> := Milliseconds, <<"queues">> := Selection, <<"parts">> := Parts}) ->
     rabbit:is_running() orelse mqctl_errors:fail("the broker is not running"),
 
-    %% Only events show connections that last for milliseconds. RabbitMQ ends the subscription with this process.
+    %% Connections that last only milliseconds show up only as events. RabbitMQ drops the
+    %% subscription when this process exits.
     Subscription = make_ref(),
     Pattern = "^(connection.created|channel.created|user.authentication.failure)$",
     lists:member(<<"connections">>, Parts) andalso rabbit_event_consumer:register(self(), Subscription, infinity, Pattern),
@@ -42,7 +44,7 @@ read(Queues) ->
     #{time => Time, counters => Counters, channels => Channels, depths => mqctl_depths:read(Queues)}.
 
 
-%% A broker that has seen no message, and no client come and go, has no rates to wait for.
+%% If a broker has seen no messages and no connection churn, there are no rates to wait for.
 is_unused(#{counters := Counters, depths := Depths}) ->
     lists:sum(maps:values(Counters)) =:= ets:info(connection_created, size) andalso mqctl_depths:are_empty(Depths).
 
@@ -83,11 +85,11 @@ part(usage, _) ->
     maps:from_list([ {Resource, usage(Resource)} || Resource <- Alarms ]).
 
 
-%% Bytes by kind of use. Both take long on a large broker, so they are read only in an alarm.
+%% Bytes by category. Both are slow on a large broker, so they're read only during an alarm.
 usage(memory) ->
     Kinds = [ {Kind, Bytes} || {Kind, Bytes} <- rabbit_vm:memory(), is_integer(Bytes) ],
     maps:remove(reserved_unallocated, maps:from_list(Kinds));
 usage(disk) ->
-    Folder = mqctl_versions:data_folder(),
-    {ok, Names} = file:list_dir(Folder),
-    maps:from_list([ {unicode:characters_to_binary(Name), mqctl_files:folder_size(filename:join(Folder, Name))} || Name <- Names ]).
+    Dir = mqctl_versions:data_dir(),
+    {ok, Names} = file:list_dir(Dir),
+    maps:from_list([ {unicode:characters_to_binary(Name), mqctl_files:dir_size(filename:join(Dir, Name))} || Name <- Names ]).

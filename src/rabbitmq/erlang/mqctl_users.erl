@@ -1,4 +1,5 @@
-%% Reads, writes and deletes the users of applications. `owner` is the tag of the users that mqctl has created for a release.
+%% Reads, writes and deletes application users. `owner` is the tag on the users that mqctl created
+%% for a release.
 -module(mqctl_users).
 
 -export([read/1, write/1, delete/1, admit/2]).
@@ -21,7 +22,7 @@ read(Input) ->
      }.
 
 
-%% Writes nothing if one of the users has a problem. Can be repeated.
+%% Writes nothing if any user has a problem. Safe to retry.
 -spec write(map()) -> #{problem := map() | null}.
 write(Input) ->
     Users = with_passwords(Input),
@@ -49,7 +50,8 @@ write_user(#{<<"name">> := Name, <<"tags">> := Words, <<"permissions">> := Rows,
     [ ok = rabbit_vhost:add(Vhost, By) || Vhost <- New ],
     admit(Administrator, New),
 
-    %% The broker stores a new user and its tags in one write, so no interruption leaves a user without its owner.
+    %% The broker stores a new user and its tags in one write, so an interruption can't leave a user
+    %% without its owner tag.
     Tags = [ binary_to_atom(Word, utf8) || Word <- Words ++ [Owner] ],
     exists(Name) orelse (ok = rabbit_auth_backend_internal:add_user(Name, Password, By, Tags)),
     mqctl_credentials:accepts(Name, Password) orelse (ok = rabbit_auth_backend_internal:change_password(Name, Password, By)),
@@ -74,7 +76,7 @@ admit(Name, Vhosts) ->
     ok.
 
 
-%% Deletes those of the users that still have the tag.
+%% Deletes only the users that still have the owner tag.
 -spec delete(map()) -> ok.
 delete(#{<<"names">> := Names, <<"owner">> := Owner}) ->
     [ ok = rabbit_auth_backend_internal:delete_user(Name, <<"mqctl">>)

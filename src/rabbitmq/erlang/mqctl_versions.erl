@@ -1,7 +1,8 @@
-%% The differences between RabbitMQ 3.10 and 4.3, except those of messages. The older call is the second one in each function.
+%% Compatibility shims for RabbitMQ 3.10 to 4.3, except for message handling. Each function tries
+%% the newer call first.
 -module(mqctl_versions).
 
--export([members/0, members_known_to/1, running_members/0, uses_khepri/0, data_folder/0, forget/2, join/1]).
+-export([members/0, members_known_to/1, running_members/0, uses_khepri/0, data_dir/0, forget/2, join/1]).
 -export([queues/0, durable_queues/0, member_brokers/1, mirrors/1, renew_member_id/1, start_queue_process/1, add_voter/3, delete_stream_member/2]).
 -export([can_shrink_raft_cluster/0, register_projections/0, setting_aliases/1]).
 
@@ -33,14 +34,14 @@ running_members() ->
     end.
 
 
-%% Returns `null` where there is no Khepri yet, or the broker cannot tell.
+%% Returns `null` if this version predates Khepri, or the broker can't tell.
 -spec uses_khepri() -> boolean() | null.
 uses_khepri() ->
     mqctl_errors:or_null(fun rabbit_khepri:is_enabled/0).
 
 
--spec data_folder() -> file:filename().
-data_folder() ->
+-spec data_dir() -> file:filename().
+data_dir() ->
     try
         rabbit:data_dir()
     catch
@@ -66,7 +67,8 @@ forget(Broker, Peer) ->
     end.
 
 
-%% The newer `rabbit_amqqueue:list` asks all brokers whether they run, and waits 10 seconds for one that is cut off.
+%% In newer versions, `rabbit_amqqueue:list` checks which brokers are running, and waits 10 seconds
+%% for an unreachable one.
 -spec queues() -> [tuple()].
 queues() ->
     try
@@ -85,7 +87,7 @@ durable_queues() ->
     end.
 
 
-%% The brokers that the record of a quorum queue or stream names.
+%% The brokers listed in the record of a quorum queue or stream.
 -spec member_brokers(tuple()) -> [node()].
 member_brokers(Queue) ->
     case amqqueue:get_type_state(Queue) of
@@ -103,8 +105,9 @@ mirrors(Queues) ->
     end.
 
 
-%% RabbitMQ 4.3 keeps the identifier of each member in the record of its quorum queue, and earlier versions make one for
-%% each new member. An empty member needs a new one, because the write-ahead log still knows the position of the old one.
+%% RabbitMQ 4.3 keeps member IDs in the quorum queue record, while earlier versions generate one for
+%% each new member. An empty member needs a new ID, because the write-ahead log still remembers the
+%% old one's position.
 -spec renew_member_id(tuple()) -> tuple().
 renew_member_id(Queue) ->
     case amqqueue:get_type_state(Queue) of
@@ -126,7 +129,7 @@ start_queue_process(Queue) ->
     end.
 
 
-%% Since 3.13, a new member of a quorum queue has no vote at first, unless it is added as a voter.
+%% Since 3.13, a new quorum queue member starts out without a vote, unless it's added as a voter.
 -spec add_voter(binary(), binary(), node()) -> term().
 add_voter(Vhost, Name, Broker) ->
     try
@@ -154,8 +157,8 @@ can_shrink_raft_cluster() ->
     erlang:function_exported(ra_server_proc, force_shrink_members_to_current_member, 1).
 
 
-%% RabbitMQ 4.0 and 4.1 may register their projections only in a new store. All other versions do it at each boot, and do
-%% not export the function.
+%% RabbitMQ 4.0 and 4.1 may register their projections only in a new store. All other versions do it
+%% on every boot, and don't export the function.
 -spec register_projections() -> ok | {error, term()}.
 register_projections() ->
     case rabbit_misc:version() of

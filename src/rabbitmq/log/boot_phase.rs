@@ -1,8 +1,8 @@
-//! Reads from the log of a broker how far it has started.
+//! Determines a broker's boot progress from its log.
 
 use std::fmt;
 
-/// Texts of the log, each with the phase that it shows.
+/// Log fragments and the phases that they indicate.
 const MARKS: [(&str, BootPhase); 10] = [
     ("configured log handlers are now ACTIVE", BootPhase::Starting),
     ("starting Ra system: coordination", BootPhase::MetadataStore),
@@ -16,16 +16,16 @@ const MARKS: [(&str, BootPhase); 10] = [
     ("BOOT FAILED", BootPhase::BootFailed),
 ];
 
-/// How far a broker has started, according to its log.
+/// How far along a broker's boot is, according to its log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BootPhase {
     Starting,
     /// Khepri logs nothing while it waits; the last line is the start of its Ra system.
     MetadataStore,
     Discovery,
-    /// The broker joins the cluster of the broker in this pod.
+    /// The broker is joining a cluster through the peer in this pod.
     Joining(String),
-    /// Mnesia waits for its tables, which means for the brokers that stopped later.
+    /// Mnesia is waiting for its tables, that is, for the brokers that stopped later.
     WaitingForTables {
         retries_left: u32,
     },
@@ -53,9 +53,9 @@ impl fmt::Display for BootPhase {
             Self::Starting => f.write_str("starting"),
             Self::MetadataStore => f.write_str("starting the metadata store"),
             Self::Discovery => f.write_str("peer discovery"),
-            Self::Joining(peer) => write!(f, "joining the cluster of {peer}"),
+            Self::Joining(peer) => write!(f, "joining {peer}'s cluster"),
             Self::WaitingForTables { retries_left } => {
-                write!(f, "waiting for tables of its peers ({retries_left} tries left)")
+                write!(f, "waiting for tables from peers (retries left: {retries_left})")
             }
             Self::RecoveringQueues => f.write_str("recovering queues"),
             Self::StartupComplete => f.write_str("startup complete"),
@@ -64,15 +64,15 @@ impl fmt::Display for BootPhase {
     }
 }
 
-/// Returns the phase that the last matching line shows, in the result of `trusted::trusted`. The
-/// texts may be anywhere in a line, because the console mixes the banner with the log.
+/// Returns the phase indicated by the last matching line. `log` must come from `trusted::trusted`.
+/// A match can be anywhere in a line, because the console interleaves the banner with the log.
 ///
-/// The broker that all others join logs that it selected itself. This does not count as joining.
+/// The broker that all the others join logs that it selected itself. That doesn't count as joining.
 pub fn phase(log: &str, pod: &str) -> BootPhase {
     log.lines().rev().find_map(|line| phase_at(line, pod)).unwrap_or(BootPhase::Starting)
 }
 
-/// Returns the phase that a line of the log shows, if it shows one.
+/// Returns the phase that a log line indicates, if any.
 pub fn phase_at(line: &str, pod: &str) -> Option<BootPhase> {
     match phase_of_line(line)? {
         BootPhase::Joining(peer) if peer == pod => Some(BootPhase::Discovery),
@@ -90,7 +90,7 @@ fn phase_of_line(line: &str) -> Option<BootPhase> {
     MARKS.iter().find(|(mark, _)| line.contains(mark)).map(|(_, phase)| phase.clone())
 }
 
-/// Reads the number from a text such as `30000 ms, 7 retries left`.
+/// Parses the retry count from a string such as `30000 ms, 7 retries left`.
 fn retries_left(text: &str) -> Option<u32> {
     let (_, rest) = text.split_once("ms, ")?;
     rest.split(' ').next()?.parse().ok()
@@ -117,11 +117,11 @@ mod tests {
             ),
             (
                 "Node 'rabbit@q-0.q-headless.n.svc.cluster.local' selected for auto-clustering",
-                "joining the cluster of q-0",
+                "joining q-0's cluster",
             ),
             (
                 "Waiting for Mnesia tables for 30000 ms, 7 retries left",
-                "waiting for tables of its peers (7 tries left)",
+                "waiting for tables from peers (retries left: 7)",
             ),
             (
                 "Waiting for Mnesia tables for 30000 ms, 9 retries left\n\

@@ -1,29 +1,29 @@
-//! Joins the lines of each event in the log of a broker, and finds why a start failed.
+//! Joins multiline events in a broker's log, and finds out why a boot failed.
 
 use std::sync::LazyLock;
 
 use regex::Regex;
 
 use crate::rabbitmq::log::stamp::Stamp;
-use crate::rabbitmq::log::trusted::strip_colours;
+use crate::rabbitmq::log::trusted::strip_colors;
 use crate::system::pattern::pattern;
 
-/// The maximum number of lines of one Erlang term. A longer term is the dump of a state.
-const LONGEST_TERM: usize = 200;
-/// The maximum number of characters of one reason. The rest is usually a stack trace.
-const LONGEST_REASON: usize = 1000;
-/// The maximum number of reasons that are returned for one start.
+/// The maximum number of lines in an Erlang term. Anything longer is a state dump.
+const MAX_TERM_LEN: usize = 200;
+/// The maximum number of characters in a reason. The rest is usually a stack trace.
+const MAX_REASON_LEN: usize = 1000;
+/// The maximum number of reasons returned for one boot.
 const MAX_REASONS: usize = 8;
-/// The maximum number of errors of other Erlang processes among the reasons.
+/// How many of the reasons may be errors from other Erlang processes.
 const MAX_OTHER_ERRORS: usize = 3;
 
-/// The first words that a starting broker logs. They can be anywhere in a line: the console mixes
-/// banner and log.
+/// The first thing that a booting broker logs. It can be anywhere in a line, because the console
+/// interleaves the banner with the log.
 pub(crate) static START: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"log handlers are now ACTIVE|Starting RabbitMQ [0-9]"));
 
-/// Lines that report the end of a start, the most informative first.
-static ENDS: LazyLock<[Regex; 4]> = LazyLock::new(|| {
+/// Lines that report a failed boot, most informative first.
+static BOOT_FAILURES: LazyLock<[Regex; 4]> = LazyLock::new(|| {
     [
         pattern(r"(Error|Exception) during startup|^Error description:"),
         pattern(r"required feature flag not enabled|unsupported; aborting"),
@@ -33,24 +33,24 @@ static ENDS: LazyLock<[Regex; 4]> = LazyLock::new(|| {
              |Runtime terminating during boot\
              |init terminating in do_boot",
         ),
-        // The message store then waits for ever for the process that has crashed (seen on 3.10.8).
+        // The message store then waits forever for the crashed process (seen on 3.10.8).
         pattern(r"\{rabbit_queue_index,(parse_segment_entries|add_segment_relseq_entry),"),
     ]
 });
 /// A function in a stack trace, such as `rabbit:start_it/1, line 458` or `init:do_boot/3`.
 static STACK: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"^\s*\w+:\S+/[0-9]+-?(,? line [0-9]+)?$"));
-/// Erlang's reports about a process that ended. They only repeat the reason and print the state of
-/// the process.
+/// Erlang's reports about a process that exited. They only repeat the reason and dump the process
+/// state.
 static REPORT: LazyLock<Regex> = LazyLock::new(|| pattern(r"^(crasher:|supervisor:|\*\* )"));
 
-/// The bytes of a file or a message in a crash report. They tell a reader nothing.
+/// Raw file or message bytes in a crash report, which are just noise to a reader.
 static LONG_BINARY: LazyLock<Regex> = LazyLock::new(|| pattern(r"<<([0-9]+,){32}[0-9,]*(>>)?"));
 
-/// A line of a log, without its stamp.
+/// A log line, split into stamp and text.
 struct Line<'a> {
-    /// The stamp, which is the same for all lines of an event. Empty for output of the Erlang VM or
-    /// of a shell.
+    /// The stamp, which all lines in an event share. Empty for output from the Erlang VM or a
+    /// shell.
     event: &'a str,
     process: &'a str,
     is_error: bool,
@@ -77,16 +77,17 @@ impl<'a> Line<'a> {
     }
 }
 
-/// Returns why the last start in this log failed, most informative reason first. Empty if the log
+/// Returns why the last boot in this log failed, most informative reason first. Empty if the log
 /// reports no failure.
 pub(crate) fn reasons(log: &str) -> Vec<String> {
-    let log = strip_colours(log);
+    let log = strip_colors(log);
     let lines: Vec<Line<'_>> = log.lines().map(Line::parse).collect();
     let last_start = lines.iter().rposition(|line| START.is_match(line.text)).unwrap_or(0);
     let lines = &lines[last_start..];
 
-    let failure = below_boot_failed(lines)
-        .or_else(|| ENDS.iter().find_map(|end| position(lines, |text| end.is_match(text))));
+    let failure = after_boot_failed(lines).or_else(|| {
+        BOOT_FAILURES.iter().find_map(|end| position(lines, |text| end.is_match(text)))
+    });
     let Some(failure) = failure else { return Vec::new() };
 
     let mut reasons = vec![whole_term(lines, failure)];
@@ -104,8 +105,8 @@ pub(crate) fn all(log: &str) -> Vec<String> {
     events(log, |_| true)
 }
 
-/// Returns the line that says most about a failure: why the start failed, or else the last error.
-pub(crate) fn most_telling(log: &str) -> Option<String> {
+/// Returns the reason for a failed boot, falling back to the last error.
+pub(crate) fn most_informative(log: &str) -> Option<String> {
     let error = || errors(log).into_iter().rfind(|error| !REPORT.is_match(error));
     reasons(log).into_iter().next().or_else(error)
 }
@@ -120,13 +121,13 @@ pub(crate) fn last_event(log: &str) -> Option<String> {
 }
 
 pub(crate) fn without_stamp(log_line: &str) -> String {
-    Line::parse(&strip_colours(log_line)).text.trim().to_owned()
+    Line::parse(&strip_colors(log_line)).text.trim().to_owned()
 }
 
-/// Returns every event whose first line is wanted, each as one line. A line without a stamp is an
-/// event of its own, together with the Erlang term that begins on it.
+/// Returns every event whose first line matches, each as one line. An unstamped line is its own
+/// event, together with any Erlang term that starts on it.
 fn events(log: &str, is_wanted: impl Fn(&Line<'_>) -> bool) -> Vec<String> {
-    let log = strip_colours(log);
+    let log = strip_colors(log);
     let lines: Vec<Line<'_>> = log.lines().map(Line::parse).collect();
 
     let mut events = Vec::new();
@@ -145,8 +146,8 @@ fn begins_event(lines: &[Line<'_>], index: usize) -> bool {
     index == 0 || lines[index - 1].event != lines[index].event
 }
 
-/// The index of the first text below `BOOT FAILED`. The text need not be a known message.
-fn below_boot_failed(lines: &[Line<'_>]) -> Option<usize> {
+/// The index of the first line of text after `BOOT FAILED`, whether or not it's a known message.
+fn after_boot_failed(lines: &[Line<'_>]) -> Option<usize> {
     let heading = position(lines, |text| text == "BOOT FAILED")?;
     let distance = lines[heading..]
         .iter()
@@ -154,21 +155,20 @@ fn below_boot_failed(lines: &[Line<'_>]) -> Option<usize> {
     Some(heading + distance)
 }
 
-/// Returns whether a text is the heading `BOOT FAILED`, its underline, or blank.
+/// Returns whether a line is the `BOOT FAILED` heading, its underline, or blank.
 fn is_decoration(text: &str) -> bool {
     text == "BOOT FAILED" || text.bytes().all(|byte| byte == b'=') || text.trim_ascii().is_empty()
 }
 
-/// Returns the index of the first line with such a text. RabbitMQ logs its last lines and also
-/// prints them. The logged line is preferred, because it names the Erlang process.
-fn position(lines: &[Line<'_>], fits: impl Fn(&str) -> bool) -> Option<usize> {
-    let logged = lines.iter().position(|line| line.is_error && fits(line.text));
-    logged.or_else(|| lines.iter().position(|line| fits(line.text)))
+/// Returns the index of the first matching line. RabbitMQ both logs and prints its last lines. The
+/// logged one is preferred because it identifies the Erlang process.
+fn position(lines: &[Line<'_>], matches: impl Fn(&str) -> bool) -> Option<usize> {
+    let logged = lines.iter().position(|line| line.is_error && matches(line.text));
+    logged.or_else(|| lines.iter().position(|line| matches(line.text)))
 }
 
-/// Returns the errors that were logged before the failure, newest first, because the failure itself
-/// may not name its cause. Errors of the Erlang process that failed come before those of other
-/// processes.
+/// Returns the errors logged before the failure, newest first, because the failure itself may not
+/// mention its cause. Errors from the Erlang process that failed come before the rest.
 fn errors_before(lines: &[Line<'_>], failure: usize) -> Vec<String> {
     let Line { event, mut process, .. } = lines[failure];
     if process.is_empty()
@@ -202,13 +202,13 @@ fn whole_event(lines: &[Line<'_>], start: usize) -> String {
         .take_while(|line| line.event == lines[start].event)
         .map(|line| line.text)
         .filter(|text| !is_decoration(text))
-        .take(LONGEST_TERM)
+        .take(MAX_TERM_LEN)
         .fold(String::new(), append);
     shortened(&text)
 }
 
-/// Returns a line together with the lines on which its Erlang term continues. The Erlang VM may
-/// print other lines in between.
+/// Joins a line with the continuation lines of its Erlang term. The Erlang VM may print other lines
+/// in between.
 fn whole_term(lines: &[Line<'_>], start: usize) -> String {
     let first = &lines[start];
     let below = &lines[start + 1..];
@@ -220,14 +220,14 @@ fn whole_term(lines: &[Line<'_>], start: usize) -> String {
     let mut text = first.text.trim().to_owned();
     let mut term = Term::default();
     term.read(&text);
-    for line in continuations.take(LONGEST_TERM) {
-        let announces_more = text.ends_with(':');
+    for line in continuations.take(MAX_TERM_LEN) {
+        let expects_more = text.ends_with(':');
         let is_stack = STACK.is_match(line.text);
         // RabbitMQ 3.7 prints the stack before the reason.
-        if is_stack && announces_more {
+        if is_stack && expects_more {
             continue;
         }
-        if is_stack || !(announces_more || term.is_open()) {
+        if is_stack || !(expects_more || term.is_open()) {
             break;
         }
 
@@ -237,8 +237,8 @@ fn whole_term(lines: &[Line<'_>], start: usize) -> String {
     shortened(&text)
 }
 
-/// How much of an Erlang term has been read. Each line is read only once, because a crash dump has
-/// thousands of lines.
+/// Incremental parser state for an Erlang term. Each line is read only once, because a crash dump
+/// has thousands of lines.
 #[derive(Default)]
 struct Term {
     depth: i32,
@@ -265,8 +265,7 @@ impl Term {
     }
 }
 
-/// Appends a line of an Erlang term, with the spaces that Erlang prints if the term fits into one
-/// line.
+/// Appends a line of an Erlang term, spaced the way Erlang prints a term that fits on one line.
 fn append(mut text: String, line: &str) -> String {
     let line = line.trim();
     if !line.is_empty() && !text.is_empty() && !text.ends_with(['{', '[', '(', ',']) {
@@ -277,7 +276,7 @@ fn append(mut text: String, line: &str) -> String {
 
 fn shortened(text: &str) -> String {
     let text = LONG_BINARY.replace_all(text, "<<…>>").into_owned();
-    match text.char_indices().nth(LONGEST_REASON) {
+    match text.char_indices().nth(MAX_REASON_LEN) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text,
     }
@@ -363,6 +362,6 @@ BOOT FAILED
             "{DENIED}\n\
              2026-03-02 08:00:09.1+00:00 [info] <0.1.0> Starting RabbitMQ 4.3.6 on Erlang 27"
         );
-        assert!(reasons(&again).is_empty(), "an earlier start failed, this one did not");
+        assert!(reasons(&again).is_empty(), "only an earlier boot failed");
     }
 }

@@ -1,4 +1,4 @@
-//! The log of a broker: its time stamps, its boot phases, and the lines that mqctl trusts.
+//! Broker logs: timestamps, boot phases, and which lines mqctl trusts.
 
 pub(crate) mod boot_phase;
 pub(crate) mod events;

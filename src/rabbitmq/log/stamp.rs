@@ -1,10 +1,9 @@
-//! Finds the stamp at the beginning of a line in a broker's log: `2026-03-02 08:00:01.2+00:00
-//! [info] <0.1.0>`. All lines of an event have the same stamp. A regular expression would be too
-//! slow for a long log.
+//! Finds the stamp at the start of a broker log line: `2026-03-02 08:00:01.2+00:00 [info] <0.1.0>`.
+//! All lines in an event share a stamp. A regular expression would be too slow for long logs.
 
 use std::ops::Range;
 
-/// The places of the parts of a stamp. The stamp ends with the Erlang process.
+/// The byte ranges of a stamp's parts. The stamp ends with the Erlang pid.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Stamp {
     pub(crate) level: Range<usize>,
@@ -28,9 +27,9 @@ impl Stamp {
     }
 }
 
-/// The position of the first byte from `start` on that does not fit.
-fn end_of_run(line: &[u8], start: usize, fits: fn(&u8) -> bool) -> usize {
-    start + line[start..].iter().take_while(|byte| fits(byte)).count()
+/// The index of the first nonmatching byte at or after `start`.
+fn end_of_run(line: &[u8], start: usize, matches: fn(&u8) -> bool) -> usize {
+    start + line[start..].iter().take_while(|byte| matches(byte)).count()
 }
 
 pub(crate) fn is_below_error(line: &[u8]) -> bool {
@@ -45,19 +44,19 @@ pub(crate) fn is_below_error(line: &[u8]) -> bool {
     })
 }
 
-/// Returns the place of the level, which follows a colour, the date and the time.
+/// Returns the offset of the log level, which follows an optional color code and the timestamp.
 fn level_start(line: &[u8]) -> Option<usize> {
-    /// The length of the date and the time with microseconds and a zone.
-    const LONGEST_TIME: usize = 32;
+    /// The length of a timestamp with microseconds and a time zone.
+    const MAX_TIME_LEN: usize = 32;
 
     let start = if let [0x1b, ..] = line { memchr::memchr(b'm', line)? + 1 } else { 0 };
     let time @ [b'0'..=b'9', _, _, _, b'-', _, _, b'-', _, _, b' ', ..] = &line[start..] else {
         return None;
     };
 
-    let bracket = match time.get(LONGEST_TIME + 1) {
-        Some(b'[') => LONGEST_TIME + 1,
-        _ => time.iter().take(LONGEST_TIME + 1).position(|byte| *byte == b'[')?,
+    let bracket = match time.get(MAX_TIME_LEN + 1) {
+        Some(b'[') => MAX_TIME_LEN + 1,
+        _ => time.iter().take(MAX_TIME_LEN + 1).position(|byte| *byte == b'[')?,
     };
     Some(start + bracket + 1)
 }

@@ -1,9 +1,9 @@
-//! Separates what a broker says in its log from what clients can write there.
+//! Separates what a broker says in its log from what clients can inject there.
 //!
-//! RabbitMQ logs the names of users, connections and queues as clients send them, and a refused
-//! login needs no account. Such a name can contain any message of the broker. If it has line
-//! breaks, each of its lines gets the stamp of the event, and looks like a message of its own.
-//! Everything that decides by a log must therefore read it through [`trusted`].
+//! RabbitMQ logs user, connection and queue names exactly as clients send them, and it doesn't take
+//! an account to get a failed login logged. Such a name can imitate any broker message. If it
+//! contains line breaks, each line gets the event's stamp and looks like a separate message. Any
+//! code that makes decisions based on a log must therefore read it through [`trusted`].
 
 use std::borrow::Cow;
 use std::sync::LazyLock;
@@ -12,14 +12,14 @@ use regex::Regex;
 use serde_json::{Map, Value};
 
 use crate::system::pattern::pattern;
-use crate::text::printable::after_colour;
+use crate::text::printable::after_color;
 
-/// The number of lines to read of each pod. This is enough to see which peers went up and down
+/// The number of lines to read from each pod. This is enough to see which peers went up and down
 /// before a long wait.
 pub(crate) const LOG_LINES: u32 = 400;
 
-/// The beginnings of the events that contain no text from a client. An event below the level
-/// `error` reaches no rule unless it is listed here.
+/// Prefixes of events that contain no client-supplied text. Rules never see an event below `error`
+/// level unless it's listed here.
 static OWN_EVENT: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         "^(Logging: configured log handlers are now ACTIVE|\
@@ -67,7 +67,8 @@ static LISTENING: LazyLock<Regex> = LazyLock::new(|| {
     pattern("^(Ready to start client connection listeners|Server startup complete)")
 });
 
-/// Words of events about a client. The management plugin answers clients before the boot has ended.
+/// Phrases in events about a client. The management plugin starts serving clients before the boot
+/// finishes.
 static CLIENT: LazyLock<Regex> = LazyLock::new(|| {
     pattern(concat!(
         r"connection <[0-9]|(?i:accepting|closing) [\w .]*connection|",
@@ -75,13 +76,12 @@ static CLIENT: LazyLock<Regex> = LazyLock::new(|| {
     ))
 });
 
-/// How RabbitMQ names an object that a client may have declared, in a sentence and in an Erlang
-/// term.
+/// How RabbitMQ refers to an object that a client may have declared, in prose and in Erlang terms.
 static NAMED_OBJECT: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"(?i)\b(queue|exchange|stream|user) '|\{resource,"));
 
-/// What the Erlang VM prints without a stamp when it ends.
-static END_OF_VM: LazyLock<Regex> = LazyLock::new(|| {
+/// What the Erlang VM prints, unstamped, when it exits.
+static VM_EXIT: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         "^(\\w+_alloc: Cannot |\
         Crash dump is being written|\
@@ -90,17 +90,17 @@ static END_OF_VM: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 
-/// The first line of an error of a client that has logged in.
+/// The first line of an error from a logged-in client.
 static ERROR_ON_CHANNEL: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"^Error on AMQP connection <.*, state: running\), channel [0-9]+:$"));
 
-/// The first line of an error that ends a connection or a channel.
+/// The first line of an error that closes a connection or channel.
 static REFUSAL: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"^(Channel error on|Error on AMQP|closing AMQP) connection [^(]*\((\[?(?<address>[0-9a-fA-F.:]+)\]?:[0-9]+ -> )?(.*, user: '(?<user>[^']*)')?.*:$",
     )
 });
-/// The words before the reason of such an error.
+/// The text that precedes the reason in such an error.
 static OPERATION: LazyLock<Regex> =
     LazyLock::new(|| pattern(r#"^operation [\w.]+ caused a \w+ exception \w+: "?"#));
 
@@ -108,10 +108,10 @@ const CONSUMER_REFUSED: &str =
     "operation basic.consume caused a connection exception not_implemented:";
 const NO_GLOBAL_PREFETCH: &str = "does not support global qos";
 
-/// Returns the log of one container without the text that a client may have chosen. Only the stamp
-/// is left of such an event, because it shows that the broker ran at that time.
+/// Returns a container's log without any text that a client could have supplied. Those events are
+/// reduced to their stamp, which still shows that the broker was running at the time.
 pub fn trusted(log: &str) -> String {
-    let log = as_text_format(&strip_colours(&without_cut_event(log)));
+    let log = as_text_format(&strip_colors(&without_cut_event(log)));
     let lines: Vec<Line<'_>> = log.lines().map(Line::parse).collect();
     let events = Event::all(&lines);
 
@@ -133,24 +133,24 @@ pub fn trusted(log: &str) -> String {
     kept.join("\n")
 }
 
-/// A warning or an error of a running broker.
-pub(crate) struct Complaint {
+/// A warning or error from a running broker.
+pub(crate) struct LoggedProblem {
     pub(crate) stamp: String,
-    /// The text is the reason why the broker has closed a connection or a channel.
+    /// Whether `text` is the broker's reason for closing a connection or channel.
     pub(crate) is_refusal: bool,
-    /// The user of that connection, only to be quoted.
+    /// That connection's user, for display only.
     pub(crate) user: Option<String>,
-    /// The address of that connection. It stands before any text from the client.
+    /// That connection's address, which precedes any client-supplied text.
     pub(crate) address: Option<String>,
-    /// Begins with words of the broker. The rest may come from a client.
+    /// Starts with the broker's own words. The rest may come from a client.
     pub(crate) text: String,
 }
 
-/// Returns the warnings and errors in the log of one container.
-pub(crate) fn complaints(log: &str) -> Vec<Complaint> {
-    let log = as_text_format(&strip_colours(&without_cut_event(log)));
+/// Returns the warnings and errors in a container's log.
+pub(crate) fn logged_problems(log: &str) -> Vec<LoggedProblem> {
+    let log = as_text_format(&strip_colors(&without_cut_event(log)));
     let lines: Vec<Line<'_>> = log.lines().map(Line::parse).collect();
-    Event::all(&lines).iter().filter_map(Event::complaint).collect()
+    Event::all(&lines).iter().filter_map(Event::logged_problem).collect()
 }
 
 /// Returns whether the beginning of the log is missing, and the broker served clients in the part
@@ -162,45 +162,43 @@ fn begins_with_clients(events: &[Event<'_>]) -> bool {
     events.iter().take_while(|event| !is_boot(event)).any(Event::is_about_a_client)
 }
 
-/// Returns the log without its first event, if it has as many lines as were requested. A client can
-/// send a name with so many line breaks that the log begins in the middle of it.
+/// Drops the first event if the log hit the line limit. A client can send a name with so many line
+/// breaks that the log starts in the middle of it.
 pub(crate) fn without_cut_event(log: &str) -> Cow<'_, str> {
     if log.lines().count() != LOG_LINES as usize {
         return Cow::Borrowed(log);
     }
 
-    let plain = strip_colours(log);
+    let plain = strip_colors(log);
     let lines: Vec<Line<'_>> = plain.lines().map(Line::parse).collect();
     let cut = Event::all(&lines).first().map_or(0, |event| event.lines.len());
     Cow::Owned(log.lines().skip(cut).collect::<Vec<_>>().join("\n"))
 }
 
-/// Returns a text without the events about a refused login. The user name in them is any text that
-/// a client has sent, even without an account.
+/// Removes events about refused logins. Their username is arbitrary text that anyone can send, even
+/// without an account.
 pub(crate) fn without_refused_logins(text: &str) -> String {
     let is_refusal = |line: &Line<'_>| {
         ["login refused: ", "access denied: "].iter().any(|words| line.message.contains(words))
     };
 
-    let text = strip_colours(text);
+    let text = strip_colors(text);
     let lines: Vec<Line<'_>> = text.lines().map(Line::parse).collect();
     let others = Event::all(&lines).into_iter().filter(|event| !event.lines.iter().any(is_refusal));
     others.flat_map(|event| event.lines).map(|line| line.whole).collect::<Vec<_>>().join("\n")
 }
 
-/// A line of a log.
 struct Line<'a> {
     whole: &'a str,
-    /// Everything up to the end of the Erlang process. Empty for output of the Erlang VM or of a
+    /// Everything up to and including the Erlang pid. Empty for output from the Erlang VM or a
     /// shell.
     stamp: &'a str,
     message: &'a str,
 }
 
 impl<'a> Line<'a> {
-    /// The first Erlang process in the line ends the stamp, because text from a client comes after
-    /// it. The format of the time is configurable, and the console may print a part of its banner
-    /// before it.
+    /// The stamp ends at the first Erlang pid, because client-supplied text can only come after
+    /// that. The time format is configurable, and the console may print part of its banner first.
     fn parse(whole: &'a str) -> Self {
         let end_of_stamp = whole.match_indices("] <").find_map(|(at, opening)| {
             let (process, _) = whole[at + opening.len()..].split_once('>')?;
@@ -226,14 +224,14 @@ impl<'a> Line<'a> {
     }
 }
 
-/// The lines that the broker has logged at once. Output of the Erlang VM may stand between them.
+/// Lines that the broker logged together, possibly interleaved with Erlang VM output.
 struct Event<'a> {
     lines: &'a [Line<'a>],
 }
 
 impl<'a> Event<'a> {
-    /// Splits a log into events. A line without a stamp is an event of its own, unless it
-    /// interrupts another one.
+    /// Splits a log into events. An unstamped line is its own event, unless it interrupts another
+    /// one.
     fn all(mut lines: &'a [Line<'a>]) -> Vec<Self> {
         let mut events = Vec::new();
         while let Some(first) = lines.first() {
@@ -260,19 +258,19 @@ impl<'a> Event<'a> {
         &self.lines[0]
     }
 
-    /// Returns the first line with a text. Unlike the others, it always begins with words of the
-    /// broker.
+    /// Returns the first nonblank line. Unlike the others, it always starts with the broker's own
+    /// words.
     fn heading(&self) -> &str {
         let logged = self.lines.iter().filter(|line| line.has_stamp() == self.first().has_stamp());
         logged.map(|line| line.message).find(|message| !message.is_empty()).unwrap_or_default()
     }
 
-    fn complaint(&self) -> Option<Complaint> {
+    fn logged_problem(&self) -> Option<LoggedProblem> {
         let first = self.first();
         let stamp = first.stamp.to_owned();
 
-        // With more than two lines, a name has line breaks, and the second line may be a part of
-        // it.
+        // More than two lines means that a name contains line breaks, and the second line may be
+        // part of that name.
         if let [_, reason] = self.lines
             && first.is_error()
             && let Some(heading) = REFUSAL.captures(first.message)
@@ -280,13 +278,13 @@ impl<'a> Event<'a> {
             let user = heading.name("user").map(|user| user.as_str().to_owned());
             let address = heading.name("address").map(|address| address.as_str().to_owned());
             let text = OPERATION.replace(reason.message, "").into_owned();
-            return Some(Complaint { stamp, is_refusal: true, user, address, text });
+            return Some(LoggedProblem { stamp, is_refusal: true, user, address, text });
         }
 
-        // Mnesia prints past the logger.
-        let is_of_mnesia = !first.has_stamp() && first.message.starts_with("Mnesia(");
-        let is_severe = first.is_error() || stamp.contains("[warn") || is_of_mnesia;
-        is_severe.then(|| Complaint {
+        // Mnesia bypasses the logger.
+        let is_from_mnesia = !first.has_stamp() && first.message.starts_with("Mnesia(");
+        let is_severe = first.is_error() || stamp.contains("[warn") || is_from_mnesia;
+        is_severe.then(|| LoggedProblem {
             stamp,
             is_refusal: false,
             user: None,
@@ -301,8 +299,7 @@ impl<'a> Event<'a> {
             && CLIENT.is_match(self.heading())
     }
 
-    /// Returns the message without the name of its queue, for the one error of a client that
-    /// `doctor` reports.
+    /// For the one client error that `doctor` reports, returns the message without the queue name.
     fn without_names(&self) -> Option<String> {
         let [_, reason, ..] = self.lines else { return None };
         let is_refused = ERROR_ON_CHANNEL.is_match(self.heading())
@@ -313,12 +310,12 @@ impl<'a> Event<'a> {
         })
     }
 
-    /// An error that mqctl does not know may be the only reason for a failed start. It counts if it
-    /// names nothing that a client has chosen, and no client could connect at that time.
+    /// An unrecognized error may be the only explanation for a failed boot. It's trusted if it
+    /// mentions no client-chosen name and no client could connect at the time.
     fn is_trusted(&self, has_clients: bool, follows_a_client: bool) -> bool {
         if !self.first().has_stamp() {
-            // Older formats of the log stamp only the first line of an event.
-            return !follows_a_client || END_OF_VM.is_match(self.heading());
+            // Older log formats stamp only the first line of an event.
+            return !follows_a_client || VM_EXIT.is_match(self.heading());
         }
 
         if OWN_EVENT.is_match(self.heading()) {
@@ -332,15 +329,14 @@ impl<'a> Event<'a> {
     }
 }
 
-/// Returns the log with each line of `log.console.formatter = json` as the default formatter prints
-/// it.
+/// Converts lines from `log.console.formatter = json` to the default format.
 fn as_text_format(log: &str) -> String {
     let lines: Vec<String> =
         log.lines().map(|line| json_as_text(line).unwrap_or_else(|| line.to_owned())).collect();
     lines.join("\n")
 }
 
-/// `None` if the line is not in the JSON format.
+/// `None` if the line isn't JSON.
 fn json_as_text(line: &str) -> Option<String> {
     let (before, json) = line.split_at(line.find("{\"")?);
     // In the default format, JSON after the stamp may come from a client.
@@ -361,7 +357,7 @@ fn json_as_text(line: &str) -> Option<String> {
     Some(lines.join("\n"))
 }
 
-pub(crate) fn strip_colours(log: &str) -> Cow<'_, str> {
+pub(crate) fn strip_colors(log: &str) -> Cow<'_, str> {
     if memchr::memchr(0x1b, log.as_bytes()).is_none() {
         return Cow::Borrowed(log);
     }
@@ -369,7 +365,7 @@ pub(crate) fn strip_colours(log: &str) -> Cow<'_, str> {
     let mut parts = log.split('\x1b');
     let mut plain = parts.next().unwrap_or_default().to_owned();
     for part in parts {
-        match after_colour(part) {
+        match after_color(part) {
             Some(rest) => plain.push_str(rest),
             None => plain.extend(["\x1b", part]),
         }

@@ -1,4 +1,4 @@
-//! What the applications do: the samples of all brokers, joined by queue and by client.
+//! What applications are doing: samples from all brokers, joined by queue and by client.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::Sum;
@@ -19,17 +19,19 @@ pub use sample::{
 mod queue;
 mod sample;
 
-/// Seconds. A steady publisher has published within this time, and does so this often on average.
+/// A steady publisher has published within this many seconds, and does so at least that often on
+/// average.
 const STEADY_INTERVAL: u64 = 15;
 
 #[derive(Debug, Default)]
 pub struct Traffic {
     /// The time between the two readings.
     pub window: Duration,
-    /// A broker does not count the messages of each channel, so publishers and rates are unknown.
+    /// At least one broker doesn't keep per-channel statistics, so publishers and rates are
+    /// unknown.
     pub lacks_statistics: bool,
     counters: BTreeMap<Counter, Count>,
-    /// All queues of the cluster, also those that the query has not selected.
+    /// All queues in the cluster, including those that the query didn't select.
     pub queue_count: usize,
     pub queues: BTreeMap<QueueName, QueueTraffic>,
     pub clients: BTreeMap<ClientId, Client>,
@@ -42,7 +44,7 @@ pub struct Traffic {
     pub habits: Vec<BrokerHabits>,
 }
 
-/// All connections of one user from one address count as one client.
+/// All connections with the same user and address count as one client.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, JsonSchema,
 )]
@@ -52,12 +54,12 @@ pub struct ClientId {
     pub user: String,
 }
 
-/// What is idle has no consumer, and has passed no message during the sample. What is short began
-/// and ended during the sample.
+/// An idle connection or channel has no consumers and carried no messages during the sample. A
+/// short one opened and closed during the sample.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Client {
-    /// The name of one of its connections, or else of its library. The client has chosen it.
+    /// A connection name or, failing that, the client library name. Supplied by the client.
     pub name: Option<String>,
     pub connections: usize,
     pub idle_connections: usize,
@@ -93,11 +95,11 @@ pub struct Client {
 }
 
 impl Traffic {
-    /// Each sample comes with the name of its pod.
+    /// Each sample is paired with its pod name.
     pub fn new(window: Duration, samples: &[(&str, &Sample)]) -> Self {
         let mut traffic = Self { window, ..Self::default() };
 
-        // The clients of a queue may be connected to any broker, so all queues come first.
+        // A queue's clients may be connected to any broker, so add all queues first.
         for (pod, sample) in samples {
             traffic.add_queues(pod, sample);
         }
@@ -124,7 +126,7 @@ impl Traffic {
         clients.iter().filter_map(|id| self.clients.get(id)).map(number).sum()
     }
 
-    /// Takes one entry for each refused login in the logs. These reach further back than the sample.
+    /// Takes one entry per refused login in the logs, which go back further than the sample.
     pub fn add_logged_refusals(&mut self, mut refused: Vec<ClientId>) {
         refused.sort();
         for attempts in refused.chunk_by(|one, next| one == next) {
@@ -142,7 +144,7 @@ impl Traffic {
         let owners = owners(sample);
 
         for queue in &sample.queues {
-            // Several brokers report a queue whose leader is away.
+            // A queue whose leader is down is reported by several brokers.
             if self.queues.get(&queue.id).is_some_and(|known| known.counts.is_some()) {
                 continue;
             }
@@ -152,7 +154,7 @@ impl Traffic {
             queue.owner = owner.copied().cloned();
             pod.clone_into(&mut queue.broker);
 
-            // RabbitMQ doesn't add up the bodies in a stream.
+            // RabbitMQ doesn't track body sizes for streams.
             queue.disk_bytes = sample.disk_bytes(&queue.id);
             if let Some(bytes) = queue.disk_bytes.filter(|_| queue.is_stream()) {
                 queue.size.bytes = bytes;
@@ -272,7 +274,7 @@ impl Traffic {
             let connection = connections.channels.get(&publisher.channel);
             let age = connection.and_then(|id| presence.connected_for.get(id)).unwrap_or(&0);
 
-            // A single message is no rhythm, however young its connection is.
+            // A single message isn't a pattern, no matter how new the connection is.
             let is_frequent = publisher.messages > 1 && publisher.messages > age / STEADY_INTERVAL;
             let client = self.client(owner);
             client.has_published = true;
@@ -284,16 +286,16 @@ impl Traffic {
         let Some(mut habits) = sample.habits.clone() else { return };
         let owners = owners(sample);
 
-        for found in &mut habits.uses {
-            found.client = found.holder.as_ref().and_then(|id| owners.get(id)).copied().cloned();
+        for usage in &mut habits.uses {
+            usage.client = usage.holder.as_ref().and_then(|id| owners.get(id)).copied().cloned();
         }
-        // The statistics of a connection outlive it for a while.
+        // A connection's statistics linger for a while after it closes.
         habits.uses.retain(|it| it.holder.is_none() || it.client.is_some() || it.queue.is_some());
         self.habits.push(habits);
     }
 }
 
-/// The client of each connection and each channel.
+/// Maps each connection and channel to its client.
 fn owners(sample: &Sample) -> BTreeMap<&String, &ClientId> {
     let connections = &sample.connections;
 

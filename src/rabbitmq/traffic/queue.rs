@@ -15,57 +15,58 @@ use crate::system::units::{approximate, whole};
 const LOG_OVERHEAD: u64 = 1024;
 /// A smaller log isn't worth explaining.
 const LARGE_LOG: u64 = 16 << 20;
-/// Seconds. A log also stays large for a moment after its messages have been acknowledged.
+/// In seconds. It's normal for a log to stay large briefly after its messages are acknowledged.
 const PINNED_AFTER: u64 = 30;
 
-/// The fields from `settings` to `size` are empty unless the query has asked for details.
+/// The fields from `settings` to `size` are empty unless the query asked for details.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct QueueTraffic {
     pub id: QueueName,
     #[serde(rename = "type")]
     pub kind: QueueType,
-    /// `None` if the queue does not answer.
+    /// `None` if the queue didn't respond.
     pub counts: Option<QueueCounts>,
     /// Messages per second. Only the largest queues of each broker are read twice.
     #[serde(rename = "growth")]
     measured_growth: Option<f64>,
 
-    /// Arguments and policies together, with the keys of a policy.
+    /// Arguments and policies merged, using policy key names.
     pub settings: BTreeMap<String, Value>,
-    /// The queues that the dead letters of a queue without consumers can reach. `None` if unknown.
+    /// For a queue without consumers, the queues that its dead letters can reach. `None` if
+    /// unknown.
     pub dead_letter_targets: Option<Vec<String>>,
     /// Set if the queue has a dead-letter exchange, and may drop messages on their way there.
     pub at_most_once: Option<AtMostOnce>,
     pub policies: Vec<String>,
     /// Exchange and routing key.
     pub bindings: Vec<(String, String)>,
-    /// Broker and role; only for a queue that the query names.
+    /// Broker and role. Only set for a queue that was requested by name.
     pub members: Vec<(String, String)>,
     #[serde(rename = "owner")]
     pub(super) owning_connection: Option<String>,
     pub auto_delete: bool,
     pub size: QueueSize,
 
-    /// The pod of the broker that has reported the queue.
+    /// The pod of the broker that reported the queue.
     #[serde(skip)]
     pub broker: String,
-    /// What the queue takes on that broker's disk. Only its longest queues are measured.
+    /// The queue's disk usage on that broker. Only the longest queues are measured.
     #[serde(skip)]
     pub disk_bytes: Option<u64>,
-    /// The client of an exclusive queue.
+    /// The client that owns an exclusive queue.
     #[serde(skip)]
     pub owner: Option<ClientId>,
     #[serde(skip)]
     pub flows: Vec<Flow>,
 }
 
-/// From RabbitMQ's statistics, which are some seconds old.
+/// From RabbitMQ's statistics, which lag by a few seconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct QueueSize {
     pub messages: u64,
-    /// Of the bodies, or of the files of a stream.
+    /// The total body size or, for a stream, the total file size.
     pub bytes: u64,
     /// Bytes.
     pub memory: u64,
@@ -75,20 +76,20 @@ pub struct QueueSize {
 /// What one channel does with one queue.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Flow {
-    /// `None` if the channel had ended before the sample began.
+    /// `None` if the channel closed before the sample began.
     pub client: Option<ClientId>,
     pub published: Count,
     pub delivered: Count,
-    /// Includes the deliveries that need no acknowledgement.
+    /// Includes deliveries that don't need an acknowledgment.
     pub acknowledged: Count,
     pub redelivered: Count,
     pub consumers: usize,
-    /// Of all consumers together; zero means no limit.
+    /// The total across all consumers. Zero means no limit.
     pub prefetch: u64,
-    /// Delivered, and not acknowledged.
+    /// Delivered but not yet acknowledged.
     pub held: u64,
-    /// Seconds for which the broker has waited for an acknowledgement. If the prefetch is used up,
-    /// that is the age of the newest delivery, and else of the oldest.
+    /// How many seconds the broker has been waiting for an acknowledgment. This is the age of the
+    /// newest delivery if the prefetch is used up, and of the oldest otherwise.
     pub waited: u64,
     /// The age of the oldest unacknowledged delivery, in seconds.
     pub oldest: u64,
@@ -120,7 +121,7 @@ impl QueueTraffic {
         self.counts.map_or(0, |counts| counts.ready + counts.unacked)
     }
 
-    /// Messages per second; negative while the queue drains.
+    /// Messages per second. Negative while the queue is draining.
     pub fn growth(&self) -> f64 {
         let published = self.rate(|flow| flow.published);
         if self.is_stream() {
@@ -129,31 +130,31 @@ impl QueueTraffic {
         self.measured_growth.unwrap_or(published - self.rate(|flow| flow.acknowledged))
     }
 
-    /// Per second. Dead letters and other protocols than AMQP 0-9-1 show only in the growth.
+    /// Per second. Dead letters and protocols other than AMQP 0-9-1 show up only as growth.
     pub fn incoming(&self) -> f64 {
         let counted = self.rate(|flow| flow.published);
         if counted > 0.0 { counted } else { self.growth().max(0.0) }
     }
 
-    /// Per second, without the messages that consumers give back.
+    /// Per second, excluding messages that consumers requeue.
     pub fn outgoing(&self) -> f64 {
         let counted = self.rate(|flow| flow.acknowledged);
         if counted > 0.0 { counted } else { (-self.growth()).max(0.0) }
     }
 
-    /// Seconds. `None` unless the queue drains.
+    /// In seconds. `None` unless the queue is draining.
     pub fn time_until_empty(&self) -> Option<u64> {
         (self.growth() < 0.0).then(|| whole(approximate(self.messages()) / -self.growth()))
     }
 
-    /// The seconds for which a channel may hold a delivery. `None` if there is no limit.
+    /// How many seconds a channel may hold a delivery. `None` if there is no limit.
     pub fn consumer_timeout(&self, flow: &Flow) -> Option<u64> {
         let milliseconds = self.number("consumer-timeout").or(flow.broker_timeout)?;
         Some(milliseconds / 1000)
     }
 
-    /// How much of a log of this size the messages in the queue don't account for, if that is most
-    /// of it. A quorum queue can delete only the part of its log before its oldest message.
+    /// The part of the log that the queued messages don't account for, if that is most of it. A
+    /// quorum queue can only truncate its log up to its oldest message.
     pub fn pinned_bytes(&self, log_bytes: u64) -> Option<u64> {
         let needed = self.size.bytes.saturating_add(self.messages().saturating_mul(LOG_OVERHEAD));
         let excess = log_bytes.saturating_sub(needed);

@@ -1,5 +1,5 @@
-//! The answer of one broker to `mqctl_traffic:sample`. Connections and channels have ids that are
-//! valid only within that answer.
+//! One broker's response to `mqctl_traffic:sample`. Connection and channel IDs are valid only
+//! within that response.
 
 use std::collections::BTreeMap;
 use std::iter::Sum;
@@ -15,7 +15,6 @@ use crate::rabbitmq::broker::{Call, Function};
 use crate::rabbitmq::habits::Habit;
 use crate::rabbitmq::queues::QueueName;
 
-/// What the brokers are asked.
 #[derive(Clone, Copy)]
 pub struct TrafficQuery<'a> {
     /// The time between the two readings. With zero, no rates are measured.
@@ -31,9 +30,9 @@ pub enum QueueSelection<'a> {
     All,
     /// The queues with messages or consumers.
     Active,
-    /// Also those that may drop or dead-letter messages, and all with their details.
+    /// Active queues plus those that may drop or dead-letter messages, all with details.
     Notable,
-    /// The queues of this name in all virtual hosts, with their details.
+    /// The queues with this name in any virtual host, with details.
     Named(&'a str),
 }
 
@@ -61,7 +60,7 @@ impl TrafficQuery<'_> {
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Sample {
-    /// All brokers of the cluster.
+    /// All brokers in the cluster.
     pub members: Vec<String>,
     pub(super) has_statistics: bool,
     /// Milliseconds. `None` if the broker waits forever for an acknowledgment.
@@ -71,7 +70,7 @@ pub struct Sample {
     pub(super) queues: Vec<QueueTraffic>,
     /// The bytes on this broker's disk, for the queues that it had time to measure.
     pub(super) disk: Vec<(QueueName, u64)>,
-    /// With the id of the channel.
+    /// The string is the channel ID.
     pub(super) flows: Vec<(FlowKind, String, QueueName, Count)>,
     pub(super) connections: SampledConnections,
     /// Channel, queue and prefetch.
@@ -80,7 +79,7 @@ pub struct Sample {
     pub(super) links: Vec<Link>,
     pub(super) presence: Presence,
     pub(super) habits: Option<BrokerHabits>,
-    /// In an alarm: for `memory` and `disk`, the bytes by kind of use.
+    /// Bytes of `memory` and `disk` by category. Only set during an alarm.
     pub usage: BTreeMap<String, BTreeMap<String, u64>>,
 }
 
@@ -93,7 +92,7 @@ impl Sample {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize)]
 pub struct Count {
-    /// Since the channel was opened, or the broker has started.
+    /// Since the channel opened or the broker started.
     pub total: u64,
     /// Between the two readings.
     pub recent: u64,
@@ -118,7 +117,7 @@ impl Sum for Count {
     }
 }
 
-/// What a whole broker counts.
+/// A broker-wide counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Counter {
@@ -147,9 +146,9 @@ pub(super) struct SampledConnections {
     pub(super) clients: Vec<ClientConnections>,
     /// The connection of each open channel.
     pub(super) channels: BTreeMap<String, String>,
-    /// The same for the sessions of AMQP 1.0.
+    /// Likewise for AMQP 1.0 sessions.
     pub(super) sessions: BTreeMap<String, String>,
-    /// The same for the channels that began and ended during the sample.
+    /// Likewise for channels that opened and closed during the sample.
     pub(super) ended_channels: BTreeMap<String, String>,
 }
 
@@ -165,7 +164,7 @@ pub(super) struct ClientConnections {
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub(super) struct About {
-    /// The protocol is AMQP 0-9-1. Of others, RabbitMQ does not count the messages of each client.
+    /// The protocol is AMQP 0-9-1. RabbitMQ has no per-client message counts for other protocols.
     #[serde(rename = "usesChannels")]
     pub(super) uses_channels: bool,
     pub(super) connection_name: Option<String>,
@@ -181,7 +180,7 @@ pub(super) struct Pending {
     pub(super) bytes: u64,
 }
 
-/// The unacknowledged deliveries from one queue, with the ages of two of them in seconds.
+/// The unacknowledged deliveries from one queue. `oldest` and `newest` are ages in seconds.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub(super) struct Held {
     pub(super) queue: QueueName,
@@ -194,10 +193,10 @@ pub(super) struct Held {
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Presence {
-    /// By the id of the connection.
+    /// Keyed by connection ID.
     pub(super) connected_for: BTreeMap<String, u64>,
     pub(super) publishers: Vec<Publisher>,
-    /// Those with a consumer that are exclusive, delete themselves or expire.
+    /// Exclusive, auto-delete or expiring queues that have a consumer.
     pub(super) temporary_queues: Vec<QueueName>,
 }
 
@@ -218,30 +217,30 @@ pub struct BrokerHabits {
     pub khepri: bool,
     /// Stable feature flags that are not enabled.
     pub flags_off: Vec<String>,
-    /// The enabled plugins, without those that they depend on.
+    /// The enabled plugins, excluding their dependencies.
     pub plugins: Option<Vec<String>>,
-    /// The keys of rabbitmq.conf. A value is empty unless it matters for an upgrade.
+    /// The keys in rabbitmq.conf. Values are empty unless they matter for an upgrade.
     pub settings: Option<BTreeMap<String, String>>,
     pub uses: Vec<HabitUse>,
 }
 
-/// One sign of a habit.
+/// One occurrence of a habit.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub struct HabitUse {
     pub habit: Habit,
     pub queue: Option<QueueName>,
     pub policy: Option<QueueName>,
-    /// The id of a connection or a channel.
+    /// A connection or channel ID.
     pub(super) holder: Option<String>,
     #[serde(skip)]
     pub client: Option<ClientId>,
 }
 
-/// What one broker knows of a shovel or a federation link.
+/// What one broker knows about a shovel or federation link.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub struct Link {
     pub kind: LinkKind,
-    /// The name of the shovel or of the upstream.
+    /// The shovel or upstream name.
     pub id: QueueName,
     /// The queue or exchange.
     #[serde(default)]
@@ -249,7 +248,7 @@ pub struct Link {
     /// `USER@HOST:PORT`
     #[serde(default)]
     pub peers: Vec<String>,
-    /// `None` in the definition of a shovel.
+    /// `None` for a shovel definition.
     pub state: Option<String>,
     pub reason: Option<String>,
 }
@@ -263,7 +262,7 @@ pub enum LinkKind {
     Federation,
 }
 
-/// The connections of one broker, and its messages per second.
+/// One broker's connection count and messages per second.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 pub struct Activity {
     pub connections: u64,

@@ -1,11 +1,11 @@
-//! Calls that run in parallel, and the places of their replies.
+//! Batches of calls that run in parallel.
 
 use std::ops::Range;
 
 use super::CommandSpec;
 
-/// Collects calls whose number varies. Adding a call returns the position of its reply, so that no
-/// caller has to count.
+/// Collects a variable number of calls. Adding one returns the index of its reply, so callers don't
+/// have to count.
 #[derive(Default)]
 pub(crate) struct Batch {
     pub(crate) calls: Vec<CommandSpec>,

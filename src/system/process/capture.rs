@@ -4,11 +4,11 @@ use std::io::{self, PipeWriter, Read as _};
 use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
-/// A child's stdout or stderr. Reaching the limit closes the pipe, which ends the process.
+/// A child's stdout or stderr. Reaching the limit closes the pipe, which terminates the child.
 pub(super) struct Capture(Receiver<Vec<u8>>);
 
 impl Capture {
-    /// Also returns the end of the pipe for the child process.
+    /// Also returns the child's end of the pipe.
     pub(super) fn new(limit: u64) -> io::Result<(Self, PipeWriter)> {
         let (reader, writer) = io::pipe()?;
         let (sender, receiver) = mpsc::channel();
@@ -22,9 +22,9 @@ impl Capture {
         Ok((Self(receiver), writer))
     }
 
-    /// Returns `None` if the pipe is still open after `patience`. A process that the child process
-    /// has started may hold it.
-    pub(super) fn finish(self, patience: Duration) -> Option<Vec<u8>> {
-        self.0.recv_timeout(patience).ok()
+    /// Returns `None` if the pipe is still open after `max_wait`, as when a grandchild has
+    /// inherited it.
+    pub(super) fn finish(self, max_wait: Duration) -> Option<Vec<u8>> {
+        self.0.recv_timeout(max_wait).ok()
     }
 }

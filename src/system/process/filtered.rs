@@ -1,5 +1,5 @@
-//! Passes the output of a program on to the user without its control sequences. RabbitMQ's tools
-//! print the names of queues and connections exactly as clients have chosen them.
+//! Forwards a program's output to the user with control sequences neutralized. RabbitMQ's tools
+//! print client-chosen queue and connection names verbatim.
 
 use std::io::{self, Read, Write};
 use std::thread::JoinHandle;
@@ -8,7 +8,8 @@ use duct::Expression;
 
 use crate::text::printable::printable;
 
-/// The threads that copy a program's output. They end when the program and its expression are gone.
+/// The threads that copy a program's output. They finish once the program exits and its expression
+/// is dropped.
 pub(super) struct Filters([JoinHandle<io::Result<()>>; 2]);
 
 impl Filters {
@@ -53,7 +54,8 @@ fn copy(mut from: impl Read, mut to: impl Write) -> io::Result<()> {
     }
 }
 
-/// The length without a character or a line ending that the next read may complete.
+/// The length, excluding a trailing partial character or line ending that the next read may
+/// complete.
 fn complete_length(bytes: &[u8]) -> usize {
     if bytes.ends_with(b"\r") {
         return bytes.len() - 1;

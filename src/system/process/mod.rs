@@ -1,5 +1,5 @@
-//! Starts child processes; no other module does. A `CommandSpec` is data and never contains a
-//! secret. `CommandRunner` runs it.
+//! The only module that spawns child processes. A `CommandSpec` is plain data that never contains a
+//! secret, and `CommandRunner` runs it.
 
 use std::cell::Cell;
 use std::fmt;
@@ -41,24 +41,22 @@ mod tests;
 pub(crate) mod tied;
 mod user_programs;
 
-/// The signal of Ctrl-C. The terminal sends it to the child processes, too.
+/// On Ctrl-C, the terminal sends this to child processes too.
 const SIGINT: i32 = 2;
 
-/// How soon mqctl notices that a call is given up, or has reached its time limit.
+/// How often to check whether a call has been abandoned or timed out.
 const WAIT_SLICE: Duration = Duration::from_millis(200);
 
-/// The most calls of one batch that run in parallel. The size of a batch may depend on what a
-/// namespace contains.
-const MOST_AT_ONCE: usize = 16;
+/// Caps the parallelism of a batch, whose size may depend on what's in a namespace.
+const MAX_CONCURRENT: usize = 16;
 
-/// In bytes. A program in a pod could print forever, but even the largest export of
-/// definitions is smaller than this.
-const LARGEST_OUTPUT_OF_POD: u64 = 256 << 20;
-const LARGEST_ERROR_OUTPUT: u64 = 16 << 20;
+/// In bytes. A program in a pod could print forever, but even the largest definitions export is
+/// smaller than this.
+const MAX_POD_OUTPUT: u64 = 256 << 20;
+const MAX_ERROR_OUTPUT: u64 = 16 << 20;
 
-/// The environment variables that contain a secret of the profile. Child processes do not need them
-/// and do not get them. Like the environment itself, the list belongs to the whole process, so that
-/// it also holds for code with a runner of its own.
+/// Environment variables that hold profile secrets and are withheld from child processes. The list
+/// is global, like the environment itself, so it also covers code that creates its own runner.
 static WITHHELD: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 /// A program that mqctl starts.
@@ -68,9 +66,9 @@ pub enum Program {
     Kubectl,
     /// Reports whether a secrets file is tracked. mqctl works without Git.
     Git,
-    /// Stores backups, unless they go to a folder.
+    /// Stores backups, unless they go to a directory.
     Restic,
-    /// The command that prints a secret, as the profile names it.
+    /// A command from the profile that prints a secret.
     Named(String),
 }
 
@@ -90,19 +88,19 @@ impl Program {
     }
 }
 
-/// One call of a program. `Display` prints it as a command line to paste.
+/// A single program invocation. `Display` prints it as a command line that can be pasted.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CommandSpec {
     pub program: Program,
-    /// The subcommand of Helm or kubectl, such as `upgrade`. It is also among the arguments.
+    /// The Helm or kubectl subcommand, such as `upgrade`. Also included in `args`.
     pub subcommand: Option<String>,
     pub args: Vec<String>,
     pub stdin: Stdin,
-    /// The time after which mqctl ends the child process.
+    /// How long the child may run before it's killed.
     pub limit: Duration,
-    /// The working folder of the child process, if it is not that of mqctl.
-    pub folder: Option<PathBuf>,
-    /// What the program would print. If this is set, mqctl does not start it.
+    /// The child's working directory, if different from mqctl's.
+    pub dir: Option<PathBuf>,
+    /// If set, this is returned as the output and the program isn't run.
     pub known_output: Option<&'static str>,
 }
 
@@ -114,12 +112,12 @@ impl CommandSpec {
             args: args.into_iter().map(Into::into).collect(),
             stdin: Stdin::default(),
             limit: Duration::from_secs(30),
-            folder: None,
+            dir: None,
             known_output: None,
         }
     }
 
-    /// Names the command in an error message, such as `helm upgrade`.
+    /// A short name for error messages, such as `helm upgrade`.
     pub(crate) fn name(&self) -> String {
         match &self.subcommand {
             Some(subcommand) => format!("{} {subcommand}", self.program.name()),
@@ -140,7 +138,7 @@ impl CommandSpec {
     }
 
     /// # Errors
-    /// The program would read a name among the arguments as a flag.
+    /// The program would mistake a name in the arguments for a flag.
     fn require_known_flags(&self) -> Result<(), Failure> {
         // A command that prints a secret is the user's own, even if it runs kubectl.
         if matches!(self.program, Program::Named(_)) {
@@ -159,13 +157,13 @@ impl CommandSpec {
         Err(Failure::new(ErrorKind::Mismatch, message))
     }
 
-    fn largest_output(&self) -> u64 {
-        if self.subcommand.as_deref() == Some("exec") { LARGEST_OUTPUT_OF_POD } else { u64::MAX }
+    fn output_limit(&self) -> u64 {
+        if self.subcommand.as_deref() == Some("exec") { MAX_POD_OUTPUT } else { u64::MAX }
     }
 
-    /// The command line. If the command runs something in a pod, the line alone does not tell what
-    /// it does, so the input follows, with the names of secrets in their place. Manifests and
-    /// values stay out, because they may contain secrets of a chart.
+    /// The command line. For commands that run code in a pod, the line alone says little, so the
+    /// input follows with placeholders for secrets. Manifests and values are omitted, because they
+    /// may contain chart secrets.
     pub(crate) fn with_code(&self) -> String {
         let function_input = self.stdin.0.iter().find_map(|part| match part {
             StdinPart::Compressed(input) => Some(input),
@@ -197,24 +195,24 @@ impl fmt::Display for CommandSpec {
 /// Kubernetes Secret.
 #[derive(Clone)]
 pub struct CommandOutput {
-    /// The exit code; `None` if a signal or the time limit ended the child process.
+    /// The exit code, or `None` if the child was killed by a signal or timed out.
     pub code: Option<i32>,
     pub stdout: Zeroizing<String>,
     pub stderr: String,
     pub timed_out: bool,
 }
 
-/// The `stderr` of a call that was given up. As text, it is also in the recording of a bundle.
-const GIVEN_UP: &str = "mqctl has stopped waiting";
+/// The `stderr` of an abandoned call. Bundles record this string, so it must not change.
+const ABANDONED: &str = "mqctl has stopped waiting";
 
 impl CommandOutput {
     fn timed_out() -> Self {
         Self { code: None, stdout: Zeroizing::default(), stderr: String::new(), timed_out: true }
     }
 
-    /// Whether the caller of `run_all_watching` ended the call before its time limit.
-    pub(crate) fn is_given_up(&self) -> bool {
-        self.timed_out && self.stderr == GIVEN_UP
+    /// Whether the caller of `run_all_watching` canceled the call before it timed out.
+    pub(crate) fn is_abandoned(&self) -> bool {
+        self.timed_out && self.stderr == ABANDONED
     }
 
     pub fn success(&self) -> bool {
@@ -222,18 +220,18 @@ impl CommandOutput {
     }
 }
 
-/// Runs child processes, and contains the settings that they all share.
+/// Runs child processes with a shared set of settings.
 #[derive(Clone, Debug, Default)]
 pub struct CommandRunner {
-    /// The folders of `PATH`, in which mqctl looks for programs.
+    /// The directories in `PATH`.
     pub path: Vec<PathBuf>,
     /// The number of `-v` flags. `-v` prints each call and its duration. `-vv` also prints the
     /// standard input, with placeholders instead of secrets.
     pub verbosity: u8,
-    /// The copy of the kubeconfig that Helm and kubectl read during the whole run.
+    /// The kubeconfig copy that Helm and kubectl use for the entire run.
     kubeconfig: OnceLock<Arc<TemporaryFile>>,
-    /// Whether the user has pressed Ctrl-C. A child process may end by it before mqctl's own signal
-    /// handler has run.
+    /// Whether the user pressed Ctrl-C. A child may die from the signal before mqctl's own handler
+    /// runs.
     pub(crate) interrupted: Arc<AtomicBool>,
     mode: Arc<Mutex<recording::Mode>>,
 }
@@ -263,21 +261,22 @@ impl CommandRunner {
         Ok(())
     }
 
-    /// Checks that a program is installed, so that mqctl fails before its first call and not in the
-    /// middle of a run.
+    /// Checks up front that a program is installed, so mqctl doesn't fail halfway through.
     ///
     /// # Errors
-    /// No folder in `PATH` contains the program.
-    #[expect(clippy::disallowed_methods, reason = "door: looks whether helm and kubectl are there")]
+    /// The program isn't in `PATH`.
+    #[expect(clippy::disallowed_methods, reason = "I/O boundary: searches PATH")]
     pub fn require_installed(&self, program: &Program) -> Result<()> {
         let name = program.name();
-        if self.path.iter().any(|folder| folder.join(name).is_file()) {
+        if self.path.iter().any(|dir| dir.join(name).is_file()) {
             return Ok(());
         }
 
         let hint = match program {
-            Program::Helm => "install helm 3.8 or later: https://helm.sh/docs/intro/install",
-            Program::Restic => "install restic 0.17 or later (https://restic.net), or use a folder",
+            Program::Helm => "install Helm 3.8 or later: https://helm.sh/docs/intro/install",
+            Program::Restic => {
+                "install restic 0.17 or later (https://restic.net), or use a directory"
+            }
             _ => "install kubectl: https://kubernetes.io/docs/tasks/tools",
         };
         Err(Failure::new(ErrorKind::Unreachable, format!("`{name}` is not on PATH"))
@@ -285,10 +284,10 @@ impl CommandRunner {
             .into())
     }
 
-    /// Runs a program until it ends or reaches its time limit.
+    /// Runs a program until it exits or times out.
     ///
     /// # Errors
-    /// The program cannot be started.
+    /// The program can't be started.
     pub fn run(&self, call: &CommandSpec) -> Result<CommandOutput> {
         self.run_with_secrets(call, &SecretStore::default())
     }
@@ -305,8 +304,7 @@ impl CommandRunner {
         self.answer(call, &mut || self.run_child(call, secrets, &AtomicBool::new(false)))
     }
 
-    /// Runs several calls in parallel, up to a fixed number at a time. The results are in the order
-    /// of the calls.
+    /// Runs calls in parallel, with bounded concurrency. Results are returned in call order.
     pub fn run_all(&self, calls: &[CommandSpec]) -> Vec<Result<CommandOutput>> {
         self.run_all_with_secrets(calls, &SecretStore::default())
     }
@@ -320,34 +318,34 @@ impl CommandRunner {
         self.run_all_watching(calls, secrets, Duration::MAX, &mut |_| Vec::new())
     }
 
-    /// Like [`Self::run_all`]. If calls still run after `patience`, `meanwhile` gets the replies so
-    /// far, once. A call that has not ended counts there as timed out. `meanwhile` returns the
-    /// positions of the calls to give up, which then time out at once.
+    /// Like [`Self::run_all`], but if calls are still running after `max_wait`, passes the replies
+    /// so far to `meanwhile`, once. Unfinished calls appear there as timed out. `meanwhile` returns
+    /// the indices of calls to abandon, which then time out immediately.
     pub(crate) fn run_all_watching(
         &self,
         calls: &[CommandSpec],
         secrets: &SecretStore,
-        patience: Duration,
+        max_wait: Duration,
         meanwhile: &mut dyn FnMut(&[CommandOutput]) -> Vec<usize>,
     ) -> Vec<Result<CommandOutput>> {
         let replies: Vec<OnceLock<Result<CommandOutput>>> =
             calls.iter().map(|_| OnceLock::new()).collect();
-        let given_up: Vec<AtomicBool> = calls.iter().map(|_| AtomicBool::new(false)).collect();
+        let abandoned: Vec<AtomicBool> = calls.iter().map(|_| AtomicBool::new(false)).collect();
 
         let next = AtomicUsize::new(0);
         let run_remaining = || {
             loop {
                 let index = next.fetch_add(1, Ordering::SeqCst);
                 let Some(call) = calls.get(index) else { break };
-                let mut run = || self.run_child(call, secrets, &given_up[index]);
+                let mut run = || self.run_child(call, secrets, &abandoned[index]);
                 replies[index].get_or_init(|| self.answer(call, &mut run));
             }
         };
 
         std::thread::scope(|scope| {
-            // Nothing is sent: the channel closes when the last call has ended.
+            // Nothing is ever sent. The channel just closes when the last call finishes.
             let (running, all_ended) = mpsc::channel::<()>();
-            for _ in 0..calls.len().min(MOST_AT_ONCE) {
+            for _ in 0..calls.len().min(MAX_CONCURRENT) {
                 let running = running.clone();
                 scope.spawn(move || {
                     run_remaining();
@@ -356,66 +354,68 @@ impl CommandRunner {
             }
             drop(running);
 
-            if all_ended.recv_timeout(patience) == Err(RecvTimeoutError::Timeout) {
+            if all_ended.recv_timeout(max_wait) == Err(RecvTimeoutError::Timeout) {
                 let so_far = replies.iter().map(|reply| match reply.get() {
                     Some(Ok(output)) => output.clone(),
                     Some(Err(_)) | None => CommandOutput::timed_out(),
                 });
                 for index in meanwhile(&so_far.collect::<Vec<_>>()) {
-                    given_up[index].store(true, Ordering::SeqCst);
+                    abandoned[index].store(true, Ordering::SeqCst);
                 }
             }
         });
 
         let ended = replies.into_iter().map(OnceLock::into_inner);
-        ended.map(|reply| reply.unwrap_or_else(|| Err(anyhow!("a call has no reply")))).collect()
+        ended
+            .map(|reply| reply.unwrap_or_else(|| Err(anyhow!("a call returned no reply"))))
+            .collect()
     }
 
-    #[expect(clippy::disallowed_methods, reason = "door: times the child process")]
+    #[expect(clippy::disallowed_methods, reason = "I/O boundary: times the child process")]
     fn run_child(
         &self,
         call: &CommandSpec,
         secrets: &SecretStore,
-        is_given_up: &AtomicBool,
+        is_abandoned: &AtomicBool,
     ) -> Result<CommandOutput> {
-        let begun = Instant::now();
+        let started = Instant::now();
         let was_interrupted = self.interrupted.load(Ordering::SeqCst);
         let (expression, open_input) = self.expression(call, secrets)?;
-        let (stdout, stdout_pipe) = Capture::new(call.largest_output())?;
-        let (stderr, stderr_pipe) = Capture::new(LARGEST_ERROR_OUTPUT)?;
+        let (stdout, stdout_pipe) = Capture::new(call.output_limit())?;
+        let (stderr, stderr_pipe) = Capture::new(MAX_ERROR_OUTPUT)?;
         let child = expression
             .stdout_file(stdout_pipe)
             .stderr_file(stderr_pipe)
             .start()
             .map_err(|error| not_started(&call.program, &error.to_string()))?;
-        // The expression has a copy of the input pipe, on which the writer would block forever.
+        // The expression holds a copy of the input pipe, which could block the writer forever.
         drop(expression);
 
-        // A signal may reach only mqctl, so mqctl passes it on by closing the input. A call that
-        // cleans up after an interruption must finish.
+        // A signal may reach only mqctl, so pass it on by closing the child's input. Cleanup calls
+        // started after the interrupt must be allowed to finish.
         let open_input = Cell::new(open_input);
         let is_awaited = |time: Duration| {
             if !was_interrupted && self.interrupted.load(Ordering::SeqCst) {
                 drop(open_input.take());
             }
-            time < call.limit && !is_given_up.load(Ordering::SeqCst)
+            time < call.limit && !is_abandoned.load(Ordering::SeqCst)
         };
 
         // A command that prints a secret may ask for a passphrase, which the spinner would
         // overwrite.
         if matches!(call.program, Program::Helm | Program::Kubectl) {
             spinner::show_while(call.program.name(), &|time| {
-                is_awaited(time) && matches!(child.wait_deadline(begun + time), Ok(None))
+                is_awaited(time) && matches!(child.wait_deadline(started + time), Ok(None))
             });
         }
 
-        while is_awaited(begun.elapsed()) && child.wait_timeout(WAIT_SLICE)?.is_none() {}
+        while is_awaited(started.elapsed()) && child.wait_timeout(WAIT_SLICE)?.is_none() {}
 
-        let patience = || call.limit.saturating_sub(begun.elapsed()).max(WAIT_SLICE);
+        let max_wait = || call.limit.saturating_sub(started.elapsed()).max(WAIT_SLICE);
         let reply = if let Some(status) =
             child.wait_timeout(Duration::ZERO)?.map(|output| output.status)
-            && let Some(stdout) = stdout.finish(patience())
-            && let Some(stderr) = stderr.finish(patience())
+            && let Some(stdout) = stdout.finish(max_wait())
+            && let Some(stderr) = stderr.finish(max_wait())
         {
             if status.signal() == Some(SIGINT) {
                 self.interrupted.store(true, Ordering::SeqCst);
@@ -423,27 +423,26 @@ impl CommandRunner {
             CommandOutput {
                 code: status.code(),
                 stdout: into_text(stdout),
-                // An error message of the API server may repeat a secret that was sent to it.
+                // API server errors may echo a secret that was sent in the request.
                 stderr: secrets.redact(&character_codes::as_text(&into_text(stderr))),
                 timed_out: false,
             }
         } else {
-            // mqctl does not wait for the end of the output: a process that the child process
-            // started may keep the pipe open.
+            // Don't wait for EOF, because a grandchild may be holding the pipe open.
             child.kill().ok();
-            let reason = if is_given_up.load(Ordering::SeqCst) { GIVEN_UP } else { "" };
+            let reason = if is_abandoned.load(Ordering::SeqCst) { ABANDONED } else { "" };
             CommandOutput { stderr: reason.to_owned(), ..CommandOutput::timed_out() }
         };
 
         let reply = require_started(&call.program, reply)?;
-        self.trace(call, &reply, begun.elapsed());
+        self.trace(call, &reply, started.elapsed());
         Ok(reply)
     }
 
-    /// Prints the lines of `-v` and `-vv`.
+    /// Prints the `-v` and `-vv` trace.
     fn trace(&self, call: &CommandSpec, reply: &CommandOutput, took: Duration) {
         if self.verbosity > 0 {
-            let code = reply.code.map_or_else(|| "ended".to_owned(), |code| code.to_string());
+            let code = reply.code.map_or_else(|| "killed".to_owned(), |code| code.to_string());
             output::print_trace(&format!("+ {call}   [{code}, {:.2} s]", took.as_secs_f64()));
         }
         if self.verbosity > 1 && !call.stdin.0.is_empty() {
@@ -451,7 +450,7 @@ impl CommandRunner {
         }
     }
 
-    /// Returns the arguments for the child process, and the value for its `KUBECONFIG`.
+    /// Returns the child's arguments and its `KUBECONFIG` value.
     fn with_pinned_kubeconfig(&self, call: &CommandSpec) -> (Vec<String>, Option<&Path>) {
         // Only the child process gets the copy. `-v` and printed commands show the user's own file.
         let kubeconfig = self.kubeconfig.get().filter(|_| call.program.reads_kubeconfig());
@@ -465,7 +464,7 @@ impl CommandRunner {
         (args, kubeconfig.map(|copy| copy.path()))
     }
 
-    /// Runs a call with mqctl's own input and output, and without a time limit.
+    /// Runs a call attached to mqctl's stdio, with no timeout.
     pub(crate) fn run_call_attached(&self, call: &CommandSpec, output: Output) -> Result<ExitCode> {
         call.require_known_flags()?;
         if self.verbosity > 0 {
@@ -478,8 +477,8 @@ impl CommandRunner {
         self.run_attached(call.program.name(), &args, variable.as_slice(), output)
     }
 
-    /// A child process without input gets an empty one. It never reads from the user's terminal or
-    /// the input of a pipeline.
+    /// A call with no input gets an empty stdin, so it never reads from the user's terminal or
+    /// pipeline.
     fn expression(
         &self,
         call: &CommandSpec,
@@ -500,22 +499,21 @@ impl CommandRunner {
         Ok((expression, None))
     }
 
-    /// Builds the command with the settings that all child processes share: messages in English,
-    /// and no environment variable with a secret of the profile.
+    /// Builds the command with the settings shared by all child processes: English messages, and no
+    /// profile secrets in the environment.
     fn without_input(&self, call: &CommandSpec) -> Result<Expression> {
-        anyhow::ensure!(!self.is_replaying(), "a bundle cannot answer `{call}`");
+        anyhow::ensure!(!self.is_replaying(), "cannot run `{call}` against a bundle");
         call.require_known_flags()?;
         let (args, kubeconfig) = self.with_pinned_kubeconfig(call);
 
         let program = call.program.name();
-        let mut expression = match &call.folder {
+        let mut expression = match &call.dir {
             None => tied::command(program, &args),
-            Some(folder) => {
-                // Systems differ in where they look for a relative program after a change of the
-                // folder.
-                let path =
-                    if program.contains('/') { folder.join(program) } else { program.into() };
-                tied::command(&path.to_string_lossy(), &args).dir(folder).env("PWD", folder)
+            Some(dir) => {
+                // Platforms differ in how they resolve a relative program path when the working
+                // directory changes.
+                let path = if program.contains('/') { dir.join(program) } else { program.into() };
+                tied::command(&path.to_string_lossy(), &args).dir(dir).env("PWD", dir)
             }
         };
 
@@ -537,8 +535,8 @@ fn withheld() -> MutexGuard<'static, Vec<String>> {
     WITHHELD.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Keeps the variables with secrets of the profile from being inherited. Variables that `expression`
-/// sets remain.
+/// Keeps variables that hold profile secrets from being inherited. Variables set by `expression`
+/// itself are unaffected.
 fn without_secret_variables(mut expression: Expression) -> Expression {
     for name in withheld().iter() {
         expression = expression.env_remove(name);
@@ -546,7 +544,7 @@ fn without_secret_variables(mut expression: Expression) -> Expression {
     expression
 }
 
-/// Converts an output without copying it, because an export of definitions can have many megabytes.
+/// Converts output without copying it, because a definitions export can be many megabytes.
 fn into_text(mut bytes: Vec<u8>) -> Zeroizing<String> {
     bytes.shrink_to_fit();
     Zeroizing::new(
@@ -555,7 +553,7 @@ fn into_text(mut bytes: Vec<u8>) -> Zeroizing<String> {
     )
 }
 
-/// Returns the output, or an error if the program was not started.
+/// Returns the output, or an error if the program never started.
 fn require_started(program: &Program, reply: CommandOutput) -> Result<CommandOutput> {
     match tied::start_error(&reply) {
         Some(reason) => Err(not_started(program, reason).into()),
@@ -565,7 +563,7 @@ fn require_started(program: &Program, reply: CommandOutput) -> Result<CommandOut
 
 fn not_started(program: &Program, reason: &str) -> Failure {
     let name = program.name();
-    // Only the text of the error reaches mqctl. 2 is `ENOENT`.
+    // Only the error message reaches mqctl. 2 is `ENOENT`.
     let is_missing = reason.contains("os error 2)");
     let message = if is_missing {
         format!("`{name}` is not on PATH")

@@ -1,4 +1,4 @@
-//! Passes any number of bytes from or to a child process, without a time limit.
+//! Streams data to or from a child process, with no size limit or timeout.
 
 use std::io::{self, Read, Write};
 use std::ops::ControlFlow;
@@ -12,7 +12,7 @@ use crate::text::printable::one_line;
 use crate::ui::output;
 
 impl CommandRunner {
-    /// Passes the output of a program to `read`, which must read it to its end or fail.
+    /// Passes a program's output to `read`, which must either consume all of it or fail.
     ///
     /// # Errors
     /// The program or `read` fails, or the user presses Ctrl-C.
@@ -21,7 +21,7 @@ impl CommandRunner {
         call: &CommandSpec,
         read: &mut dyn FnMut(&mut dyn Read) -> Result<T>,
     ) -> Result<T> {
-        let mut result = Err(anyhow!("`{}` has printed nothing", call.name()));
+        let mut result = Err(anyhow!("`{}` produced no output", call.name()));
         let stops = || self.interrupted.load(Ordering::SeqCst);
         let reply = self.read_while_running(call, &stops, &mut |output| {
             result = read(output);
@@ -30,11 +30,11 @@ impl CommandRunner {
         self.conclude(call, reply.code, &reply.stderr, result)
     }
 
-    /// Lets `write` produce the input of a program. If `write` fails, the program is killed before
-    /// it sees the end of its input, so it cannot take a part for the whole.
+    /// Lets `write` produce a program's input. If `write` fails, the program is killed before it
+    /// sees EOF, so it can't mistake truncated input for the whole thing.
     ///
     /// # Errors
-    /// As `read_output`.
+    /// Same as `read_output`.
     pub(crate) fn write_input<T>(
         &self,
         call: &CommandSpec,
@@ -63,7 +63,7 @@ impl CommandRunner {
         self.conclude(call, output.status.code(), &String::from_utf8_lossy(&output.stderr), result)
     }
 
-    /// A program that has failed by itself knows the cause. mqctl only sees a pipe that has ended.
+    /// If the program failed on its own, prefer its error. All mqctl saw was a closed pipe.
     fn conclude<T>(
         &self,
         call: &CommandSpec,

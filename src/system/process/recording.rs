@@ -1,5 +1,4 @@
-//! Records the answers of child processes, and answers the same calls from a recording without
-//! starting a process.
+//! Records the output of child processes, and replays it later without spawning them.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,11 +13,11 @@ use zeroize::Zeroizing;
 use super::{CommandOutput, CommandRunner, CommandSpec};
 use crate::system::digest;
 
-/// What a piece of code has read.
+/// Everything that was read while recording.
 #[derive(Default)]
 pub(crate) struct Recording {
     pub(crate) calls: Vec<RecordedCall>,
-    /// The values that have passed through `CommandRunner::remember`.
+    /// The values passed to `CommandRunner::remember`.
     pub(crate) values: BTreeMap<String, Value>,
 }
 
@@ -38,7 +37,7 @@ pub(super) enum Mode {
     Replay(Recording),
 }
 
-/// Prints no recording, because it may contain secrets.
+/// Omits the recording, which may contain secrets.
 impl fmt::Debug for Mode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Mode")
@@ -46,8 +45,9 @@ impl fmt::Debug for Mode {
 }
 
 impl Recording {
-    /// Removes and returns the answer to a call. Another version of mqctl may have recorded it with
-    /// another script as its input. A call without an answer fails, so that its result is unknown.
+    /// Removes and returns a call's recorded output. The input doesn't have to match, because
+    /// another mqctl version may have used a different script. An unrecorded call fails, so its
+    /// result is treated as unknown.
     fn take(&mut self, call: &CommandSpec) -> CommandOutput {
         let command = call.to_string();
         let input = input_digest(call);
@@ -57,7 +57,7 @@ impl Recording {
             return self.calls.remove(index).reply;
         }
 
-        let stderr = "error: the bundle does not contain the answer".to_owned();
+        let stderr = "error: not recorded in the bundle".to_owned();
         CommandOutput { code: Some(1), stdout: Zeroizing::default(), stderr, timed_out: false }
     }
 }
@@ -67,7 +67,7 @@ fn input_digest(call: &CommandSpec) -> String {
 }
 
 impl CommandRunner {
-    /// Returns the result of `read`, and all that it has read.
+    /// Returns the result of `read`, along with everything it read.
     pub(crate) fn record<T>(&self, read: impl FnOnce() -> T) -> (T, Recording) {
         *self.mode() = Mode::Record(Recording::default());
         let result = read();
@@ -75,18 +75,17 @@ impl CommandRunner {
             return (result, Recording::default());
         };
 
-        // Parallel calls end in any order.
+        // Parallel calls finish in no particular order.
         recording.calls.sort_by(|a, b| a.command.cmp(&b.command));
         (result, recording)
     }
 
-    /// Answers all further calls from the recording. No child process can be started from now on.
+    /// Serves all later calls from the recording. No child process can be spawned after this.
     pub(crate) fn replay(&self, recording: Recording) {
         *self.mode() = Mode::Replay(recording);
     }
 
-    /// Returns the value, or during a replay the one that was recorded with this name. It must not
-    /// be secret.
+    /// Returns `value`, or during a replay, the value recorded under this name. Not for secrets.
     pub(crate) fn remember<T: Serialize + DeserializeOwned>(&self, name: &str, value: T) -> T {
         match &mut *self.mode() {
             Mode::Run => value,
@@ -102,8 +101,8 @@ impl CommandRunner {
         }
     }
 
-    /// Like `remember`, for a value from calls whose answers contain much that is not the release's.
-    /// These calls are not recorded, and no other call may run meanwhile.
+    /// Like `remember`, for a value derived from output that is mostly unrelated to the release.
+    /// The calls themselves aren't recorded, and no other call may run concurrently.
     pub(crate) fn remember_only<T>(&self, name: &str, read: impl FnOnce() -> T) -> T
     where
         T: Serialize + DeserializeOwned + Default,
@@ -118,7 +117,7 @@ impl CommandRunner {
         self.remember(name, value)
     }
 
-    /// Returns the answer to a call from the recording that is replayed, or else from `run`.
+    /// Returns a call's output from the recording during a replay, and from `run` otherwise.
     pub(super) fn answer(
         &self,
         call: &CommandSpec,

@@ -1,5 +1,5 @@
-//! The standard input of a child process. It is the only way in which a secret reaches Helm or
-//! kubectl, because all users of a computer can read the arguments of a process.
+//! A child process's standard input. This is the only way secrets reach Helm or kubectl, because
+//! any user on the machine can see a process's arguments.
 
 use std::fmt;
 use std::io::{self, PipeReader, PipeWriter, Read as _, Write as _};
@@ -31,21 +31,21 @@ pub enum StdinPart {
     Source(Arc<dyn StdinSource>),
     /// JSON whose strings contain references to secrets.
     JsonWithReferences(String),
-    /// Other parts, as `compress` returns them.
+    /// Nested parts, passed through `compress`.
     Compressed(Stdin),
-    /// As the last part, leaves the input open while mqctl waits for the child process. The end of
-    /// the input then tells a script in a pod that mqctl has timed out, was interrupted or has died.
+    /// As the last part, keeps stdin open while mqctl waits for the child. EOF then tells a script
+    /// in a pod that mqctl timed out, was interrupted or died.
     KeepOpen,
 }
 
 impl StdinPart {
-    /// Wraps a text that contains secrets. Only its name is printed.
+    /// Wraps a string that contains secrets. Only its name is printed.
     pub(crate) fn hidden(name: &str, text: String) -> Self {
         Self::Source(Arc::new(HiddenText { name: name.to_owned(), text: Zeroizing::new(text) }))
     }
 }
 
-/// Text that mqctl reads when the child process starts. Only the name of the source is printed.
+/// Text that is read when the child process starts. Only the source's name is printed.
 pub trait StdinSource: fmt::Debug + fmt::Display + Send + Sync {
     fn read(&self) -> Result<Zeroizing<String>>;
 
@@ -93,12 +93,12 @@ impl Stdin {
         self.0.last() == Some(&StdinPart::KeepOpen)
     }
 
-    /// Returns the text for `-vv`. It leaves out the objects of a Helm release, because a chart may
-    /// render a secret value into any field.
+    /// Returns the text for `-vv`. Helm release objects are omitted, because a chart can render a
+    /// secret into any field.
     pub(super) fn for_trace(&self) -> String {
         let text = self.to_string();
         if text.contains("meta.helm.sh/release-name") {
-            "(objects of the Helm release)".to_owned()
+            "(Helm release objects)".to_owned()
         } else {
             text
         }
@@ -126,13 +126,13 @@ impl Stdin {
     }
 }
 
-/// Returns the bytes as gzip, in the segments of an Erlang binary, such as `16#1f8b:16,16#08:8`.
+/// Gzips the bytes and formats them as Erlang binary segments, such as `16#1f8b:16,16#08:8`.
 ///
-/// With numbers, a broker needs about 100 bytes of memory for each compressed byte. With a string
-/// in base64, it needed 340 through `erl_call` and 700 through `rabbitmqctl` (measured on 4.3.6).
+/// This costs a broker about 100 bytes of memory per compressed byte. A base64 string took 340
+/// through `erl_call` and 700 through `rabbitmqctl` (measured on 4.3.6).
 pub(crate) fn compress(bytes: &[u8]) -> Zeroizing<String> {
     let mut packed = Zeroizing::new(Vec::new());
-    // Reading from memory into memory cannot fail.
+    // In-memory I/O can't fail.
     GzEncoder::new(bytes, Compression::fast()).read_to_end(&mut packed).ok();
 
     let segments =
@@ -140,18 +140,18 @@ pub(crate) fn compress(bytes: &[u8]) -> Zeroizing<String> {
     Zeroizing::new(Zeroizing::new(segments.collect::<Vec<_>>()).join(","))
 }
 
-/// The writing end of an input that stays open until this is dropped.
+/// The write end of a stdin pipe, which stays open until this is dropped.
 pub(super) struct OpenInput {
     _writer: JoinHandle<PipeWriter>,
 }
 
 impl OpenInput {
-    /// Also returns the end for the child process.
+    /// Also returns the child's end of the pipe.
     pub(super) fn new(bytes: Zeroizing<Vec<u8>>) -> io::Result<(PipeReader, Self)> {
         let (reader, mut writer) = io::pipe()?;
 
-        // The bytes may not fit into the pipe. A child process that doesn't read them reports its
-        // own error.
+        // Write on a thread, since the bytes may not fit in the pipe buffer. A child that doesn't
+        // read them reports its own error.
         let writer = std::thread::spawn(move || {
             writer.write_all(&bytes).ok();
             writer

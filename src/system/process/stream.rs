@@ -13,13 +13,13 @@ use super::{CommandOutput, CommandRunner, CommandSpec, not_started, require_star
 use crate::system::secret::SecretStore;
 use crate::ui::output;
 
-/// How often mqctl looks whether it should end a silent child process.
+/// How often to check whether a silent child should be killed.
 const STOP_INTERVAL: Duration = Duration::from_millis(100);
 
 impl CommandRunner {
-    /// Runs a program without a time limit, and passes each line of its output to `each` as soon as
-    /// it is printed. mqctl ends the child process when `each` returns `Break` or `stops` returns
-    /// true. The child process never runs longer than this function.
+    /// Runs a program with no timeout, passing each output line to `each` as it's printed. The
+    /// child is killed when `each` returns `Break` or `stops` returns true, and never outlives this
+    /// call.
     pub fn stream(
         &self,
         call: &CommandSpec,
@@ -29,17 +29,18 @@ impl CommandRunner {
         self.read_while_running(call, stops, &mut |output| each_line(output, each))
     }
 
-    /// Runs a program like `run`, but keeps only what `filter` returns of its output, which may be
-    /// too large for the memory. `filter` must read the output to its end.
-    #[expect(clippy::disallowed_methods, reason = "door: times the child process")]
+    /// Like `run`, but keeps only what `filter` returns, for output that may not fit in memory.
+    /// `filter` must read to EOF.
+    #[expect(clippy::disallowed_methods, reason = "I/O boundary: times the child process")]
     pub(crate) fn run_filtered(
         &self,
         call: &CommandSpec,
         filter: &dyn Fn(&mut dyn Read) -> String,
     ) -> Result<CommandOutput> {
         self.answer(call, &mut || {
-            let begun = Instant::now();
-            let stops = || self.interrupted.load(Ordering::SeqCst) || begun.elapsed() > call.limit;
+            let started = Instant::now();
+            let stops =
+                || self.interrupted.load(Ordering::SeqCst) || started.elapsed() > call.limit;
 
             let mut stdout = Zeroizing::default();
             let reply = self.read_while_running(call, &stops, &mut |output| {
@@ -66,8 +67,8 @@ impl CommandRunner {
             &expression.reader().map_err(|error| not_started(&call.program, &error.to_string()))?;
 
         std::thread::scope(|scope| {
-            // `read` blocks while the child process prints nothing, so another thread must call
-            // `stops`. That thread ends when the sender is dropped.
+            // `read` blocks while the child is silent, so another thread has to poll `stops`. That
+            // thread exits when the sender is dropped.
             let (_is_reading, has_ended) = mpsc::channel::<()>();
             scope.spawn(move || {
                 while has_ended.recv_timeout(STOP_INTERVAL) == Err(RecvTimeoutError::Timeout) {

@@ -18,14 +18,14 @@ fn fills_placeholders_only_on_stdin() {
 }
 
 #[test]
-fn ends_a_process_at_its_time_limit() {
+fn kills_a_process_at_its_time_limit() {
     let call = CommandSpec::new(Program::Named("sleep".into()), ["60"])
         .with_timeout(Duration::from_millis(50));
     assert!(tools().run(&call).unwrap().timed_out);
 }
 
 #[test]
-fn ends_a_silent_process_on_request() {
+fn kills_a_silent_process_on_request() {
     let call =
         CommandSpec::new(Program::Named("sh".into()), ["-c", "echo one; echo two; exec sleep 60"]);
     let mut lines = Vec::new();
@@ -39,7 +39,7 @@ fn ends_a_silent_process_on_request() {
 }
 
 #[test]
-fn ends_a_process_after_the_last_needed_line() {
+fn kills_a_process_after_the_last_needed_line() {
     let tools = tools();
     let call = CommandSpec::new(Program::Named("sh".into()), ["-c", "echo one; exec sleep 60"]);
     assert_eq!(tools.stream(&call, &|| false, &mut |_| ControlFlow::Break(())).unwrap().code, None);
@@ -49,7 +49,7 @@ fn ends_a_process_after_the_last_needed_line() {
 }
 
 #[test]
-fn starts_no_process_without_its_secret() {
+fn does_not_start_a_process_without_its_secret() {
     let call = CommandSpec::new(Program::Named("no-such-program".into()), [""])
         .with_stdin(vec![StdinPart::Secret(SecretKind::Password)]);
     let Err(error) = tools().run(&call) else { panic!("it ran") };
@@ -57,17 +57,17 @@ fn starts_no_process_without_its_secret() {
 }
 
 #[test]
-fn ends_a_program_in_a_pod_that_prints_without_end() {
+fn kills_a_program_in_a_pod_that_prints_forever() {
     let call = CommandSpec::new(Program::Named("yes".into()), ["y".repeat(1000)]);
     let call = CommandSpec { subcommand: Some("exec".into()), ..call };
 
     let reply = CommandRunner::default().run(&call).unwrap();
     assert!(!reply.success() && !reply.timed_out);
-    assert_eq!(reply.stdout.len() as u64, LARGEST_OUTPUT_OF_POD);
+    assert_eq!(reply.stdout.len() as u64, MAX_POD_OUTPUT);
 }
 
 #[test]
-fn starts_no_program_that_would_read_a_name_as_a_flag() {
+fn does_not_start_a_program_that_would_read_a_name_as_a_flag() {
     let call = CommandSpec::new(Program::Kubectl, ["logs", "--server=https://example.test"]);
     let error = CommandRunner::default().run(&call).err().unwrap();
     assert!(error.to_string().contains("would read it as a flag"), "{error}");

@@ -1,5 +1,5 @@
-//! Starts the user's own programs: a client, a browser, the clipboard. They get the user's locale
-//! and kubeconfig.
+//! Runs the user's own programs, such as a client, browser or clipboard tool. They inherit the
+//! user's locale and kubeconfig.
 
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::Path;
@@ -26,9 +26,9 @@ pub(crate) enum Output {
 }
 
 impl CommandRunner {
-    /// Runs a program with mqctl's input and output and with additional environment variables.
-    /// Returns its exit code as a shell does.
-    #[expect(clippy::disallowed_methods, reason = "door: checks that the program exists")]
+    /// Runs a program attached to mqctl's stdio, with extra environment variables. The exit code
+    /// follows shell conventions.
+    #[expect(clippy::disallowed_methods, reason = "I/O boundary: checks that the program exists")]
     pub(crate) fn run_attached(
         &self,
         program: &str,
@@ -72,9 +72,12 @@ impl CommandRunner {
         Ok(ExitCode::OfCommand(u8::try_from(code).unwrap_or(u8::MAX)))
     }
 
-    /// Starts a program that may outlive mqctl and Ctrl-C. Returns false if it is missing or fails
-    /// within two seconds.
-    #[expect(clippy::disallowed_methods, reason = "door: starts the browser and the clipboard")]
+    /// Starts a program that may outlive mqctl and survives Ctrl-C. Returns false if it's missing
+    /// or fails within two seconds.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "I/O boundary: starts a browser or clipboard tool"
+    )]
     pub(crate) fn start_detached(program: &str, args: &[&str], input: &str) -> bool {
         let expression = duct::cmd(program, args).before_spawn(|command| {
             command.process_group(0);
@@ -87,8 +90,8 @@ impl CommandRunner {
     }
 }
 
-/// Ends a program after mqctl was interrupted. Ctrl-C has reached the program too, but a signal to
-/// mqctl has not.
+/// Stops a program after mqctl was interrupted. Ctrl-C reaches the program too, but a signal sent
+/// only to mqctl doesn't.
 fn terminate(child: &Handle) -> std::io::Result<()> {
     if child.wait_timeout(Duration::from_secs(2))?.is_none() {
         child.send_signal(SIGTERM)?;

@@ -1,4 +1,4 @@
-//! Moves the secrets out of the values of a release, and leaves references in their place.
+//! Moves secrets out of a release's values, leaving references in their place.
 
 use serde_json::{Map, Value};
 
@@ -7,12 +7,11 @@ use super::references::{SecretValues, is_reference, reference};
 use super::{Secret, SecretKind, SecretStore};
 use crate::system::conf::{self, ConfSetting};
 
-/// The settings and variables that set the password of the first user.
+/// The settings and variables that set the initial user's password.
 const FIRST_PASSWORD: [&str; 3] = ["default_pass", "RABBITMQ_DEFAULT_PASS", "RABBITMQ_PASSWORD"];
 
-/// Replaces each value that looks like a secret, or contains a `known` one, with a reference. In a
-/// text of settings only the values of the secret lines are replaced. `user` is the first user of
-/// the release.
+/// Replaces every value that looks like a secret, or contains a `known` one, with a reference. In a
+/// block of settings, only the secret values are replaced. `user` is the release's initial user.
 pub(crate) fn move_secrets(
     values: &mut Map<String, Value>,
     known: &[&SecretStore],
@@ -58,7 +57,8 @@ impl Extraction<'_> {
             (Value::Number(number), _) => {
                 *value = self.store(&number.to_string(), spot, None).into();
             }
-            // Only the words of a command together show the secret, so any of them may be it.
+            // The secret was only detected in the command as a whole, so it could be any of the
+            // words.
             (Value::Array(words), _) => {
                 for word in words {
                     self.replace(word, spot);
@@ -68,7 +68,7 @@ impl Extraction<'_> {
         }
     }
 
-    /// Keeps the key and the blanks of the line, so that the chart renders the same text.
+    /// Preserves the key and whitespace, so the chart renders the same text.
     fn replace_setting(&mut self, line: &str, spot: &Spot) -> String {
         match conf::setting(line) {
             Some(ConfSetting { key, value, .. }) if !value.is_empty() => {
@@ -80,7 +80,7 @@ impl Extraction<'_> {
         }
     }
 
-    /// Returns the reference that takes the place of the text.
+    /// Returns the reference that replaces `text`.
     fn store(&mut self, text: &str, spot: &Spot, setting: Option<&str>) -> String {
         let mut text = text.to_owned();
         for kind in SecretKind::BOTH {
@@ -104,13 +104,13 @@ impl Extraction<'_> {
         spot: &Spot,
         setting: Option<&str>,
     ) -> bool {
-        let is_whole = text == secret.reveal();
+        let is_complete = text == secret.reveal();
         let is_inside_once = !secret.is_short() && text.matches(secret.reveal()).count() == 1;
 
         if kind == SecretKind::ErlangCookie {
             return is_inside_once;
         }
-        if !is_whole {
+        if !is_complete {
             let user = self.user;
             let names_user =
                 text.contains(&format!("\"{user}\"")) || text.contains(&format!("//{user}:"));
@@ -138,7 +138,7 @@ mod tests {
         secrets
     }
 
-    /// Returns the values for the profile, and those that Helm gets if the password is `now`.
+    /// Returns the profile's values, and the values that Helm gets if the password is `now`.
     fn moved(values: &Value, now: &str) -> (Value, Value) {
         let mut map = values.as_object().unwrap().clone();
         let mut secrets = credentials(now);

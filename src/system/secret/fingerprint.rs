@@ -4,7 +4,7 @@ use crate::system::digest;
 
 const DIGITS: usize = 12;
 
-/// The first 12 hexadecimal digits of the SHA-256 hash of a secret.
+/// The first 12 hex digits of a secret's SHA-256 hash.
 #[derive(Clone, Debug)]
 pub struct Fingerprint {
     digits: String,
@@ -39,14 +39,13 @@ impl Fingerprint {
         if self.is_hidden { "hidden".to_owned() } else { format!("sha256:{}", self.digits) }
     }
 
-    /// Returns the digits even of a short secret. They may be stored in a Secret, but never
-    /// printed.
+    /// Returns the digits, even for a short secret. They may be stored in a Secret, but must never
+    /// be printed.
     pub(crate) fn digits(&self) -> &str {
         &self.digits
     }
 
-    /// Returns whether a fingerprint in the form of [`Self::long`] belongs to the same secret. This
-    /// also works if this fingerprint itself is hidden.
+    /// Compares with a fingerprint formatted by [`Self::long`]. Works even if this one is hidden.
     pub fn is(&self, long: &str) -> bool {
         long.strip_prefix("sha256:") == Some(&self.digits)
     }

@@ -1,9 +1,9 @@
-//! Finds and masks secrets in a tree of values: the values of a release, `values:` in a profile, or
-//! a rendered object.
+//! Finds and masks secrets in a value tree: a release's values, a profile's `values:`, or a
+//! rendered object.
 
 use serde_json::{Map, Value};
 
-use super::detector::{contains_secret, is_harmless, names_secret, refers};
+use super::detector::{contains_secret, is_harmless, is_secret_name, refers};
 use super::placeholder::{TEMPLATE_ACTION, without_expressions};
 use super::{Secret, SecretKind, SecretStore};
 use crate::system::conf;
@@ -11,13 +11,13 @@ use crate::system::conf;
 /// The text that replaces a secret in all output.
 pub(crate) const MASK: &str = "(masked)";
 
-/// The place of a secret in a tree of values.
+/// The location of a secret in a value tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Spot {
-    /// The keys and the list indices that lead to the value.
+    /// The keys and list indices that lead to the value.
     pub(crate) path: Vec<String>,
-    /// The line, from 0, in a text of settings such as `rabbitmq.conf`. `None` if the whole value
-    /// is secret.
+    /// The zero-based line in a block of settings such as `rabbitmq.conf`. `None` if the whole
+    /// value is secret.
     pub(crate) line: Option<usize>,
 }
 
@@ -28,7 +28,7 @@ impl Spot {
         let mut shown = String::new();
         let mut value = tree;
         for (depth, step) in self.path.iter().enumerate() {
-            // An item of a list is shown with its name, or else with its number from 1.
+            // List items are shown by name, falling back to their one-based index.
             if let Value::Array(list) = value {
                 let index = step.parse::<usize>().ok();
                 value = index.and_then(|index| list.get(index)).unwrap_or(&Value::Null);
@@ -41,7 +41,7 @@ impl Spot {
                 continue;
             }
 
-            // The name of a variable stands for its value.
+            // A variable's name is enough, so leave off `.value`.
             let is_last = depth + 1 == self.path.len();
             if is_last && step == "value" && value["name"].is_string() {
                 break;
@@ -62,20 +62,20 @@ impl Spot {
     }
 }
 
-/// Returns the places of all secrets, in the order of the tree.
+/// Locates all secrets, in tree order.
 pub(crate) fn spots(value: &Value) -> Vec<Spot> {
     spots_with_known(value, &[])
 }
 
-/// Returns the places of all secrets. A value that contains a `known` secret is one of them.
+/// Like `spots`, but also finds values that contain a `known` secret.
 pub(super) fn spots_with_known(value: &Value, known: &[&SecretStore]) -> Vec<Spot> {
     let mut search = Search { known, path: Vec::new(), spots: Vec::new() };
     search.search(value, false);
     search.spots
 }
 
-/// Returns the tree with all secrets masked. In a text of settings, only the values of the secret
-/// lines are masked.
+/// Returns the tree with all secrets masked. In a block of settings, only the secret values are
+/// masked.
 pub(crate) fn masked(value: &Value) -> Value {
     let mut masked = value.clone();
     for spot in spots(value) {
@@ -96,7 +96,7 @@ fn with_line_masked(text: &str, index: usize) -> String {
     lines.join("\n")
 }
 
-/// Returns the value at the path of a spot.
+/// Returns the value at a spot's path.
 pub(crate) fn at<'v>(value: &'v Value, path: &[String]) -> Option<&'v Value> {
     path.iter().try_fold(value, |value, step| match value {
         Value::Array(list) => list.get(step.parse::<usize>().ok()?),
@@ -118,13 +118,14 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// `under_secret_key` is true if the value belongs to a key that names a secret.
+    /// `under_secret_key` is true if the value's key indicates a secret.
     fn search(&mut self, value: &Value, under_secret_key: bool) {
         match value {
             Value::Object(map) => self.search_map(map, under_secret_key),
             Value::Array(list) => self.search_list(list, under_secret_key),
             Value::String(text) if under_secret_key && !is_json_template(text) => {
-                // A reference to a store of secrets may look like a secret to the arms below.
+                // Don't fall through, because the arms below could mistake a secret store reference
+                // for a secret.
                 let is_secret = !is_blank_or_harmless(text);
                 if is_secret {
                     self.record(None);
@@ -147,10 +148,10 @@ impl Search<'_> {
         let has_secret_name = ["name", "key", "variable"]
             .iter()
             .filter_map(|key| map.get(*key)?.as_str())
-            .any(names_secret);
+            .any(is_secret_name);
 
         for (key, value) in map {
-            let is_secret_key = names_secret(key) || (has_secret_name && key == "value");
+            let is_secret_key = is_secret_name(key) || (has_secret_name && key == "value");
             self.path.push(key.clone());
             match value {
                 Value::Number(_) if is_secret_key => self.record(None),
@@ -160,7 +161,7 @@ impl Search<'_> {
         }
     }
 
-    /// Searches a list. A secret may be recognizable only from several words of a command together:
+    /// Searches a list. Some secrets only show up when a command's words are read together, as in
     /// `["--pass", "…"]`.
     fn search_list(&mut self, list: &[Value], under_secret_key: bool) {
         let mut harmless = Vec::new();
@@ -180,7 +181,7 @@ impl Search<'_> {
         }
     }
 
-    /// Marks only the secret lines of a text of settings. The other lines are valid without them.
+    /// Marks only the secret lines in a block of settings. The rest remain valid without them.
     fn search_lines(&mut self, text: &str) {
         for (line, setting) in text.lines().enumerate() {
             if self.is_secret(setting) {
@@ -189,7 +190,7 @@ impl Search<'_> {
         }
     }
 
-    /// Returns whether the text consists of settings, and of template actions without a secret.
+    /// Whether the text contains only settings and secret-free template actions.
     fn has_separable_lines(&self, text: &str) -> bool {
         is_conf(&TEMPLATE_ACTION.replace_all(text, ""))
             && !TEMPLATE_ACTION.find_iter(text).any(|action| self.is_secret(action.as_str()))
@@ -208,8 +209,8 @@ fn is_blank_or_harmless(text: &str) -> bool {
         || (is_harmless(&without_expressions(text)) && !text.trim().contains('\n'))
 }
 
-/// Returns whether a text is JSON with template expressions, such as a file of definitions. Its
-/// keys show which values are secret, even if the file as a whole goes into a Secret.
+/// Whether the text is JSON with template expressions, such as a definitions file. Its keys show
+/// which values are secret, even if the whole file ends up in a Secret.
 fn is_json_template(text: &str) -> bool {
     let plain = without_expressions(text);
     text.contains("{{")
@@ -217,13 +218,13 @@ fn is_json_template(text: &str) -> bool {
         && serde_json::from_str::<Map<String, Value>>(&plain).is_ok()
 }
 
-/// A short secret counts only as the whole text, because it may be a common word.
+/// A short secret has to match the whole string, because it may be a common word.
 fn contains_known(text: &str, secret: &Secret) -> bool {
     text == secret.reveal() || (!secret.is_short() && text.contains(secret.reveal()))
 }
 
-/// Returns whether the text has only lines such as `heartbeat = 60`, empty lines, and comments
-/// without a secret.
+/// Whether the text contains only settings such as `heartbeat = 60`, blank lines and secret-free
+/// comments.
 pub(crate) fn is_conf(text: &str) -> bool {
     text.lines().map(str::trim).all(|line| {
         line.is_empty() || (line.starts_with('#') && !contains_secret(line)) || is_setting(line)
@@ -262,13 +263,13 @@ mod tests {
     }
 
     #[test]
-    fn a_reference_to_a_store_is_no_secret() {
+    fn a_reference_to_a_store_is_not_a_secret() {
         let reference = "ref+awssecrets://arn:aws:secretsmanager:eu-west-1:1:secret:rabbit";
         assert_eq!(names(&json!({"password": reference})), [""; 0]);
     }
 
     #[test]
-    fn a_template_expression_is_no_secret() {
+    fn a_template_expression_is_not_a_secret() {
         let template = r#"{{- if .Values.auth.password }}
 default_pass = {{ .Values.auth.password | quote }}
 {{- end }}

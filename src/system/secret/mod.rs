@@ -1,8 +1,7 @@
-//! Passwords and Erlang cookies: how mqctl generates, checks, compares and hides them, and passes
-//! them to child processes.
+//! Generates, validates, compares and redacts passwords and Erlang cookies, and passes them to
+//! child processes.
 //!
-//! A plan contains placeholders and never secrets. mqctl replaces a placeholder when it starts the
-//! child process.
+//! Plans only ever contain placeholders, which are filled in when the child process starts.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -26,19 +25,19 @@ pub(crate) mod in_values;
 pub(crate) mod placeholder;
 pub mod references;
 
-/// The length of a generated secret. The secret has only letters and digits, because charts put
-/// secrets into URLs, sed scripts and unquoted configuration.
+/// Generated secrets are alphanumeric, because charts put them in URLs, sed scripts and unquoted
+/// configuration.
 const GENERATED_LENGTH: usize = 32;
 
-/// The maximum length of an Erlang cookie. Erlang converts the cookie to an atom.
-const LONGEST_COOKIE: usize = 255;
+/// Erlang converts the cookie to an atom, which limits its length.
+const MAX_COOKIE_LEN: usize = 255;
 
-/// The length from which a secret has a visible fingerprint. An attacker can guess a shorter
-/// secret, and a fingerprint would confirm the guess.
+/// Fingerprints of shorter secrets are hidden, because an attacker could use them to confirm a
+/// guess.
 pub const MIN_SECRET_LENGTH: usize = 8;
 
-/// The keys that the chart families use in their Secrets for the Erlang cookie and the password.
-/// The Secret that mqctl creates has all these keys.
+/// The Secret keys that the chart families use for the Erlang cookie and password. mqctl's own
+/// Secret contains all of them.
 pub const KEYS: [(&str, SecretKind); 7] = [
     ("erlang-cookie", SecretKind::ErlangCookie),
     ("rabbitmq-erlang-cookie", SecretKind::ErlangCookie),
@@ -49,8 +48,7 @@ pub const KEYS: [(&str, SecretKind); 7] = [
     ("admin-password", SecretKind::Password),
 ];
 
-/// The kind of a secret: the Erlang cookie or the password of a release, or the new one during a
-/// rotation.
+/// A release's Erlang cookie or password, or its replacement during a rotation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::Display)]
 pub enum SecretKind {
     #[strum(to_string = "Erlang cookie")]
@@ -97,25 +95,24 @@ impl SecretKind {
     }
 }
 
-/// A password or an Erlang cookie. Cannot be displayed, serialised or cloned.
+/// A password or Erlang cookie. Can't be displayed, serialized or cloned.
 pub struct Secret(Zeroizing<String>);
 
 impl Secret {
-    /// Creates a secret from a text. Trailing line breaks are removed, as in Erlang. Returns `None`
-    /// if the text is empty.
+    /// Strips trailing newlines, as Erlang does. Returns `None` if nothing is left.
     pub(crate) fn new(text: &str) -> Option<Self> {
         let text = text.trim_end_matches(['\n', '\r']);
         (!text.is_empty()).then(|| Self(Zeroizing::new(text.to_owned())))
     }
 
-    /// Generates a secret with 32 letters and digits from the random source of the operating
-    /// system.
+    /// Generates 32 alphanumeric characters using the OS random number generator.
     pub(crate) fn generate() -> Result<Self> {
         let mut text = Zeroizing::new(String::with_capacity(GENERATED_LENGTH));
         while text.len() < GENERATED_LENGTH {
             let mut byte = [0_u8; 1];
-            getrandom::fill(&mut byte)
-                .map_err(|error| anyhow!("no random numbers from the system: {error}"))?;
+            getrandom::fill(&mut byte).map_err(|error| {
+                anyhow!("could not get random numbers from the system: {error}")
+            })?;
             // Other bytes are skipped, so that every character is equally likely.
             if byte[0].is_ascii_alphanumeric() {
                 text.push(char::from(byte[0]));
@@ -130,11 +127,11 @@ impl Secret {
         Self::new(std::str::from_utf8(&bytes).ok()?)
     }
 
-    /// Returns the reason if the secret would reach a broker in a changed form.
+    /// Explains why the secret wouldn't reach a broker intact, if that's the case.
     ///
-    /// An Erlang cookie has at most 255 printable ASCII characters and no spaces. Shells and the
-    /// entry points of images process it, too, so it must not contain characters that they change.
-    /// A password may be any text without control characters.
+    /// An Erlang cookie is limited to 255 printable ASCII characters, with no spaces. It also
+    /// passes through shells and image entrypoints, so it can't contain characters that they
+    /// interpret. A password can contain anything except control characters.
     pub(crate) fn validation_error(&self, kind: SecretKind) -> Option<&'static str> {
         if self.0.contains(char::is_control) {
             return Some("it contains a line break or another control character");
@@ -143,13 +140,14 @@ impl Secret {
             return None;
         }
 
-        if self.0.len() > LONGEST_COOKIE {
+        if self.0.len() > MAX_COOKIE_LEN {
             Some("it is longer than the 255 characters that Erlang accepts")
         } else if self.0.contains(|c: char| !c.is_ascii_graphic()) {
             Some("it contains a space or a non-ASCII character, which Erlang does not accept")
         } else if self.0.contains(['\'', '"', '`', '\\', '$']) {
             Some(
-                "it contains a quote, a backslash, a backtick or a `$`, which a shell would change",
+                "it contains a quote, a backslash, a backtick or a `$`, which a shell would \
+                 interpret",
             )
         } else {
             None
@@ -164,8 +162,8 @@ impl Secret {
         self.0.len() < MIN_SECRET_LENGTH
     }
 
-    /// Returns the first 12 hexadecimal digits of the SHA-256 hash. They are enough to compare
-    /// secrets, but not enough to find a long secret.
+    /// Returns the first 12 hex digits of the SHA-256 hash, which is enough to compare secrets but
+    /// not to recover a long one.
     pub fn fingerprint(&self) -> Fingerprint {
         Fingerprint::new(&self.0, self.is_short())
     }
@@ -174,9 +172,8 @@ impl Secret {
         Zeroizing::new(STANDARD.encode(self.0.as_bytes()))
     }
 
-    /// Returns the secret as a JSON string, with its quotes. The buffer has room for every
-    /// character as an escape sequence. If it had to grow, a copy of the secret would stay in freed
-    /// memory.
+    /// Returns the secret as a quoted JSON string. The buffer is sized for worst-case escaping,
+    /// because growing it would leave a copy of the secret in freed memory.
     pub(crate) fn to_json(&self) -> Zeroizing<String> {
         let mut bytes = Vec::with_capacity(self.0.len() * 6 + 2);
         serde_json::to_writer(&mut bytes, self.0.as_str()).ok();
@@ -195,13 +192,13 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// The secrets of a release that mqctl has found or generated, at most one of each kind.
+/// The secrets found or generated for a release, at most one of each kind.
 #[derive(Debug, Default)]
 pub struct SecretStore {
     by_kind: BTreeMap<SecretKind, Secret>,
-    /// The secrets that the values of the profile refer to.
+    /// The secrets referenced by the profile's values.
     pub(crate) values: references::SecretValues,
-    /// The generated passwords of `users`, if this is the content of the secrets file.
+    /// The passwords generated for `users`, if this store was read from the secrets file.
     pub(crate) users: references::SecretValues,
 }
 
@@ -218,14 +215,14 @@ impl SecretStore {
         self.by_kind.remove(&kind)
     }
 
-    /// Replaces the current secret with the new one of a rotation, if there is one.
+    /// Promotes a rotation's new secret, if any, to be the current one.
     pub(crate) fn activate_next(&mut self, kind: SecretKind) {
         if let Some(next) = self.remove(kind.next()) {
             self.insert(kind, next);
         }
     }
 
-    /// Replaces the new secret of a rotation by a copy of the current one.
+    /// Replaces a rotation's new secret with a copy of the current one.
     pub(crate) fn use_current_as_next(&mut self, kind: SecretKind) {
         if let Some(current) = self.get(kind) {
             let copy = Secret(current.0.clone());
@@ -233,7 +230,7 @@ impl SecretStore {
         }
     }
 
-    /// Copies the new secret of a rotation to the current one, if the current one is missing.
+    /// Falls back to a rotation's new secret if there is no current one.
     pub(crate) fn use_next_if_unset(&mut self, kind: SecretKind) {
         if self.get(kind).is_none()
             && let Some(next) = self.get(kind.next())
@@ -243,13 +240,13 @@ impl SecretStore {
         }
     }
 
-    /// Replaces these secrets in a text with their names. Also finds them as base64 and as a JSON
-    /// string.
+    /// Replaces these secrets with their names, including base64-encoded and JSON-escaped
+    /// occurrences.
     pub(crate) fn redact(&self, text: &str) -> String {
         let mut text = self.values.redact(text);
 
-        // The longest secret comes first. If a shorter secret is part of it, the rest of the longer
-        // one would stay in the text.
+        // Longest first. Otherwise, replacing a secret that is a substring of another would leave
+        // the rest of the longer one exposed.
         let mut secrets: Vec<_> = self.by_kind.iter().collect();
         secrets.sort_by_key(|(_, secret)| Reverse(secret.0.len()));
 
@@ -267,8 +264,8 @@ impl SecretStore {
         text
     }
 
-    /// Returns the secret for a placeholder. A missing secret is a bug in the plan: it must
-    /// generate a secret before it uses it.
+    /// Returns the secret for a placeholder. A missing secret is a bug, since a plan must generate
+    /// a secret before using it.
     pub(crate) fn resolve(&self, kind: SecretKind) -> Result<&Secret> {
         self.get(kind).ok_or_else(|| {
             Failure::new(ErrorKind::Internal, format!("the {kind} was never generated")).into()
@@ -276,17 +273,16 @@ impl SecretStore {
     }
 }
 
-/// Reads a secret from a file that the profile names as its source (`password: {file: …}`).
+/// Reads a secret from a file specified in the profile (`password: {file: …}`).
 ///
 /// # Errors
-/// The file cannot be read or is empty.
+/// The file is unreadable or empty.
 pub fn from_file(path: &Path) -> Result<Secret> {
     let text = input_file::read_text(path, input_file::Kind::Secrets)
         .map_err(|error| input_file::named(path, &error))?;
     Secret::new(&text).ok_or_else(|| anyhow!("`{}` is empty", path.display()))
 }
 
-/// Returns the inside of a JSON string.
 fn without_quotes(json: &str) -> &str {
     json.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(json)
 }
@@ -307,11 +303,11 @@ mod tests {
 
     #[test]
     fn rejects_secrets_that_erlang_or_a_shell_changes() {
-        let flaw = |text: &str, kind| {
+        let problem = |text: &str, kind| {
             Secret::new(text).unwrap().validation_error(kind).unwrap_or_default()
         };
         for good in ["A", "a-b_c.d+e/f=@%:,", &"x".repeat(255)] {
-            assert_eq!(flaw(good, SecretKind::ErlangCookie), "");
+            assert_eq!(problem(good, SecretKind::ErlangCookie), "");
         }
         for (bad, why) in [
             ("a b", "a space"),
@@ -323,10 +319,10 @@ mod tests {
             ("a\\b", "a backslash"),
             (&"x".repeat(256), "longer than the 255"),
         ] {
-            assert!(flaw(bad, SecretKind::ErlangCookie).contains(why), "{bad:?}");
+            assert!(problem(bad, SecretKind::ErlangCookie).contains(why), "{bad:?}");
         }
-        assert_eq!(flaw("pass word $ \" é", SecretKind::Password), "");
-        assert!(flaw("two\nlines", SecretKind::Password).contains("a line break"));
+        assert_eq!(problem("pass word $ \" é", SecretKind::Password), "");
+        assert!(problem("two\nlines", SecretKind::Password).contains("a line break"));
     }
 
     #[test]

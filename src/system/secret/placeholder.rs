@@ -1,6 +1,6 @@
-//! Recognizes references that another program should replace before Helm reads a file, such as
-//! `ref+vault://…`. mqctl does not replace them, so the reference itself would become the name or
-//! the secret.
+//! Recognizes references such as `ref+vault://…` that another tool is supposed to resolve before
+//! Helm reads the file. mqctl doesn't resolve them, so the reference itself would end up as the
+//! name or secret.
 
 use std::sync::LazyLock;
 
@@ -13,8 +13,7 @@ const VARIABLE: &str = "{env: NAME}";
 const VAULT: &str = "{command: [vault, kv, get, -field=KEY, PATH]}";
 const OTHER_STORE: &str = "{command: [PROGRAM, get, REFERENCE]}";
 
-/// The forms of references, and for each the source in a profile that reads the same secret. The
-/// first match counts.
+/// Reference formats, each with the equivalent profile source. The first match wins.
 static REFERENCES: LazyLock<[(Regex, Option<&str>); 17]> = LazyLock::new(|| {
     [
         (pattern(r"^(secret)?ref\+"), Some("{command: [vals, get, REFERENCE]}")),
@@ -51,7 +50,7 @@ static REFERENCES: LazyLock<[(Regex, Option<&str>); 17]> = LazyLock::new(|| {
             Some(VARIABLE),
         ),
         (pattern(r"^(USER(NAME)?|PASS(WORD)?|SECRET|COOKIE|TOKEN)_[A-Z0-9_]*$"), Some(VARIABLE)),
-        // The address of a server is no reference.
+        // A server URL isn't a reference.
         (pattern(r"^(amqps?|https?|ldaps?|mqtts?|stomp|tcp)://"), None),
         // `{cipher}…`, `STORE://…` and `STORE:path/to/it#key`.
         (
@@ -64,25 +63,24 @@ static REFERENCES: LazyLock<[(Regex, Option<&str>); 17]> = LazyLock::new(|| {
     ]
 });
 
-/// An action of a Go template, such as `{{- if .Values.tls }}`.
+/// A Go template action, such as `{{- if .Values.tls }}`.
 pub(super) static TEMPLATE_ACTION: LazyLock<Regex> = LazyLock::new(|| pattern(r"\{\{[^{}\n]*\}\}"));
 
-/// Passwords may contain brackets, too: only a name, a path or an expression between them counts.
+/// Passwords can contain brackets too, so only match when they enclose a name, path or expression.
 fn in_brackets(open: &str, close: &str) -> Regex {
     const INSIDE: &str = r#"[\w ._/:#|?+=,@$"'()\[\]!-]*"#;
     pattern(&format!("{open}{INSIDE}[a-zA-Z]{INSIDE}{close}"))
 }
 
-/// Returns the source in a profile that reads the same secret, if the text is a reference that
-/// another program should have replaced. Errors print it as in
-/// `password: {command: [vals, get, REFERENCE]}`. It never contains the text itself.
+/// If `text` is another tool's unresolved reference, returns the equivalent profile source for
+/// errors to suggest, as in `password: {command: [vals, get, REFERENCE]}`. The result never
+/// includes `text`.
 pub(crate) fn source_instead(text: &str) -> Option<&'static str> {
     REFERENCES.iter().find(|(form, _)| form.is_match(text.trim()))?.1
 }
 
-/// Returns the rest of a text that begins with a variable, a template or a reference. A variable
-/// with a default value, as in `${NAME:-…}`, does not count, because the default value may be a
-/// secret.
+/// Returns what follows a leading variable, template or reference. A variable with a default, as in
+/// `${NAME:-…}`, doesn't count, because the default may be a secret.
 pub(crate) fn after_variable(text: &str) -> Option<&str> {
     static VARIABLES: LazyLock<[Regex; 3]> = LazyLock::new(|| {
         [
@@ -94,8 +92,8 @@ pub(crate) fn after_variable(text: &str) -> Option<&str> {
     VARIABLES.iter().find_map(|variable| Some(&text[variable.find(text)?.end()..]))
 }
 
-/// Replaces mqctl's references and Helm's template expressions with a plain variable: they only say
-/// where a secret is. An expression stays if one of its string literals could become its result, as
+/// Replaces mqctl references and Helm template expressions with a plain variable, since they only
+/// point to a secret. An expression is kept if it could evaluate to one of its string literals, as
 /// with `default "…"`.
 pub(super) fn without_expressions(text: &str) -> String {
     const PLAIN: &str = "{{x}}";
@@ -112,7 +110,7 @@ pub(super) fn without_expressions(text: &str) -> String {
 }
 
 fn only_reads_values(action: &str) -> bool {
-    /// The string literals of these functions are names or messages, and never their result.
+    /// These functions take string literals as names or messages, and never return them.
     const TAKE_NAMES: [&str; 7] =
         ["include", "template", "required", "index", "if", "else", "with"];
 
@@ -128,7 +126,7 @@ fn only_reads_values(action: &str) -> bool {
     reads_values && (takes_names || !has_literal)
 }
 
-/// Returns whether a line contains a reference that neither Helm nor a broker replaces.
+/// Whether a line contains a reference that neither Helm nor the broker will resolve.
 pub(crate) fn has_reference(line: &str) -> bool {
     static FOREIGN: LazyLock<Regex> =
         LazyLock::new(|| pattern(r"ref\+.*://|op://|ENC\[AES|<path:|vault:secret/"));

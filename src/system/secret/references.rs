@@ -1,5 +1,5 @@
-//! Secrets in the values of a chart. The profile has a reference in their place, such as
-//! `(mqctl-secret ldap.bindpw)`, and mqctl replaces it when it starts Helm.
+//! Secrets in chart values. The profile holds a reference such as `(mqctl-secret ldap.bindpw)`,
+//! which mqctl resolves when it runs Helm.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -13,12 +13,12 @@ use super::{MIN_SECRET_LENGTH, SecretKind, SecretStore, without_quotes};
 use crate::error::{ErrorKind, Failure};
 use crate::system::pattern::pattern;
 
-/// A name has only the characters that the key of a Kubernetes Secret may have.
+/// Names are limited to the characters allowed in Kubernetes Secret keys.
 pub(super) static REFERENCE: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"\(mqctl-secret ([a-zA-Z0-9._-]+)\)"));
 
-/// Returns the text that stands for the secret of this name. `password` and `erlangCookie` are
-/// those of the release.
+/// Returns the reference to the named secret. `password` and `erlangCookie` refer to the release's
+/// own credentials.
 pub(crate) fn reference(name: &str) -> String {
     format!("(mqctl-secret {name})")
 }
@@ -27,7 +27,7 @@ pub(crate) fn is_reference(text: &str) -> bool {
     REFERENCE.find(text).is_some_and(|reference| reference.len() == text.len())
 }
 
-/// Returns the names that a text refers to.
+/// Returns the names referenced in `text`.
 pub(crate) fn names_in(text: &str) -> BTreeSet<String> {
     REFERENCE.captures_iter(text).map(|captures| captures[1].to_owned()).collect()
 }
@@ -36,8 +36,8 @@ pub(crate) fn credential_named(name: &str) -> Option<SecretKind> {
     SecretKind::BOTH.into_iter().find(|kind| kind.key() == name)
 }
 
-/// The secret values of a release by name. A value may itself refer to the password or the cookie,
-/// so that it follows their rotation.
+/// A release's secret values, by name. A value can itself reference the password or cookie, so it
+/// stays current when they're rotated.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct SecretValues(BTreeMap<String, Zeroizing<String>>);
 
@@ -64,13 +64,13 @@ impl SecretValues {
         self.0.insert(name.to_owned(), Zeroizing::new(text.to_owned()));
     }
 
-    /// Stores a text under a free name that resembles `label`, and returns the reference to it.
+    /// Stores `text` under an unused name derived from `label`, and returns a reference to it.
     pub(crate) fn add(&mut self, label: &str, text: &str) -> String {
-        const LONGEST_STEM: usize = 200;
+        const MAX_STEM_LEN: usize = 200;
 
         let words = label.split(|c: char| !c.is_ascii_alphanumeric() && !matches!(c, '_' | '-'));
         let mut stem = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(".");
-        stem.truncate(LONGEST_STEM);
+        stem.truncate(MAX_STEM_LEN);
 
         let mut name = stem.clone();
         let mut number = 1;
@@ -89,7 +89,7 @@ impl SecretValues {
         }
     }
 
-    /// Returns the names that both have, with different texts.
+    /// Returns the names that appear in both with different values.
     pub(crate) fn conflicts_with(&self, others: &Self) -> Vec<&str> {
         self.reveal_all()
             .filter(|&(name, text)| others.reveal(name).is_some_and(|other| other != text))
@@ -101,7 +101,7 @@ impl SecretValues {
         others.0.iter().all(|(name, text)| self.0.get(name) == Some(text))
     }
 
-    /// Replaces the values in a text with their references.
+    /// Replaces the values in `text` with their references.
     pub(super) fn redact(&self, text: &str) -> String {
         let mut text = text.to_owned();
         for (name, value) in self.reveal_all() {
@@ -115,7 +115,8 @@ impl SecretValues {
             let json = Zeroizing::new(serde_json::Value::from(value).to_string());
             text = text.replace(value, &reference).replace(without_quotes(&json), &reference);
 
-            // Charts indent a value of several lines, and a difference shows single lines.
+            // Charts indent multiline values and diffs show individual lines, so redact line by
+            // line too.
             let lines = value.lines().flat_map(|line| REFERENCE.split(line)).map(str::trim);
             for line in lines.filter(|line| line.len() >= MIN_SECRET_LENGTH) {
                 text = text.replace(line, &reference);
@@ -126,10 +127,10 @@ impl SecretValues {
 }
 
 impl SecretStore {
-    /// Replaces the references inside the strings of a JSON text.
+    /// Resolves the references in a JSON document's strings.
     ///
     /// # Errors
-    /// A reference names a secret that the store lacks.
+    /// A referenced secret isn't in the store.
     pub(crate) fn fill_json(&self, json: &str) -> Result<Zeroizing<String>> {
         replace_references(json, |name| {
             let text = match self.values.reveal(name) {

@@ -1,5 +1,5 @@
-//! Words that YAML 1.1 and YAML 1.2 read differently. mqctl and helm do not use the same reader, so
-//! such a word must be quoted.
+//! Scalars that YAML 1.1 and 1.2 interpret differently. mqctl and Helm use different parsers, so
+//! these must be quoted.
 
 use super::Diagnostic;
 use super::positions::{Node, PositionedValue};
@@ -12,7 +12,7 @@ pub(super) fn collect(
     match &value.node {
         Node::Scalar { plain: Some(plain) } => {
             if let Some(other) = other_reading(plain) {
-                errors.push(Diagnostic::at(value.at, path, remark(other)));
+                errors.push(Diagnostic::at(value.at, path, quote_advice(other)));
             }
         }
         Node::Scalar { plain: None } | Node::Unknown => {}
@@ -29,7 +29,7 @@ pub(super) fn collect(
                 if entry.key_is_plain
                     && let Some(other) = other_reading(&entry.key)
                 {
-                    errors.push(Diagnostic::at(entry.at, path, remark(other)));
+                    errors.push(Diagnostic::at(entry.at, path, quote_advice(other)));
                 }
                 collect(&entry.value, path, errors);
                 path.pop();
@@ -38,12 +38,12 @@ pub(super) fn collect(
     }
 }
 
-fn remark(other: &str) -> String {
+fn quote_advice(other: &str) -> String {
     format!("quote it: some YAML parsers read it as {other}")
 }
 
-/// Returns what else a YAML reader may take a plain scalar for. This compares the types of
-/// <https://yaml.org/type/> with the core schema of YAML 1.2.
+/// Describes how else a YAML parser might interpret a plain scalar, based on the differences
+/// between <https://yaml.org/type/> and the YAML 1.2 core schema.
 fn other_reading(plain: &str) -> Option<&'static str> {
     if ["y", "n", "yes", "no", "on", "off"].iter().any(|word| plain.eq_ignore_ascii_case(word)) {
         return Some("true or false");
@@ -53,7 +53,7 @@ fn other_reading(plain: &str) -> Option<&'static str> {
     if !number.starts_with(|c: char| c.is_ascii_digit()) {
         return None;
     }
-    is_other_number(number).then_some("another number")
+    is_other_number(number).then_some("a different number")
 }
 
 fn is_other_number(number: &str) -> bool {
@@ -74,8 +74,8 @@ fn is_base_60(number: &str) -> bool {
             .all(|part| part.len() <= 2 && part.parse::<u8>().is_ok_and(|part| part < 60))
 }
 
-/// Returns whether the number has an exponent but no decimal point, such as `1e3`. Some readers
-/// take it for a number, others for text, and image tags may look like this.
+/// Whether the number has an exponent but no decimal point, such as `1e3`. Parsers disagree on
+/// whether that's a number or a string, and image tags can look like this.
 fn is_bare_exponent(number: &str) -> bool {
     let Some((whole, exponent)) = number.split_once(['e', 'E']) else {
         return false;
@@ -98,7 +98,7 @@ mod tests {
             assert_eq!(other_reading(word), Some("true or false"), "{word}");
         }
         for word in ["012", "0o17", "0b11", "1_000", "12:30:45", "-08", "1e3", "12E-4", "1_0.5"] {
-            assert_eq!(other_reading(word), Some("another number"), "{word}");
+            assert_eq!(other_reading(word), Some("a different number"), "{word}");
         }
     }
 

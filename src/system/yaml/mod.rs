@@ -1,8 +1,8 @@
-//! Reads and writes YAML for all of mqctl. `serde_yaml` determines the values in a file, and
-//! `positions` determines where they are.
+//! All of mqctl's YAML reading and writing. `serde_yaml` parses the values, and `positions` locates
+//! them in the file.
 //!
-//! Anchors, aliases, merge keys, tags and keys that are not text are rejected, so that a profile
-//! has the same meaning for every YAML reader. No message quotes a value of the file.
+//! Anchors, aliases, merge keys, tags and non-string keys are rejected, so a profile means the same
+//! thing to every YAML parser. Error messages never quote values from the file.
 
 use std::fmt;
 
@@ -20,20 +20,20 @@ mod positions;
 mod tests;
 mod write;
 
-/// Line and column, in characters, both from 1.
+/// One-based line and column, counted in characters.
 pub type Position = (usize, usize);
 
-/// The largest file that is read, in bytes.
-pub(crate) const LARGEST: usize = 1 << 20;
+/// The file size limit.
+pub(crate) const MAX_BYTES: usize = 1 << 20;
 
 /// The message for a file that contains nothing but comments.
 pub(crate) const EMPTY: &str = "the file is empty";
 
-/// A mistake in a file.
+/// An error in a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Diagnostic {
     pub position: Option<Position>,
-    /// The keys with dots, such as `storage.size`; empty if the message is about the whole file.
+    /// A dotted path such as `storage.size`, or empty if the message is about the whole file.
     pub path: String,
     pub message: String,
 }
@@ -52,14 +52,14 @@ impl Diagnostic {
     }
 }
 
-/// The content of a file: a mapping, and the positions of its keys and values.
+/// A parsed file: a mapping, and the positions of its keys and values.
 pub(crate) struct Document {
     /// Always an object.
     pub(crate) value: Value,
     outline: PositionedValue,
 }
 
-/// Prints no content, because it may be secret.
+/// Omits the contents, which may be secret.
 impl fmt::Debug for Document {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Document").finish_non_exhaustive()
@@ -78,8 +78,7 @@ impl Document {
         self.outline.find(parent)?.entry(key).map(|entry| entry.at)
     }
 
-    /// Returns the position of the value at this path. If the value is missing, this is the
-    /// position of the closest parent that exists.
+    /// Returns the position of the value at this path, or of its closest existing ancestor.
     pub(crate) fn nearest_place(&self, path: &[&str]) -> Position {
         match (self.place(path), path.split_last()) {
             (Some(position), _) => position,
@@ -88,14 +87,13 @@ impl Document {
         }
     }
 
-    /// Returns the text at this path as it is written in the file, if it is a scalar without
-    /// quotes.
+    /// Returns the source text at this path, if it's an unquoted scalar.
     pub(crate) fn plain(&self, path: &[&str]) -> Option<&str> {
         self.outline.find(path)?.plain()
     }
 
-    /// Returns all scalars and keys without quotes that other YAML readers understand differently,
-    /// such as `no` or `012`. Each message says what they may be taken for.
+    /// Reports unquoted scalars and keys that other YAML parsers interpret differently, such as
+    /// `no` or `012`.
     pub(crate) fn ambiguous(&self) -> Vec<Diagnostic> {
         let mut errors = Vec::new();
         ambiguous::collect(&self.outline, &mut Vec::new(), &mut errors);
@@ -103,10 +101,10 @@ impl Document {
     }
 }
 
-/// Parses a file that contains one mapping.
+/// Parses a file that contains a single mapping.
 ///
 /// # Errors
-/// All mistakes in the form of the file, sorted by position.
+/// Returns all syntax and structure errors, sorted by position.
 pub(crate) fn read(text: &str) -> Result<Document, Vec<Diagnostic>> {
     match parse_with_diagnostics(text) {
         (Some(document), errors) if errors.is_empty() => Ok(document),
@@ -114,8 +112,8 @@ pub(crate) fn read(text: &str) -> Result<Document, Vec<Diagnostic>> {
     }
 }
 
-/// Returns what can be read of a file, so that the caller can find more mistakes in it, and the
-/// mistakes found so far. If no document is returned, there is at least one mistake.
+/// Returns whatever could be parsed along with the errors so far, so the caller can look for more.
+/// If there is no document, there is at least one error.
 pub(crate) fn parse_with_diagnostics(text: &str) -> (Option<Document>, Vec<Diagnostic>) {
     if let Err(error) = check_text(text) {
         return (None, vec![error]);
@@ -130,14 +128,14 @@ pub(crate) fn parse_with_diagnostics(text: &str) -> (Option<Document>, Vec<Diagn
         return (None, errors);
     }
 
-    // Of two equal keys, `serde_yaml` and `positions` take the last one.
+    // For duplicate keys, both `serde_yaml` and `positions` keep the last one.
     match serde_yaml::from_str::<Map<String, Value>>(text) {
         Ok(map) => (Some(Document { value: Value::Object(map), outline }), errors),
         Err(error) => {
             if errors.is_empty() {
                 let position =
                     error.location().map(|location| (location.line(), location.column()));
-                // The message of `serde_yaml` may quote the file.
+                // Don't use `serde_yaml`'s message, which may quote the file.
                 let message = "cannot be read as YAML".to_owned();
                 errors.push(Diagnostic { position, path: String::new(), message });
             }
@@ -146,22 +144,26 @@ pub(crate) fn parse_with_diagnostics(text: &str) -> (Option<Document>, Vec<Diagn
     }
 }
 
-/// Returns the content of a file in a uniform notation: no comments, sorted keys, and one way to
-/// write each value.
+/// Normalizes a file: no comments, sorted keys, and a single spelling for each value.
 pub(crate) fn canonical(text: &str) -> Option<String> {
     serde_yaml::to_string(&read(text).ok()?.value).ok()
 }
 
-/// Parses a file that belongs to another program: a mapping, or nothing. It may use everything that
-/// YAML allows. The error quotes nothing from the file.
+/// Parses another program's file, which must be a mapping or empty but may use any YAML feature.
+/// Errors never quote the file.
 pub(crate) fn parse_lenient(text: &str) -> Result<Value, String> {
-    let value: serde_yaml::Value = serde_yaml::from_str(text).map_err(|_| "not YAML".to_owned())?;
+    let value: serde_yaml::Value =
+        serde_yaml::from_str(text).map_err(|_| "not valid YAML".to_owned())?;
     let value = serde_json::to_value(value).unwrap_or_default();
-    if value.is_object() || value.is_null() { Ok(value) } else { Err("no mapping".to_owned()) }
+    if value.is_object() || value.is_null() {
+        Ok(value)
+    } else {
+        Err("not a YAML mapping".to_owned())
+    }
 }
 
-/// Returns the documents of a stream, such as the rendered templates of a chart. Empty documents
-/// are left out, and so is everything from the first invalid document on.
+/// Parses a multi-document stream, such as a rendered chart. Skips empty documents and stops at the
+/// first invalid one.
 pub(crate) fn parse_documents(text: &str) -> Vec<Value> {
     let documents = serde_yaml::Deserializer::from_str(text).map(Value::deserialize);
     documents.map_while(Result::ok).filter(|document| !document.is_null()).collect()
@@ -217,8 +219,7 @@ fn visit<'v>(
     }
 }
 
-/// Returns all values in a mapping that contain no further keys, with their paths. Each path begins
-/// with `name`.
+/// Returns a mapping's leaf values with their paths, each prefixed with `name`.
 pub(crate) fn leaves(name: &str, map: &Map<String, Value>) -> Vec<(Vec<String>, Value)> {
     let mut all = Vec::new();
     for (key, value) in map {
@@ -234,33 +235,32 @@ pub(crate) fn leaves(name: &str, map: &Map<String, Value>) -> Vec<(Vec<String>, 
     all
 }
 
-/// Sorts mistakes by their positions. Those without a position come first.
+/// Sorts errors by position. Errors without one come first.
 pub(crate) fn sorted(mut errors: Vec<Diagnostic>) -> Vec<Diagnostic> {
     errors.sort_by_key(|error| error.position);
     errors
 }
 
-/// Prepares a text from the file for a message: short, on one line, and without control characters
-/// for the terminal.
+/// Makes text from the file safe to show in a message: short, on one line, and free of control
+/// characters.
 pub(crate) fn sanitize(text: &str) -> String {
-    const LONGEST: usize = 40;
+    const MAX_CHARS: usize = 40;
 
-    let mut shown: String = text.chars().take(LONGEST).map(replace_unprintable).collect();
-    if text.chars().nth(LONGEST).is_some() {
+    let mut shown: String = text.chars().take(MAX_CHARS).map(replace_unprintable).collect();
+    if text.chars().nth(MAX_CHARS).is_some() {
         shown.push('…');
     }
     shown
 }
 
-/// Returns a path for a message.
+/// Formats a path for a message.
 pub(crate) fn dotted<T: AsRef<str>>(path: &[T]) -> String {
     path.iter().map(|step| sanitize(step.as_ref())).collect::<Vec<_>>().join(".")
 }
 
-/// Rejects what needs no YAML parser to be recognized: files that are too large, and control
-/// characters.
+/// Rejects oversized files and control characters before parsing.
 fn check_text(text: &str) -> Result<(), Diagnostic> {
-    if text.len() > LARGEST {
+    if text.len() > MAX_BYTES {
         return Err(too_big());
     }
 
@@ -272,13 +272,12 @@ fn check_text(text: &str) -> Result<(), Diagnostic> {
     }
 }
 
-/// Returns the mistake for a file that is larger than [`LARGEST`].
+/// The error for a file larger than [`MAX_BYTES`].
 pub(crate) fn too_big() -> Diagnostic {
     Diagnostic { position: None, path: String::new(), message: "larger than 1 MiB".to_owned() }
 }
 
-/// Returns the mistake for a file that is not UTF-8. `valid` is the text before the first invalid
-/// byte.
+/// The error for a file that isn't UTF-8. `valid` is the text before the first invalid byte.
 pub(crate) fn not_utf8(valid: &str) -> Diagnostic {
     Diagnostic::without_path(position_after(valid), "not UTF-8; save the file as UTF-8")
 }
@@ -289,7 +288,7 @@ pub(crate) fn position_after(text: &str) -> Position {
     (text.matches('\n').count() + 1, last_line.chars().count() + 1)
 }
 
-/// YAML 1.1 takes U+0085, U+2028 and U+2029 for line breaks, and YAML 1.2 does not.
+/// YAML 1.1 treats U+0085, U+2028 and U+2029 as line breaks, but YAML 1.2 doesn't.
 fn is_forbidden(c: char) -> bool {
     matches!(c, '\u{feff}' | '\u{2028}' | '\u{2029}')
         || (c.is_control() && !matches!(c, '\t' | '\r'))

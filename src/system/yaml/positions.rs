@@ -7,22 +7,21 @@ use serde_json::Value;
 
 use super::{Diagnostic, EMPTY, Position, sanitize};
 
-/// The deepest nesting that mqctl accepts. It also limits every recursion over a file.
-const DEEPEST: usize = 64;
+/// The nesting limit, which also bounds all recursion over a file.
+const MAX_DEPTH: usize = 64;
 
-/// The message for `{{ NAME }}` without quotes, which YAML reads as a mapping whose key is a
-/// mapping.
+/// The message for an unquoted `{{ NAME }}`, which YAML parses as a mapping whose key is a mapping.
 const TEMPLATE: &str =
-    "mqctl does not replace `{{ … }}`; write the value itself, or `{env: NAME}` for a secret";
+    "mqctl does not expand `{{ … }}`; use a literal value, or `{env: NAME}` for a secret";
 
-/// A value and the position at which it begins.
+/// A value and where it starts.
 pub(super) struct PositionedValue {
     pub(super) at: Position,
     pub(super) node: Node,
 }
 
 pub(super) enum Node {
-    /// A scalar, with its text if it was written without quotes.
+    /// A scalar, with its text if it's unquoted.
     Scalar {
         plain: Option<String>,
     },
@@ -32,7 +31,7 @@ pub(super) enum Node {
     Unknown,
 }
 
-/// The entries of a mapping in the order of the file, and the index of the last entry of each key.
+/// A mapping's entries in file order, and the index of each key's last entry.
 #[derive(Default)]
 pub(super) struct Entries {
     pub(super) list: Vec<Entry>,
@@ -54,7 +53,7 @@ impl PositionedValue {
         })
     }
 
-    /// Returns the entry of a key. If there are two equal keys, this is the last one, as in serde.
+    /// Looks up a key. If it's duplicated, the last entry wins, as in serde.
     pub(super) fn entry(&self, key: &str) -> Option<&Entry> {
         let Node::Map(entries) = &self.node else {
             return None;
@@ -70,8 +69,8 @@ impl PositionedValue {
     }
 }
 
-/// Returns the positions in the only document of a text, and the mistakes in its form. If the text
-/// cannot be read to its end, there is no document, but a mistake.
+/// Returns the positions in a single-document file, and any errors. If parsing stops early, there
+/// is no document but at least one error.
 pub(super) fn parse_positions(text: &str) -> (Option<PositionedValue>, Vec<Diagnostic>) {
     let mut parser =
         PositionParser { events: Parser::new_from_str(text), path: Vec::new(), errors: Vec::new() };
@@ -79,7 +78,7 @@ pub(super) fn parse_positions(text: &str) -> (Option<PositionedValue>, Vec<Diagn
     (outline, parser.errors)
 }
 
-/// Says that nothing more can be read. The mistake is already recorded.
+/// Parsing can't continue. The error has already been recorded.
 struct Stop;
 
 struct PositionParser<'a> {
@@ -113,7 +112,7 @@ impl<'a> PositionParser<'a> {
                 let place = (error.marker().line(), error.marker().col() + 1);
                 Err(self.stop(place, safe_message(&error)))
             }
-            None => Err(self.stop((1, 1), "unexpected end of the file")),
+            None => Err(self.stop((1, 1), "unexpected end of file")),
         }
     }
 
@@ -123,7 +122,7 @@ impl<'a> PositionParser<'a> {
     }
 
     fn value(&mut self, event: Event<'a>, at: Position) -> Result<PositionedValue, Stop> {
-        if self.path.len() > DEEPEST {
+        if self.path.len() > MAX_DEPTH {
             return Err(self.stop(at, "nested too deeply"));
         }
 
@@ -177,7 +176,7 @@ impl<'a> PositionParser<'a> {
                 }
                 (event, at) => {
                     let is_template = matches!(event, Event::MappingStart(..));
-                    self.report(at, if is_template { TEMPLATE } else { "a key must be text" });
+                    self.report(at, if is_template { TEMPLATE } else { "keys must be strings" });
 
                     // Skip the key and its value.
                     self.value(event, at)?;
@@ -187,11 +186,11 @@ impl<'a> PositionParser<'a> {
         }
     }
 
-    /// Adds the last key of the path to the entries, and records what is wrong with the key.
+    /// Adds the path's last key to `entries`, and reports any problems with it.
     fn add_key(&mut self, style: ScalarStyle, at: Position, entries: &mut Entries) {
         let key = self.path.last().cloned().unwrap_or_default();
-        if style == ScalarStyle::Plain && !is_text(&key) {
-            self.report(at, "a key must be text; quote it");
+        if style == ScalarStyle::Plain && !is_string(&key) {
+            self.report(at, "a key must be a string; quote it");
         }
         if key == "<<" {
             self.report(at, "merge keys are not supported; write the keys out");
@@ -210,7 +209,7 @@ impl<'a> PositionParser<'a> {
                 Node::Map(_) => format!("merge both under one `{}:`", sanitize(&key)),
                 _ => "keep one".to_owned(),
             };
-            self.report(at, &format!("duplicate key in {lines}; {advice}"));
+            self.report(at, &format!("duplicate key on {lines}; {advice}"));
         }
         entries.last.insert(key, entries.list.len());
     }
@@ -234,13 +233,13 @@ impl<'a> PositionParser<'a> {
         }
     }
 
-    /// Rejects numbers that JSON does not support, and integers with more than 64 bits. One YAML
-    /// reader would round these, and another would reject them.
+    /// Rejects numbers that JSON doesn't support, and integers wider than 64 bits. Some YAML
+    /// parsers round these and others reject them.
     fn reject_unsupported_number(&mut self, plain: &str, at: Position) {
         let digits = plain.trim_start_matches(['-', '+']);
         let is_integer = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
         if is_integer && !digits.starts_with('0') && digits.parse::<i64>().is_err() {
-            self.report(at, "this number is too large; quote it if it is text");
+            self.report(at, "this number is too large; quote it if you meant a string");
         } else if [".inf", ".nan"].iter().any(|word| digits.eq_ignore_ascii_case(word)) {
             self.report(at, "infinity and NaN are not supported");
         }
@@ -256,13 +255,12 @@ impl<'a> PositionParser<'a> {
     }
 }
 
-/// Returns whether YAML reads a scalar without quotes as text, not as a number, true, false or
-/// null.
-fn is_text(plain: &str) -> bool {
+/// Whether an unquoted scalar parses as a string rather than a number, boolean or null.
+fn is_string(plain: &str) -> bool {
     !matches!(serde_yaml::from_str(plain), Ok(Value::Null | Value::Bool(_) | Value::Number(_)))
 }
 
-/// Returns the message of the parser, except for the one message that quotes the file.
+/// Returns the parser's message, unless it's the one that quotes the file.
 fn safe_message(error: &ScanError) -> &str {
     if error.info().contains('`') {
         "a value cannot begin with this character; quote it"

@@ -1,6 +1,6 @@
 use super::*;
 
-/// Returns one text for each mistake, as `line:column path text`.
+/// Formats each error as `line:column path message`.
 fn errors(text: &str) -> Vec<String> {
     read(text).err().unwrap_or_default().iter().map(line).collect()
 }
@@ -31,7 +31,7 @@ fn rejects_documents_without_a_mapping() {
     ] {
         assert_eq!(errors(text), [expected], "{text:?}");
     }
-    assert_eq!(errors(&"#".repeat(LARGEST + 1)), ["larger than 1 MiB"]);
+    assert_eq!(errors(&"#".repeat(MAX_BYTES + 1)), ["larger than 1 MiB"]);
 }
 
 #[test]
@@ -56,23 +56,26 @@ fn rejects_aliases_tags_and_other_hidden_content() {
         ("a: !x 1\n", "1:4 a tags (`!name`) are not supported"),
         ("a: !!str 1\n", "1:4 a tags (`!name`) are not supported"),
         ("a:\n  <<: {b: 1}\n", "2:3 a.<< merge keys are not supported; write the keys out"),
-        ("a: 1\nb: 2\na: 3\n", "3:1 a duplicate key in lines 1 and 3; keep one"),
-        ("a:\n  b: [{c: 1, c: 2}]\n", "2:14 a.b.0.c duplicate key in line 2; keep one"),
+        ("a: 1\nb: 2\na: 3\n", "3:1 a duplicate key on lines 1 and 3; keep one"),
+        ("a:\n  b: [{c: 1, c: 2}]\n", "2:14 a.b.0.c duplicate key on line 2; keep one"),
         (
             "a: {b: 1}\na: {c: 2}\n",
-            "2:1 a duplicate key in lines 1 and 2; merge both under one `a:`",
+            "2:1 a duplicate key on lines 1 and 2; merge both under one `a:`",
         ),
-        ("? [a]\n: b\n", "1:3 a key must be text"),
+        ("? [a]\n: b\n", "1:3 keys must be strings"),
         (
             "a: {{ b }}\n",
-            "1:5 a mqctl does not replace `{{ … }}`; write the value itself, \
-             or `{env: NAME}` for a secret",
+            "1:5 a mqctl does not expand `{{ … }}`; use a literal value, or `{env: NAME}` \
+             for a secret",
         ),
-        ("a:\n  1: b\n", "2:3 a.1 a key must be text; quote it"),
-        ("a: {~: b}\n", "1:5 a.~ a key must be text; quote it"),
+        ("a:\n  1: b\n", "2:3 a.1 a key must be a string; quote it"),
+        ("a: {~: b}\n", "1:5 a.~ a key must be a string; quote it"),
         ("a: .inf\n", "1:4 a infinity and NaN are not supported"),
         ("a: [0, .nan]\n", "1:8 a.1 infinity and NaN are not supported"),
-        ("a: 99999999999999999999\n", "1:4 a this number is too large; quote it if it is text"),
+        (
+            "a: 99999999999999999999\n",
+            "1:4 a this number is too large; quote it if you meant a string",
+        ),
     ] {
         assert_eq!(errors(text), [expected], "{text:?}");
     }
@@ -119,7 +122,7 @@ fn finds_the_position_of_each_value() {
 fn keeps_numbers_unchanged() {
     let text = "a: 9223372036854775807\nb: -5\nc: 0.1\nd: 18446744073709551615\ne: 0x1F\n";
     let numbers = serde_json::json!({"a": i64::MAX, "b": -5, "c": 0.1, "e": 31});
-    assert_eq!(errors(text), ["4:4 d this number is too large; quote it if it is text"]);
+    assert_eq!(errors(text), ["4:4 d this number is too large; quote it if you meant a string"]);
     assert_eq!(read(&text.replace("d: 18446744073709551615\n", "")).unwrap().value, numbers);
 }
 
@@ -132,7 +135,7 @@ fn finds_ambiguous_words_with_their_keys() {
         [
             "1:5 a.0 quote it: some YAML parsers read it as true or false",
             "2:1 on quote it: some YAML parsers read it as true or false",
-            "2:9 on.b quote it: some YAML parsers read it as another number",
+            "2:9 on.b quote it: some YAML parsers read it as a different number",
         ]
     );
 }

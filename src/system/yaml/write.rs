@@ -1,4 +1,4 @@
-//! Writes values as YAML that every reader understands in the same way.
+//! Writes YAML that every parser interprets the same way.
 
 use serde_json::{Map, Value};
 
@@ -24,15 +24,15 @@ pub(crate) fn flow(value: &Value) -> String {
             format!("{{{}}}", pairs.join(", "))
         }
         Value::Array(list) => format!("[{}]", list.iter().map(flow).collect::<Vec<_>>().join(", ")),
-        // Between brackets, these characters would end a text without quotes.
+        // In flow style, these characters would terminate an unquoted string.
         Value::String(text) if text.contains([',', '[', ']', '{', '}']) => value.to_string(),
         Value::String(text) => scalar(text),
         other => other.to_string(),
     }
 }
 
-/// Returns a text as a YAML scalar. It has no quotes if every reader then takes it for this text.
-/// Otherwise, it has the quotes of JSON, which YAML supports, too.
+/// Formats a string as a YAML scalar. It's left unquoted if that's unambiguous, and otherwise uses
+/// JSON quoting, which is also valid YAML.
 pub(crate) fn scalar(text: &str) -> String {
     let bare = read(&format!("text: {text}\n"));
     if bare.is_ok_and(|document| document.value["text"] == text && document.ambiguous().is_empty())
@@ -73,18 +73,18 @@ fn below(lines: &str) -> String {
     format!("\n{}", lines.trim_end_matches('\n'))
 }
 
-/// Returns an item of a list without its dash. A mapping begins on the line of the dash.
+/// Formats a list item without its dash. A mapping starts on the same line as the dash.
 fn list_item(value: &Value, indent: usize) -> String {
     match value {
         Value::Object(map) if !map.is_empty() => block(map, indent).trim().to_owned(),
-        // A list in a list is written on one line, as JSON.
+        // A nested list is written on one line, as JSON.
         Value::Array(_) => value.to_string(),
         other => after_key(other, indent - 2).trim_start_matches(' ').to_owned(),
     }
 }
 
-/// Returns a text of several lines as a YAML block. Returns `None` if a reader may understand a
-/// part of the text differently, or if there is only one line.
+/// Formats a multiline string as a literal block. Returns `None` for a single line, or if a parser
+/// might not read it back exactly.
 fn literal_block(text: &str, indent: usize) -> Option<String> {
     let body = text.strip_suffix('\n').unwrap_or(text);
     let has_plain_ends =

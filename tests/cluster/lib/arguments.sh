@@ -1,9 +1,9 @@
 # shellcheck shell=bash disable=SC2034
-# The options of all commands: `--name e2e` and `--name=e2e`, each command naming those that it takes.
+# Option parsing for all commands. Both `--name e2e` and `--name=e2e` work, and each command lists the options it accepts.
 
 NAME=e2e NODES=3 IP_FAMILY=ipv4 FLAGS=" " WORDS=()
 
-parse_arguments() { # "TAKEN OPTIONS" ARGUMENT... : sets NAME, NODES, IP_FAMILY, FLAGS and WORDS; prints usage and ends on --help
+parse_arguments() { # "TAKEN OPTIONS" ARGUMENT... : sets NAME, NODES, IP_FAMILY, FLAGS and WORDS; prints usage and exits on --help
   local taken=" $1 "
   shift
   while [ $# -gt 0 ]; do
@@ -35,7 +35,7 @@ take_flag() { # TAKEN FLAG
 flag() { [[ $FLAGS == *" $1 "* ]]; }
 
 check_name() { # the name is part of host names, cgroups and socket paths
-  [[ $NAME =~ ^[a-z]([a-z0-9-]{0,14}[a-z0-9])?$ ]] || refuse "a cluster's name is 1 to 16 of a-z, 0-9 and -, not \`$NAME\`"
+  [[ $NAME =~ ^[a-z]([a-z0-9-]{0,14}[a-z0-9])?$ ]] || refuse "invalid cluster name \`$NAME\`: use 1 to 16 characters from a-z, 0-9 and -"
 }
 
 check_nodes() {
@@ -46,7 +46,7 @@ check_ip_family() {
   [[ $IP_FAMILY =~ ^(ipv4|ipv6|dual)$ ]] || refuse "--ip-family takes ipv4, ipv6 or dual, not \`$IP_FAMILY\`"
 }
 
-refuse() { # SENTENCE : a mistake in the command line
+refuse() { # MESSAGE : exits with a usage error
   printf 'error: %s\n' "$1" >&2
   printf 'hint: %s --help\n' "$0" >&2
   exit 2

@@ -1,16 +1,16 @@
-# shellcheck shell=bash disable=SC2154  # `here` is the folder of the command that reads this
-# Clusters that come and go, also by force, and what they leave behind: nothing.
+# shellcheck shell=bash disable=SC2154  # `here` is set by the script that sources this file
+# Checks that starting, stopping and killing clusters leaves nothing behind.
 
-KILL_MOMENTS=8 # of a full check, spread over the time that `up` takes
+KILL_MOMENTS=8 # kills in a full check, spread over the duration of `up`
 
 check_clusters_quickly() {
   local before
   before=$(host_snapshot mqcheck)
-  expect "up: 3 nodes in seconds: at most $(up_limit)" up_in_time mqcheck
-  expect "a second up finds it up" is_up_already
+  expect "up starts 3 nodes in time; the limit in seconds is $(up_limit)" up_in_time mqcheck
+  expect "a second up does nothing" is_up_already
   expect "a pod starts from each image by its official name" pods_start mqcheck
-  expect "down leaves nothing" down_leaves_nothing mqcheck "$before"
-  expect "down after kill -9 of up leaves nothing" killed_up_leaves_nothing $((RANDOM % 6000)) "$before"
+  expect "down leaves nothing behind" down_leaves_nothing mqcheck "$before"
+  expect "down cleans up after up is killed" killed_up_leaves_nothing $((RANDOM % 6000)) "$before"
 }
 
 check_clusters() {
@@ -19,15 +19,15 @@ check_clusters() {
   before=$(host_snapshot mqcheck)
   for moment in $(seq "$KILL_MOMENTS"); do
     moment=$((moment * 1600 - 1500 + RANDOM % 1500))
-    expect "down after kill -9 of up after $moment ms leaves nothing" killed_up_leaves_nothing "$moment" "$before"
+    expect "down cleans up after up is killed at $moment ms" killed_up_leaves_nothing "$moment" "$before"
   done
-  expect "down while nothing is up does no harm" "$here/down" --name mqcheck
-  expect "two ups of one name wait for each other" two_ups_wait
-  expect "another name beside it, which its down leaves alone" side_by_side
-  expect "both down leave nothing" down_leaves_nothing mqcheck "$before"
+  expect "down succeeds when nothing is running" "$here/down" --name mqcheck
+  expect "concurrent ups for the same name take turns" two_ups_wait
+  expect "starting and removing a second cluster leaves the first alone" side_by_side
+  expect "removing both clusters leaves nothing behind" down_leaves_nothing mqcheck "$before"
 }
 
-up_limit() { # seconds: 20 on a machine that is free, 60 on one that is busy with something else
+up_limit() { # in seconds: 20 on an idle machine, 60 on a busy one
   awk -v cores="$(nproc)" '{print (($1 > cores) ? "60 (not 20: the machine is busy, load " $1 ")" : 20)}' /proc/loadavg
 }
 
@@ -37,7 +37,7 @@ up_in_time() { # NAME
   "$here/up" --name "$1" && [ $((SECONDS - started)) -le "${limit%% *}" ]
 }
 
-is_up_already() { "$here/up" --name mqcheck 2>&1 | grep "is up already"; }
+is_up_already() { "$here/up" --name mqcheck 2>&1 | grep "is already up"; }
 
 in_cluster() { # NAME COMMAND...
   (eval "$("$here/env" --name "$1")" && "${@:2}")
@@ -68,8 +68,8 @@ killed_up_leaves_nothing() { # MILLISECONDS BEFORE
   local pid
   "$here/up" --name mqcheck &
   pid=$!
-  sleep "$(($1 / 1000)).$(printf %03d $(($1 % 1000)))" # the moment is the test
-  kill -9 "$pid" 2>/dev/null || echo "up had ended"
+  sleep "$(($1 / 1000)).$(printf %03d $(($1 % 1000)))" # a fixed delay, because the timing of the kill is what's being tested
+  kill -9 "$pid" 2>/dev/null || echo "up had already exited"
   wait "$pid" || true
   down_leaves_nothing mqcheck "$2"
 }
@@ -82,11 +82,11 @@ two_ups_wait() {
   second=$!
   wait "$first" && wait "$second" || return 1
   cat "$WORK/first" "$WORK/second"
-  [ "$(cat "$WORK/first" "$WORK/second" | grep -c "waiting for it to end")" = 1 ] &&
-    [ "$(cat "$WORK/first" "$WORK/second" | grep -c "is up already")" = 1 ]
+  [ "$(cat "$WORK/first" "$WORK/second" | grep -c "waiting for it to finish")" = 1 ] &&
+    [ "$(cat "$WORK/first" "$WORK/second" | grep -c "is already up")" = 1 ]
 }
 
-side_by_side() { # mqcheck is up
+side_by_side() { # expects mqcheck to be up
   "$here/up" --name mqcheck2 --nodes 1 && pods_start mqcheck2 && "$here/down" --name mqcheck2 &&
     pods_start mqcheck && [ -z "$(processes_of mqcheck2)" ]
 }

@@ -1,18 +1,18 @@
-# shellcheck shell=bash disable=SC2154  # `here` is the folder of the command that reads this
-# Building that is interrupted. It happens in a copy of the cache (hard links, so at no cost) from which quick parts were taken.
+# shellcheck shell=bash disable=SC2154  # `here` is set by the script that sources this file
+# Checks interrupted builds, using a hard-linked copy of the cache with some quick-to-build parts removed.
 
 check_prepare() {
   export MQCTL_E2E_CACHE=$WORK/cache
   cp -al "$CACHE" "$WORK/cache"
-  expect "prepare killed at work leaves no process and no mount" killed_prepare_leaves_nothing
-  expect "the next prepare makes what is missing" interrupted_prepare_is_redone
-  expect "two prepares at once: the second waits and makes nothing twice" two_prepares_wait
-  expect "up killed while it prepares leaves no process" killed_up_ends_prepare
-  expect "free removes the cache and says its size" frees
+  expect "killing prepare leaves no processes or mounts" killed_prepare_leaves_nothing
+  expect "the next prepare builds the missing parts" interrupted_prepare_is_redone
+  expect "a concurrent prepare waits and builds nothing twice" two_prepares_wait
+  expect "killing up during prepare leaves no processes" killed_up_ends_prepare
+  expect "free deletes the cache and reports its size" frees
   unset MQCTL_E2E_CACHE
 }
 
-take_away() { # PART... : out of the copy of the cache
+take_away() { # PART... : removes them from the copy of the cache
   local part
   for part; do part_key "$part" && rm -rf "$WORK/cache/$part-${KEYS[$part]}"; done
 }
@@ -30,7 +30,7 @@ kill_at_work() { # PID
 
 processes_of_cache() { grep -lsaF -f <(echo "$WORK/cache/") /proc/[0-9]*/cmdline | grep -v "/proc/$$/" || true; }
 
-nothing_at_work() { # the kernel ends a killed namespace a moment later
+nothing_at_work() { # the kernel takes a moment to tear down a killed namespace
   for _ in $(seq 50); do
     [ -n "$(processes_of_cache)" ] || break
     sleep 0.1
@@ -41,7 +41,7 @@ nothing_at_work() { # the kernel ends a killed namespace a moment later
 killed_prepare_leaves_nothing() {
   take_away images
   "$here/prepare" &
-  kill_at_work $! && nothing_at_work && at_work # what it left is there, and named .new
+  kill_at_work $! && nothing_at_work && at_work # the unfinished .new directory is still there
 }
 
 interrupted_prepare_is_redone() {

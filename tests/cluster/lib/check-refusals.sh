@@ -1,17 +1,17 @@
-# shellcheck shell=bash disable=SC2154  # `here` is the folder of the command that reads this
-# A machine that cannot: one clear sentence, the way to another cluster, and nothing done.
+# shellcheck shell=bash disable=SC2154  # `here` is set by the script that sources this file
+# Checks that on an unsupported machine the scripts print a clear error with a hint, and change nothing.
 
 check_refusals() {
   local up=("$here/up" --name mqcheck) prepare=(env "MQCTL_E2E_CACHE=$WORK/empty" "$here/prepare")
-  expect "not root: one sentence" refuses "not root: " with_program id 'echo 1000' "${up[@]}"
-  expect "not Linux: one sentence" refuses "this is Darwin: the test cluster needs Linux" with_program uname 'echo Darwin' "${up[@]}"
-  expect "too little disk: one sentence" refuses "too little disk for " on_small_disk "$here/prepare"
-  expect "a missing tool: its package is named" refuses "apt-get install iproute2" without_program ip "${up[@]}"
-  expect "no Go: one sentence" refuses "Go is missing: " without_program go env MQCTL_E2E_FROM_SOURCE=1 "${prepare[@]}"
-  expect "no C compiler: its package is named" refuses "apt-get install gcc" without_program gcc "${prepare[@]}"
-  expect "a folder that the cluster would hide: one sentence" refuses "would be hidden" env MQCTL_E2E_STATE=/run/mqcheck "${up[@]}"
-  expect "a wrong option: exit code 2" exits_with 2 "$here/up" --noodles 3
-  expect "MQCTL_E2E_USE_CURRENT=1: up and down leave the cluster of KUBECONFIG alone" current_is_left_alone
+  expect "requires root" refuses "the test cluster needs root" with_program id 'echo 1000' "${up[@]}"
+  expect "requires Linux" refuses "the test cluster needs Linux, but this is Darwin" with_program uname 'echo Darwin' "${up[@]}"
+  expect "requires enough disk space" refuses "not enough disk space for " on_small_disk "$here/prepare"
+  expect "suggests the package for a missing tool" refuses "apt-get install iproute2" without_program ip "${up[@]}"
+  expect "requires Go to build from source" refuses "Go is not installed" without_program go env MQCTL_E2E_FROM_SOURCE=1 "${prepare[@]}"
+  expect "suggests the package for a missing C compiler" refuses "apt-get install gcc" without_program gcc "${prepare[@]}"
+  expect "rejects a directory that the cluster would hide" refuses "would be hidden" env MQCTL_E2E_STATE=/run/mqcheck "${up[@]}"
+  expect "exits with 2 on an unknown option" exits_with 2 "$here/up" --noodles 3
+  expect "MQCTL_E2E_USE_CURRENT=1: up and down leave the current cluster alone" current_is_left_alone
 }
 
 exits_with() { # CODE COMMAND...
@@ -20,7 +20,7 @@ exits_with() { # CODE COMMAND...
   [ "$code" = "$1" ]
 }
 
-refuses() { # SENTENCE COMMAND... : it fails, says the sentence and what to do, and has made nothing
+refuses() { # MESSAGE COMMAND... : the command must fail, print the message and a hint, and create nothing
   local said code=0
   said=$("${@:2}" 2>&1) || code=$?
   echo "exit $code: $said"
@@ -28,14 +28,14 @@ refuses() { # SENTENCE COMMAND... : it fails, says the sentence and what to do, 
     [ ! -e "$STATES/mqcheck" ] && [ ! -e "$WORK/empty" ]
 }
 
-with_program() { # NAME SCRIPT COMMAND... : with another program of that name first on PATH
+with_program() { # NAME SCRIPT COMMAND... : runs the command with a fake NAME first on PATH
   mkdir -p "$WORK/with-$1"
   printf '#!/bin/sh\n%s\n' "$2" >"$WORK/with-$1/$1"
   chmod +x "$WORK/with-$1/$1"
   PATH=$WORK/with-$1:$PATH "${@:3}"
 }
 
-without_program() { # NAME COMMAND... : with everything of PATH but that
+without_program() { # NAME COMMAND... : runs the command with NAME hidden from PATH
   local folder all=$WORK/without-$1
   mkdir -p "$all"
   while read -rd : folder; do
@@ -44,7 +44,7 @@ without_program() { # NAME COMMAND... : with everything of PATH but that
   PATH=$all "${@:2}"
 }
 
-on_small_disk() { # COMMAND... : with a cache on a disk of one megabyte
+on_small_disk() { # COMMAND... : runs the command with the cache on a 1 MB disk
   mkdir -p "$WORK/small"
   # shellcheck disable=SC2016  # for the inner shell
   MQCTL_E2E_CACHE=$WORK/small/cache unshare --mount --propagation private \

@@ -1,21 +1,21 @@
 # shellcheck shell=bash
-# Two at once wait for each other. The lock of a cluster is a file beside its folder; `down` removes it, so whoever got it
-# looks whether it still is the file of that name. Daemons must be started with 9>&- (and 8>&-), or they would keep the lock.
+# Locks that make concurrent commands take turns. A cluster's lock file is next to its state directory. `down` deletes it, so after
+# locking we check that the path still refers to the same file. Start daemons with 9>&- (and 8>&-), or they will keep holding the lock.
 
-lock_cluster() { # NAME WHAT : holds file descriptor 9 until this process and its short-lived children end
+lock_cluster() { # NAME WHAT : holds file descriptor 9 until this process and its short-lived children exit
   local file=$STATES/$1.lock
   while :; do
     mkdir -p "$STATES"
     command exec 9>>"$file" || continue
     if ! flock -n 9; then
-      say "$2: another up or down of \`$1\` is at work; waiting for it to end"
+      say "$2: another up or down is running for \`$1\`; waiting for it to finish"
       flock 9
     fi
     [ "$file" -ef /proc/self/fd/9 ] && return
   done
 }
 
-unlock_and_forget() { # NAME : the lock's file goes while the lock is held, so nobody can hold the old one unnoticed
+unlock_and_forget() { # NAME : deletes the file while still holding the lock, so that anyone waiting on it will notice
   rm -f "$STATES/$1.lock"
   exec 9>&-
   rmdir "$STATES" 2>/dev/null || true

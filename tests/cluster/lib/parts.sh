@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2034
-# The parts that a cluster is made of. Each lies in the cache under a hash of what it was made from, so a changed version or source
-# file gives a new folder, and a folder that is there is whole (it is built as FOLDER.new and renamed at its end).
+# The parts that make up a cluster. Each is cached under a hash of its inputs, so changing a version or source file triggers a rebuild.
+# A part's directory is always complete if it exists, because it's built as DIR.new and then renamed.
 
 SOURCES=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 # shellcheck source=tests/cluster/lib/conda-packages.sh
@@ -15,10 +15,10 @@ else
 fi
 if [ "${MQCTL_E2E_MINIMAL:-}" != 1 ] && command -v go >/dev/null; then TEST_TOOLS+=(operator); fi
 PARTS=(debian kube coredns helm4 pause "${RABBITMQ_PARTS[@]}" images "${TEST_TOOLS[@]}")
-ON_DEMAND=(backup-stores book-tools cargo-deny chart-images client-image erlang prometheus rabbitmq-steps runners sops) # the tests that need them call `prepare` with their names
+ON_DEMAND=(backup-stores book-tools cargo-deny chart-images client-image erlang prometheus rabbitmq-steps runners sops) # tests pass these to `prepare` as needed
 declare -A KEYS=()
 
-part_files() { # PART : the files (or folders) that it is made from, besides its own script parts/PART
+part_files() { # PART : its input files and directories, in addition to parts/PART
   case $1 in
     debian | erlang | prometheus | shellcheck) echo lib/debian-packages.sh ;;
     kube | coredns) echo "$1/main.go $1/go.mod $1/go.sum lib/go-build.sh lib/conda-packages.sh" ;;
@@ -33,7 +33,7 @@ part_files() { # PART : the files (or folders) that it is made from, besides its
   esac
 }
 
-part_needs() { # PART : the parts that it takes something out of
+part_needs() { # PART : the parts it depends on
   case $1 in
     rabbitmq-conda) echo debian rabbitmq-trixie ;;
     rabbitmq-steps | chart-images) echo debian rabbitmq-bookworm rabbitmq-trixie ;;
@@ -43,20 +43,20 @@ part_needs() { # PART : the parts that it takes something out of
   esac
 }
 
-part_key() { # PART : sets KEYS[PART]; the key of `images` holds those of its parts
+part_key() { # PART : sets KEYS[PART]; the key for `images` also covers its dependencies
   [ -z "${KEYS[$1]:-}" ] || return 0
   local part needed=
   if [ "$1" = images ]; then
     for part in $(part_needs images); do part_key "$part"; needed+=" ${KEYS[$part]}"; done
   fi
-  # shellcheck disable=SC2046  # a list of names without blanks
+  # shellcheck disable=SC2046  # a list of names without spaces
   KEYS[$1]=$(cd "$SOURCES" && {
     echo "$1 $needed $(uname -m) $(os_release VERSION_CODENAME)${MQCTL_E2E_FROM_SOURCE:-}"
     find "parts/$1" $(part_files "$1") -type f -print0 | sort -z | xargs -0 sha256sum
   } | sha256sum | cut -c1-12)
 }
 
-keep_parts_of() { # STATE : which parts a cluster runs on, so that a source file that changes meanwhile does not confuse its commands
+keep_parts_of() { # STATE : records the parts a cluster runs on, so that later source edits don't affect commands for that cluster
   local part
   for part in "${PARTS[@]}"; do part_key "$part" && echo "$part ${KEYS[$part]}"; done >"$1/parts"
 }
@@ -66,12 +66,12 @@ use_parts_of() { # STATE
   [ ! -f "$1/parts" ] || while read -r part key; do KEYS[$part]=$key; done <"$1/parts"
 }
 
-part_path() { # PART : its folder in the cache, whether there or not
+part_path() { # PART : its cache directory, which may not exist yet
   part_key "$1"
   echo "$CACHE/$1-${KEYS[$1]}"
 }
 
-missing_parts() { # PART... : those that are not in the cache yet; those that are, are marked as used
+missing_parts() { # PART... : prints the ones that aren't cached yet, and marks the rest as used
   local part
   for part; do
     part_key "$part"
@@ -80,6 +80,6 @@ missing_parts() { # PART... : those that are not in the cache yet; those that ar
   done
 }
 
-rabbitmq_versions() { # the versions that the images in the cache really have, oldest first
+rabbitmq_versions() { # the actual versions in the cached images, oldest first
   cat "$(part_path images)/versions"
 }

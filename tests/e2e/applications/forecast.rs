@@ -1,5 +1,5 @@
-//! Measures what each version of RabbitMQ refuses, and compares that with the forecasts of
-//! `plan --to` on all earlier versions. This is the source of the tables in `rabbitmq/habits.rs`.
+//! Measures what each RabbitMQ version refuses, and compares that with what `plan --to` forecast on
+//! every earlier version. This is the source of the tables in `rabbitmq/habits.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::harness::runner::Test;
 use crate::harness::world::{NAME, World};
 
 const VERSIONS: [&str; 5] = ["3.13.7", "4.0.5", "4.1.3", "4.2.5", "4.3.6"];
-const PATIENCE: Duration = Duration::from_secs(240);
+const TIMEOUT: Duration = Duration::from_secs(240);
 
 /// Debian's build of 4.3 permits transient queues. This makes it behave like the official image.
 const LIKE_UPSTREAM: &str = "deprecated_features.permit.transient_nonexcl_queues = false";
@@ -81,7 +81,7 @@ fn run_habits(world: &World) -> Outcomes {
         .start(&world.namespace);
 
     let mut outcomes = None;
-    world.namespace.until("all scenarios have run", PATIENCE, |namespace| {
+    world.namespace.until("all scenarios have run", TIMEOUT, |namespace| {
         let log = namespace.log("deployment/habits");
         let line = log.lines().find_map(|line| line.strip_prefix("outcomes "));
         outcomes = line.map(|json| serde_json::from_str(json).expect("JSON"));
@@ -89,12 +89,12 @@ fn run_habits(world: &World) -> Outcomes {
     });
     println!("{}", world.namespace.log("deployment/habits"));
 
-    // RabbitMQ updates the statistics of a connection every five seconds.
+    // RabbitMQ updates connection statistics every five seconds.
     std::thread::sleep(Duration::from_secs(6));
     outcomes.expect("the outcomes")
 }
 
-/// Names the release with its namespace, so that mqctl works without the profile.
+/// Passes the namespace along with the release name, so that mqctl works without the profile.
 fn forecast(world: &World, to: &str) -> Value {
     let release = format!("{}/{NAME}", world.namespace.0);
     world.mqctl(&["plan", &release, "--to", to, "-o", "json"]).expect(0).json()["compatibility"]
@@ -119,14 +119,14 @@ fn compare(
 
             // RabbitMQ 4.0 knows only that some client has used an old address.
             let is_anonymous = from.starts_with("4.0.")
-                && change["habit"] == "oldAmqpAddress"
+                && change["feature"] == "oldAmqpAddress"
                 && scenario.starts_with("oldAmqpAddress.");
             users.any(|application| application["user"] == *scenario)
                 || policies.any(|policy| policy["name"] == *scenario)
                 || is_anonymous
         };
 
-        let predicted = changes.iter().find(names_it).and_then(|it| it["treatment"].as_str());
+        let predicted = changes.iter().find(names_it).and_then(|it| it["effect"].as_str());
         let (predicted, measured) = (predicted.unwrap_or("works"), &now[scenario]);
         if predicted != measured {
             wrong.push(format!("{from} to {to}: {scenario} is `{measured}`, not `{predicted}`"));
@@ -135,13 +135,13 @@ fn compare(
     wrong
 }
 
-/// Upgrades while the queues of the habits exist, and checks the consent that this takes.
+/// Upgrades while the scenarios' queues exist, and checks which confirmation that requires.
 fn upgrade(world: &mut World, version: &str) {
     let upgrade = |world: &World, consent: &[&str]| {
         world.mqctl(&[&["upgrade", NAME, "--to", version], consent].concat())
     };
 
-    // Mirrored and transient queues are more than an application's problem.
+    // Mirrored and transient queues aren't just an application problem.
     if version == "4.0.5" {
         upgrade(world, &["--yes"]).expect(78).assert_stderr(&["`mirroring.policy`", "16 MiB"]);
         world.namespace.shell("mq-0", "rabbitmqctl clear_policy mirroring.policy");
@@ -154,7 +154,7 @@ fn upgrade(world: &mut World, version: &str) {
         world.set_field("/configuration", json!(LIKE_UPSTREAM));
     }
 
-    // 4.2 ends no habit.
+    // 4.2 doesn't break any of the scenarios.
     if version != "4.2.5" {
         let refusal = upgrade(world, &["--yes"]).expect(64);
         println!("{}", refusal.stderr);
@@ -220,11 +220,11 @@ pub(crate) fn old_celery(world: &World) {
 
     let worker = format!("Deployment {}/worker", world.namespace.0);
     let mut habits = Vec::new();
-    world.namespace.until("the worker is in the forecast", PATIENCE, |_| {
+    world.namespace.until("the worker is in the forecast", TIMEOUT, |_| {
         let forecast = forecast(world, "4.3");
         let changes = forecast["changes"].as_array().expect("changes").iter();
         let of_worker = changes.filter(|change| change["applications"][0]["name"] == worker);
-        habits = of_worker.map(|change| change["habit"].clone()).collect();
+        habits = of_worker.map(|change| change["feature"].clone()).collect();
         habits.len() > 1
     });
     assert_eq!(habits, ["transientQueue", "globalPrefetch"]);
@@ -236,7 +236,7 @@ pub(crate) fn old_celery(world: &World) {
     assert!(page.contains("4.0.5 → 4.2.5 → 4.3.6") && page.contains(".celery.pidbox"), "{page}");
     assert_eq!((world.namespace.pods(), world.releases()), before);
 
-    // The commands for later steps don't begin their line.
+    // Commands for later steps aren't at the start of a line.
     for command in page.lines().filter_map(|line| line.trim().strip_prefix("fix: kubectl ")) {
         World::run(&mut shell(world, &format!("kubectl {command}"))).expect(0);
     }

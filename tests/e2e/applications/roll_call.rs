@@ -1,4 +1,4 @@
-//! After brokers restart, mqctl names every application that hasn't come back, and no other.
+//! After brokers restart, mqctl lists exactly the applications that didn't reconnect.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -41,14 +41,14 @@ fn one_broker(world: &mut World) {
     let report = shop.change(&["restart"]);
 
     let consumer = &report["applications"]["missing"][0];
-    assert_eq!(consumer["unattendedQueues"][0]["name"], "bad_consumer", "{report:#}");
+    assert_eq!(consumer["queuesWithoutConsumers"][0]["name"], "bad_consumer", "{report:#}");
 }
 
 fn three_changes(world: &mut World) {
     world.set_field("/backup", json!({"repository": "../backups"}));
     let shop = Shop::open(world, &[&FEW[..], &MORE].concat());
 
-    // Neither a job that finishes nor a Deployment that scales down is an alarm.
+    // A finished job or a scaled-down Deployment must not raise an alarm.
     shop.start_job();
     shop.start("leaving", "bad_consumer");
     shop.await_clients(2);
@@ -70,7 +70,7 @@ fn three_changes(world: &mut World) {
     Shop { world, namespace, names }.change(&["upgrade"]);
 }
 
-/// The applications, in a namespace of their own.
+/// The applications, in their own namespace.
 struct Shop<'a> {
     world: &'a World,
     namespace: Namespace,
@@ -127,7 +127,8 @@ impl<'a> Shop<'a> {
         std::thread::sleep(Duration::from_secs(5));
     }
 
-    /// Runs a command that restarts the brokers, checks whom it names, and executes its fixes.
+    /// Runs a command that restarts the brokers, checks which applications it reports, and runs its
+    /// fixes.
     fn change(&self, command: &[&str]) -> Value {
         let ran = self.world.mqctl(&[command, &[NAME, "--yes", "-o", "json"]].concat()).expect(5);
         println!("{}", ran.stderr);

@@ -1,4 +1,5 @@
-//! A rotation names the applications that need the new password, and its commands get it to them.
+//! A rotation lists the applications that need the new password, along with commands that get it to
+//! them.
 
 use std::time::Duration;
 
@@ -30,7 +31,7 @@ fn new_password(world: &mut World) {
     );
     world.install();
 
-    // One application reads the Secret once, at its start. The other has a copy of its content.
+    // One application reads the Secret once, at startup. The other has a copy of its contents.
     let consumer = Application { args: &["good_consumer"], ..Application::new("orders", PYTHON) };
     Application { secret: Some("orders-mq"), ..consumer }.start(&shop);
     let uri = shop.kubectl(&["exec", "deployment/orders", "--", "python3", "-c", PRINT_URI]);

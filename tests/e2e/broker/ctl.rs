@@ -24,12 +24,12 @@ pub(super) fn tools(world: &mut World) {
 
     run("echo first | mqctl ctl mq --yes -- -q add_user shop").expect(0);
     let change = ["ctl", NAME, "--broker", "mq-0", "--", "change_password", "--", "shop"];
-    at_terminal(world, &change, &[("name of the release", "mq\n"), ("Password:", "second\n")]);
+    at_terminal(world, &change, &[("Type the release name", "mq\n"), ("Password:", "second\n")]);
     run("echo second | mqctl ctl mq -- authenticate_user shop").expect(0);
     run("echo first | mqctl ctl mq -- authenticate_user shop").expect(65);
 
     run("mqctl ctl mq --timeout 3s -- await_online_nodes 2").expect(124);
     let left =
         world.namespace.shell("mq-0", "sleep 3; grep -ls 'await_onlin[e]' /proc/*/cmdline; :");
-    assert_eq!(left, "", "the tool has ended in the container");
+    assert_eq!(left, "", "the tool is still running in the container");
 }

@@ -1,5 +1,5 @@
-//! Calls each Erlang function of mqctl on each version of RabbitMQ. Those that need a cluster have
-//! their own tests with several brokers; here they show that they reach their checks.
+//! Calls each of mqctl's Erlang functions on each RabbitMQ version. Functions that need a cluster
+//! have their own multi-broker tests, and only have to reach their checks here.
 
 use std::cell::RefCell;
 use std::io::Write as _;
@@ -20,7 +20,7 @@ use crate::harness::world::World;
 
 mod ctl;
 
-/// Has characters that a shell, Erlang or JSON would change.
+/// Contains characters that a shell, Erlang or JSON could mangle.
 const PASSWORD: &str = "it's \"$x\" \\ é 😀 ~s.";
 
 pub(crate) fn tests() -> Vec<Test> {
@@ -62,7 +62,7 @@ fn each_function(world: &mut World) {
     let tested = caller.called.borrow();
     let untested: Vec<_> = Function::iter().filter(|function| !tested.contains(function)).collect();
     assert_eq!(untested, []);
-    assert_eq!(modules_of_mqctl(world), modules_before, "no code stays in the broker");
+    assert_eq!(modules_of_mqctl(world), modules_before, "mqctl left code in the broker");
 }
 
 fn modules_of_mqctl(world: &World) -> String {
@@ -93,7 +93,7 @@ impl Caller<'_> {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
         let mut child = kubectl.spawn().expect("kubectl starts");
-        // The broker ends a call whose input is closed.
+        // The broker aborts a call when its stdin closes.
         let mut input = child.stdin.take().unwrap();
         input.write_all(&call.stdin.fill(&SecretStore::default()).unwrap()).unwrap();
         let output = child.wait_with_output().unwrap();
@@ -228,7 +228,7 @@ fn queues(caller: &Caller<'_>) {
     assert_eq!((&status["queues"], &status["impaired"]["queues"]), (&json!(3), &json!([])));
 }
 
-/// Leaves the queues as full as they were.
+/// Leaves the queues' message counts unchanged.
 fn messages(caller: &Caller<'_>) {
     caller.client().send("quorum", Kind::Quorum, 1);
     let found = caller.call(Function::FindQueues, json!({"names": ["quorum"]}));
@@ -253,8 +253,8 @@ fn messages(caller: &Caller<'_>) {
 
 fn backup(caller: &Caller<'_>) {
     let data = caller.call(Function::DescribeData, json!({}));
-    assert_eq!(data["folder"], "/var/lib/rabbitmq/mnesia/rabbit@mq-0.mq-headless");
-    assert_eq!(data["otherFolders"], json!([]));
+    assert_eq!(data["dir"], "/var/lib/rabbitmq/mnesia/rabbit@mq-0.mq-headless");
+    assert_eq!(data["otherDirs"], json!([]));
 
     let query = json!({"username": "user", "details": []});
     let data_id = || caller.call(Function::ReadStatus, query.clone())["dataId"].take();
@@ -263,11 +263,11 @@ fn backup(caller: &Caller<'_>) {
     assert_eq!(data_id(), "2026-01-01T02-00-00Z");
 
     caller.call(Function::DisconnectClients, json!({}));
-    let census = caller.call(Function::CountMessages, json!({}));
-    assert_eq!([0, 1, 2].map(|index| census["queues"][index]["messages"].clone()), [2, 5, 3]);
+    let counts = caller.call(Function::CountMessages, json!({}));
+    assert_eq!([0, 1, 2].map(|index| counts["queues"][index]["messages"].clone()), [2, 5, 3]);
 
     let holds = json!({"vhosts": [{"name": "/", "stages": []}], "brokers": [data["node"]]});
-    assert!(data["vhostFolders"]["/"].is_string(), "{data:#}");
+    assert!(data["vhostDirs"]["/"].is_string(), "{data:#}");
     caller.call(Function::HoldVhosts, holds.clone());
 
     caller.call(Function::StopBroker, json!({}));
@@ -278,10 +278,10 @@ fn backup(caller: &Caller<'_>) {
     };
     assert!((0..30).any(has_started));
 
-    caller.assert_fails(Function::CountMessages, json!({}), "does not answer");
+    caller.assert_fails(Function::CountMessages, json!({}), "is not responding");
     caller.call(Function::ReleaseVhosts, holds);
-    let census = caller.call(Function::CountMessages, json!({}));
-    assert_eq!([0, 1, 2].map(|index| census["queues"][index]["messages"].clone()), [2, 5, 3]);
+    let counts = caller.call(Function::CountMessages, json!({}));
+    assert_eq!([0, 1, 2].map(|index| counts["queues"][index]["messages"].clone()), [2, 5, 3]);
 }
 
 fn definitions(caller: &Caller<'_>) {
@@ -301,13 +301,14 @@ fn definitions(caller: &Caller<'_>) {
     caller.assert_fails(
         Function::DeleteDefinitions,
         entry("queues", "quorum"),
-        "quorum is in use now",
+        "quorum is now in use",
     );
     caller.call(Function::DeleteDefinitions, entry("policies", "good"));
     assert_eq!(caller.call(Function::ExportDefinitions, json!({}))["policies"], json!([]));
 }
 
-/// The name of the queue is not UTF-8. No broker listens at the host, so the shovel moves nothing.
+/// The queue name isn't valid UTF-8. No broker is listening on the host, so the shovel moves
+/// nothing.
 fn migration(caller: &Caller<'_>) {
     let declare = r#"rabbit_amqqueue:declare(rabbit_misc:r(<<"/">>, queue, <<"z", 233>>), true, false, [], none, <<"e2e">>), ok."#;
     eval(caller.world, "mq-0", declare);
@@ -336,13 +337,13 @@ fn members(caller: &Caller<'_>) {
     caller.assert_fails(
         Function::LeaveCluster,
         json!({"peer": node, "lost": []}),
-        "4 queues still need this broker",
+        "queues still need this broker (4 in total)",
     );
 
-    caller.assert_fails(Function::ForgetBroker, json!({"broker": node}), "still runs");
+    caller.assert_fails(Function::ForgetBroker, json!({"broker": node}), "is still running");
     caller.call(Function::JoinCluster, json!({"peer": node}));
 
-    caller.call(Function::AwaitDispensable, json!({"size": 1}));
+    caller.call(Function::AwaitSafeToStop, json!({"size": 1}));
     caller.call(Function::RequireForgotten, json!({"broker": "rabbit@gone"}));
     if caller.call(Function::ReadEvidence, json!({}))["khepri"] == true {
         caller.call(Function::RegisterProjections, json!({}));
@@ -372,7 +373,8 @@ fn members(caller: &Caller<'_>) {
     caller.call(Function::ForceLoad, json!({}));
 }
 
-/// A broker that waits for its peers is in this state too: the VM runs, and RabbitMQ does not.
+/// A broker that's waiting for its peers is in this state too: the VM is running, but RabbitMQ
+/// isn't.
 fn stopped_broker(caller: &Caller<'_>) {
     assert_eq!(caller.call(Function::ReadEvidence, json!({}))["running"], true);
     caller.world.namespace.shell("mq-0", "rabbitmqctl -q stop_app");

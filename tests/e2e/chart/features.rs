@@ -1,4 +1,4 @@
-//! The built-in chart with real MQTT and stream clients, and with Helm alone.
+//! The built-in chart with real MQTT and stream clients, and with plain Helm.
 
 use std::process::Command;
 use std::time::Duration;
@@ -115,8 +115,8 @@ fn helm_alone() {
     let log = world.namespace.kubectl(&["logs", "mq-test"]);
     assert!(log.contains("login_refused") && !log.contains("horse"), "{log}");
 
-    // A broker that recovers or waits for peers is in this state too: the VM runs, and RabbitMQ
-    // does not.
+    // A broker that's recovering or waiting for peers is in this state too: the VM is running, but
+    // RabbitMQ isn't.
     world.namespace.shell("mq-0", "rabbitmqctl stop_app");
     let probe = &world.namespace.object("pod", "mq-0")["spec"]["containers"][0]["livenessProbe"];
     world.namespace.shell("mq-0", probe["exec"]["command"][2].as_str().expect("a script"));
@@ -170,7 +170,7 @@ fn queue_type() {
     assert_eq!(declare_untyped(&world, credentials.password()), "quorum");
 }
 
-/// Declares a durable queue without a type, and returns the type that it has.
+/// Declares a durable queue without a type, and returns the type it gets.
 fn declare_untyped(world: &World, password: &str) -> String {
     Broker::of(&world.namespace, "mq-0", password).session(async |channel| {
         channel
@@ -184,15 +184,15 @@ fn declare_untyped(world: &World, password: &str) -> String {
         .to_owned()
 }
 
-/// Prepares a program of `tests/clients`. It keeps the user's environment, which configures the
-/// package managers.
+/// Prepares a program from `tests/clients`. It inherits the user's environment, which configures
+/// the package managers.
 pub(crate) fn client(name: &str) -> Command {
     let mut command = Command::new(format!("{REPOSITORY}/tests/clients/run"));
     command.arg(name);
     command
 }
 
-/// Runs a script in the working folder, with the namespace in `$NS`.
+/// Runs a script in the working directory, with the namespace in `$NS`.
 pub(super) fn shell(world: &World, script: &str) -> String {
     let mut command = world.command("bash");
     command.args(["-o", "pipefail", "-c", script]).env("NS", &world.namespace.0);

@@ -1,4 +1,4 @@
-//! The built-in chart on clusters with only IPv6, and with both IP families.
+//! The built-in chart on IPv6-only and dual-stack clusters.
 
 use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::time::Duration;

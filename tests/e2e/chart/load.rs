@@ -16,11 +16,11 @@ use crate::harness::setup::Setup;
 use crate::harness::world::World;
 use crate::program::REPOSITORY;
 
-/// Messages of 100 kB that add up to three times the default memory limit.
+/// Enough 100 kB messages to add up to three times the default memory limit.
 const BACKLOG: u32 = 32_000;
 /// A blocked publisher runs into this limit.
 const PUBLISHING: Duration = Duration::from_secs(900);
-/// An alarm that lasts this long counts as staying on.
+/// An alarm that lasts this long counts as stuck.
 const ALARM: Duration = Duration::from_secs(60);
 
 pub(super) fn tests() -> Vec<Test> {
@@ -89,9 +89,9 @@ fn ends_the_alarm_of_a_large_log(world: &mut World) {
     drop(publisher);
 
     let finding = until_first(world, "MEM")["findings"][0].take();
-    assert!(finding["proof"].to_string().contains("write-ahead log"), "{finding:#}");
+    assert!(finding["evidence"].to_string().contains("write-ahead log"), "{finding:#}");
 
-    // The first step ends the alarm.
+    // The first step clears the alarm.
     let pods = world.namespace.pods();
     let roll_over = finding["steps"][0]["command"].as_str().expect("a command");
     World::run(&mut shell(world, roll_over)).expect(0);
@@ -119,7 +119,7 @@ fn has_alarm(world: &World) -> bool {
     eval(world, "mq-0", "rabbit:alarms().").trim() != "[]"
 }
 
-/// Returns the size limit that the running log has, whichever setting it came from.
+/// Returns the log's effective size limit, whichever setting it came from.
 fn log_limit(world: &World) -> u64 {
     let limit =
         eval(world, "mq-0", "maps:get(wal_max_size_bytes, ra_system:fetch(quorum_queues)).");

@@ -1,4 +1,4 @@
-//! The monitor, the alerts and the dashboard of the built-in chart, with a real Prometheus.
+//! The built-in chart's monitor, alerts and dashboard, with a real Prometheus.
 
 use serde_json::json;
 
@@ -67,7 +67,8 @@ fn unsupported_alert(world: &World) -> &'static str {
     if world.has_version(MNESIA) { "RabbitMQShovelDown" } else { "none" }
 }
 
-/// Fails unless all queries get data and these alerts are raised. Returns all alerts until then.
+/// Fails unless every query returns data and these alerts fire. Returns all alerts seen up to that
+/// point.
 fn alerts_until(world: &World, awaited: &[&str]) -> Vec<String> {
     let render = |key: &str, filter: &str| {
         let helm = "helm template mq chart -n $NS -s templates/monitoring.yaml \

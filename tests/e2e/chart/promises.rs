@@ -22,7 +22,7 @@ fn promises() {
     world.install();
     nothing_is_written_where_it_should_not(&world.namespace);
     scaling_to_zero_waits_for_no_quorum(&world.namespace);
-    // What kubectl has scaled, install takes back; helm 4 must not call it a conflict.
+    // `install` reverts the kubectl scaling, which Helm 4 must not treat as a conflict.
     finish_install(&world);
     growing_restarts_nobody(&mut world);
     deletes_a_waiting_broker(&world);
@@ -56,7 +56,7 @@ fn growing_restarts_nobody(world: &mut World) {
     );
 }
 
-/// A delete does not wait for a single waiting broker without a majority.
+/// A delete doesn't hang on a lone broker that's waiting for a majority.
 fn deletes_a_waiting_broker(world: &World) {
     let namespace = &world.namespace;
     namespace.kubectl(&["scale", "statefulset", NAME, "--replicas", "0"]);
@@ -68,11 +68,11 @@ fn deletes_a_waiting_broker(world: &World) {
     assert_stopped(world);
 }
 
-/// Process 1 of a container ignores a SIGTERM before the server script sets its traps.
+/// A container's PID 1 ignores SIGTERM until the server script sets its traps.
 fn early_stop() {
     let world = World::new("promises: early stop", Helm::Four, KHEPRI, 1);
     world.install();
-    // The moment at which a signal is lost is short: a few tries meet it.
+    // The window for losing a signal is short, so it takes a few tries to hit it.
     for _ in 0..3 {
         let old = uid(&world);
         world.namespace.kubectl(&["delete", "pod", "mq-0", "--wait=false"]);

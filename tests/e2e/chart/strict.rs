@@ -1,4 +1,4 @@
-//! The built-in chart and helper pods under all rules of `strict_rules.yaml` at once.
+//! The built-in chart and helper pods with every rule in `strict_rules.yaml` enforced.
 
 use serde_json::json;
 
@@ -28,12 +28,12 @@ fn under_all_rules() {
     world.helm(&["test", NAME]).expect(0);
     assert_doctor_finds_no_problem(&world);
 
-    // The preview of an upgrade has no fixed ids either.
+    // An upgrade's preview has no hard-coded IDs either.
     world.set_field("/values/annotations", json!({"e2e/changed": "yes"}));
-    let ran = world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
+    let ran = world.mqctl(&["upgrade", NAME, "--yes", "--diff"]).expect(0);
     assert!(!ran.everything().contains("securityContext"), "{}", ran.summary());
 
-    // Helper pods read the volumes, and one writes the file `force_load`.
+    // Helper pods read the volumes, and one writes the `force_load` file.
     deadlock_two_brokers(&world);
     world
         .mqctl(&[
@@ -51,7 +51,7 @@ fn under_all_rules() {
         .assert_stderr(&["helper pod"]);
     assert_back(&world, &password);
 
-    // Now no StatefulSet exists whose settings the helper pods could copy.
+    // Now there's no StatefulSet for the helper pods to copy settings from.
     world.delete();
     let found =
         world.mqctl(&["recover", NAME, "--evidence-only", "--yes", "-o", "json"]).expect(0).json();
@@ -81,7 +81,7 @@ fn follow_hints_of_check(world: &mut World) {
 fn add_pull_secret_after_failed_pull(world: &World) {
     world
         .mqctl(&["install", NAME, "--yes", "--timeout", "10s"])
-        .assert_stderr(&["helm release installed"]);
+        .assert_stderr(&["Installed the Helm release"]);
     wait_for_finding(world, "IMG");
     let server = format!("--docker-server={REGISTRY}");
     world.namespace.kubectl(&[
@@ -108,7 +108,7 @@ fn wait_for_finding(world: &World, code: &str) {
     });
 }
 
-/// Checks that `doctor` reports nothing but the number of brokers. Two brokers save time.
+/// Checks that `doctor` reports nothing but the broker count, which is two to save time.
 #[track_caller]
 pub(crate) fn assert_doctor_finds_no_problem(world: &World) {
     let ran = world.mqctl(&["doctor", NAME, "-o", "json"]);

@@ -6,15 +6,15 @@ use serde_json::{Value, json};
 
 use crate::harness::namespace::Namespace;
 
-/// The user and group id that the cluster assigns.
+/// The user and group ID that the cluster assigns.
 pub(crate) const ASSIGNED_ID: &str = "1000680000";
 /// See `tests/cluster/inside/registry.py`.
 pub(crate) const REGISTRY: &str = "127.0.0.1:5000";
 
 const RULES: &str = include_str!("strict_rules.yaml");
 
-/// The rules apply while this value exists. During that time, the whole cluster looks like
-/// `OpenShift` to charts.
+/// The rules apply until this value is dropped. Meanwhile, the whole cluster looks like `OpenShift`
+/// to charts.
 pub(crate) struct StrictRules {
     file: tempfile::NamedTempFile,
 }
@@ -78,7 +78,7 @@ fn valid_container() -> Value {
     })
 }
 
-/// Returns the pod as the API server would store it, or the reason for its rejection.
+/// Returns the pod as the API server would store it, or why it was rejected.
 fn try_pod(namespace: &Namespace, container: &Value) -> String {
     let pod = json!({"spec": {"containers": [container]}}).to_string();
     let args =

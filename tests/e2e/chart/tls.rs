@@ -14,7 +14,7 @@ const PROTOCOLS: [&str; 7] =
     ["amqp", "management", "mqtt", "web_mqtt", "stomp", "web_stomp", "stream"];
 const PLUGINS: [&str; 3] = ["rabbitmq_web_mqtt", "rabbitmq_web_stomp", "rabbitmq_stream"];
 const UPGRADE: [&str; 3] = ["upgrade", NAME, "--yes"];
-const LOGIN: &str = "logged in as user over TLS";
+const LOGIN: &str = "Logged in as user over TLS";
 
 pub(super) fn tests() -> Vec<Test> {
     vec![
@@ -58,7 +58,7 @@ fn generated(world: &mut World) {
     assert_eq!(certificates(world)["authority"], before["authority"]);
     assert_clients_work(world, &["amqp"]);
 
-    // Without both Secrets, as in a new namespace, the authority comes from the file beside the
+    // With both Secrets gone, as in a new namespace, the CA comes from the file next to the
     // profile.
     world.namespace.kubectl(&["delete", "secret", "mq-mqctl-ca", "mq-mqctl-tls"]);
     world.install().assert_stderr(&[LOGIN]);
@@ -113,7 +113,7 @@ fn switched(world: &mut World) {
     assert_clients_work(world, &["amqp"]);
     for is_on in [false, true] {
         world.set_field("/tls/betweenNodes", json!(is_on));
-        world.mqctl(&UPGRADE).expect(0).assert_stderr(&["all brokers stop", LOGIN]);
+        world.mqctl(&UPGRADE).expect(0).assert_stderr(&["restarts all of them together", LOGIN]);
         assert_eq!(encrypted_peers(world), if is_on { "1" } else { "0" });
     }
     let without_certificate =
@@ -158,7 +158,7 @@ fn certificates(world: &World) -> Value {
     world.mqctl(&["credentials", "show", NAME, "-o", "json"]).expect(0).json()["tls"].take()
 }
 
-/// Returns the messages of `doctor` about the certificate. It must report no error.
+/// Returns what `doctor` says about the certificate. It must not report an error.
 fn findings(world: &World) -> Vec<String> {
     let page = world.mqctl(&["doctor", NAME, "-o", "json"]).expect(0).json();
     let all = page["findings"].as_array().expect("findings").iter();
@@ -167,7 +167,7 @@ fn findings(world: &World) -> Vec<String> {
         .collect()
 }
 
-/// Returns whether all TLS ports show the certificate that is in the Secret now.
+/// Returns whether every TLS port serves the certificate that's currently in the Secret.
 fn serves_the_secret(world: &World) -> bool {
     let script = "for port in 5671 15671 8883 61614 5551 15676 15673; do
         openssl s_client -connect localhost:$port </dev/null 2>/dev/null | openssl x509 -outform der | sha256sum; done | uniq";
@@ -195,7 +195,7 @@ fn assert_only_tls(world: &World) {
 }
 
 fn assert_clients_work(world: &World, protocols: &[&str]) {
-    let folder = format!("{REPOSITORY}/tests/tls");
+    let dir = format!("{REPOSITORY}/tests/tls");
     if !world.work().join("libraries").exists() {
         // pip needs the user's own configuration.
         let mut pip = world.command("python3");
@@ -209,11 +209,11 @@ fn assert_clients_work(world: &World, protocols: &[&str]) {
             "--target",
             "libraries",
             "--requirement",
-            &format!("{folder}/requirements.txt"),
+            &format!("{dir}/requirements.txt"),
         ]))
         .expect(0);
     }
-    let script = format!("{folder}/clients.py");
+    let script = format!("{dir}/clients.py");
     let python = [
         "connect",
         NAME,

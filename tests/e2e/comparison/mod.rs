@@ -34,7 +34,7 @@ fn replaced_claim(world: &mut World) {
 
     let result = result.expect(3).assert_stderr(&[
         "volume `data-mq-0` was replaced by a new one",
-        &format!("is gone, with {MESSAGES} messages"),
+        &format!("is gone, along with {MESSAGES} messages"),
         "mqctl explain DATA-LOST",
     ]);
     let report = result.json();
@@ -87,7 +87,7 @@ fn with_traffic(world: &World) -> String {
     password
 }
 
-/// Runs `mqctl restart`, and calls `meanwhile` when this pod waits at its start gate.
+/// Runs `mqctl restart`, and calls `meanwhile` while this pod is waiting at its start gate.
 fn restart_while(world: &World, pod: &str, meanwhile: impl FnOnce()) -> RunResult {
     hold(world);
     let restart = world.start(&["restart", "mq", "--yes", "--confirm", "mq", "-o", "json"]);

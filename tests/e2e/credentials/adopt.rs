@@ -47,11 +47,9 @@ fn another_file_gives_way(world: &World, before: &Credentials) {
     adopt(world, &ADOPT, before);
     assert_settled(world);
     assert_eq!(&world.credentials().agree(), before);
-    let folder = std::fs::read_dir(file.parent().expect("a folder")).expect("its entries");
-    let copies: Vec<_> = folder
-        .map(|e| e.expect("an entry").path())
-        .filter(|p| name(p).starts_with("old-"))
-        .collect();
+    let dir = std::fs::read_dir(file.parent().expect("a directory")).expect("its entries");
+    let copies: Vec<_> =
+        dir.map(|e| e.expect("an entry").path()).filter(|p| name(p).starts_with("old-")).collect();
     let kept: Vec<String> =
         copies.iter().map(|copy| std::fs::read_to_string(copy).expect("a copy")).collect();
     assert_eq!(kept, [other], "the file is kept as it was");
@@ -90,7 +88,7 @@ fn lost_with_volumes_only(world: &World, before: &Credentials) -> Credentials {
     world.install();
     assert_settled(world);
     let now = world.credentials().agree();
-    assert!(now != *before && now.password() != before.password(), "nobody knew the old ones");
+    assert!(now != *before && now.password() != before.password(), "expected new credentials");
     assert_eq!(world.ready_messages(), 2 * MESSAGES);
     now
 }
@@ -132,8 +130,7 @@ fn assert_settled(world: &World) {
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
 }
 
-/// Reads through another broker than the one that the messages were published through, if there is
-/// one.
+/// Consumes through a different broker than it published through, if there is one.
 fn assert_every_message_is_there(world: &World, password: &str) {
     let last = world.profile["replicas"].as_u64().expect("replicas") - 1;
     let broker = Broker::of(&world.namespace, &format!("mq-{last}"), password);

@@ -1,4 +1,4 @@
-//! The application of `docs/users.md` runs in another namespace, and has nothing but its Secret.
+//! The application from `docs/users.md` runs in another namespace, with nothing but its Secret.
 
 use std::fs;
 use std::time::Duration;
@@ -30,7 +30,7 @@ fn whole_life(world: &mut World) {
     world.set_field("/users", users);
     world.set_field("/tls", json!({"generate": true, "plainListeners": false}));
 
-    follow_hint(world, &INSTALL, "the namespace of binding");
+    follow_hint(world, &INSTALL, "the namespace for binding");
     world.install();
     world.mqctl(&PLAN).expect(0);
     deploy_application(&shop);
@@ -43,7 +43,7 @@ fn whole_life(world: &mut World) {
     move_to_foreign_secret(world, &shop);
 }
 
-/// The first block of the page in this language that has this beginning.
+/// The page's first code block with this language and prefix.
 fn example(language: &str, beginning: &str) -> &'static str {
     let mut blocks = PAGE.split("```").filter_map(|block| block.strip_prefix(language));
     blocks.find(|block| block.trim_start().starts_with(beginning)).expect("an example")
@@ -107,7 +107,7 @@ fn connect_without_profile(world: &World) {
 fn rotate_password(world: &World, shop: &Namespace) {
     let rotate = ["credentials", "rotate", NAME, "--user", "orders", "--yes"];
     let first = data(shop);
-    kill_after(world, &rotate, "mqctl-users written");
+    kill_after(world, &rotate, "Wrote Secret mq-mqctl-users");
     world.mqctl(&UPGRADE).expect(0);
     let second = data(shop);
     assert_ne!(second["password"], first["password"]);
@@ -117,7 +117,8 @@ fn rotate_password(world: &World, shop: &Namespace) {
     assert_application_connects(shop);
 }
 
-/// Each installation has only one copy of the password: that in the cluster, then that in the file.
+/// Each install has only one copy of the password to work from: first the cluster's, then the
+/// file's.
 fn reinstall(world: &World, shop: &Namespace) {
     let before = data(shop);
     world.delete();
@@ -157,7 +158,7 @@ fn move_to_foreign_secret(world: &mut World, shop: &Namespace) {
     world.set_field("/users", users);
 
     let confirmed = ["upgrade", NAME, "--confirm", NAME];
-    follow_hint(world, &confirmed, "is no binding of this release");
+    follow_hint(world, &confirmed, "does not belong to this release");
     world.mqctl(&confirmed).expect(0);
     assert_eq!(shop.names("secrets"), ["secret/taken"]);
     assert_eq!(shop.object("secret", "taken")["data"], before);

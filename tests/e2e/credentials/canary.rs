@@ -1,4 +1,4 @@
-//! Searches for a known password and cookie in all places where they must not appear.
+//! Searches for a known password and cookie everywhere they must not appear.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -93,8 +93,8 @@ fn write_secrets_file(world: &World) {
     std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o600)).expect("its mode");
 }
 
-/// Runs mqctl, and checks that arguments, environment and output of all its processes contain no
-/// secret.
+/// Runs mqctl, and checks that no secret appears in the arguments, environment or output of any of
+/// its processes.
 fn watched(world: &World, args: &[&str]) -> RunResult {
     let run = world.start(args);
     let watcher = Watcher::of(run.group(), &needles());
@@ -154,7 +154,7 @@ fn the_cluster_shows_none(world: &World) {
         &world.namespace.kubectl(&["get", kinds, "--output", "json", "--show-managed-fields"]),
     );
     assert_clean("the log", &world.namespace.kubectl(&["logs", "mq-0", "--all-containers"]));
-    // What ends between the list and the look is no error.
+    // A process may exit between being listed and being read.
     let script = "cat /proc/[0-9]*/cmdline /proc/[0-9]*/environ 2>/dev/null | tr '\\0' ' '; true";
     let processes = world.namespace.shell("mq-0", script);
     assert!(
@@ -176,8 +176,8 @@ fn no_file_holds_any(world: &World) {
 }
 
 /// Does not follow links, because Helm itself is a link.
-fn files_below(folder: &Path, into: &mut Vec<PathBuf>) {
-    for entry in std::fs::read_dir(folder).expect("a folder").map(|e| e.expect("an entry")) {
+fn files_below(dir: &Path, into: &mut Vec<PathBuf>) {
+    for entry in std::fs::read_dir(dir).expect("a directory").map(|e| e.expect("an entry")) {
         let kind = entry.file_type().expect("a kind");
         if kind.is_dir() {
             files_below(&entry.path(), into);

@@ -1,4 +1,4 @@
-//! The Erlang cookie, the password, and the users of applications.
+//! The Erlang cookie, the password and application users.
 
 mod adopt;
 pub(crate) mod binding;

@@ -1,4 +1,5 @@
-//! Rotates passwords and cookies of a cluster with messages, also after a kill at each step.
+//! Rotates the password and cookie on a cluster that holds messages, including after a kill at each
+//! step.
 
 use crate::harness::environment::{Helm, KHEPRI, OLD};
 use crate::harness::kills::kill_after;
@@ -51,8 +52,8 @@ fn rotated(world: &World) {
     drain(world, newest.password());
 }
 
-/// Returns the answer of the broker to a login with this password. The password belongs to a
-/// temporary cluster.
+/// Returns the broker's response to a login with this password, which belongs to a throwaway
+/// cluster.
 pub(crate) fn accepted(world: &World, password: &str) -> String {
     let check = format!(
         "rabbitmqctl -q eval 'element(1, rabbit_access_control:check_user_pass_login(<<\"user\">>, <<\"{password}\">>)) =:= ok.'"
@@ -70,7 +71,7 @@ fn assert_settled(world: &World) {
 
 /// The output at the end of each step.
 const COOKIE_STEPS: [&str; 5] =
-    ["stored in the Secret", "shutdown announced", "mq-1 stopped", "mq-0 stopped", "rewritten"];
+    ["Stored the new", "Announced the shutdown", "Stopped mq-1", "Stopped mq-0", "Updated "];
 
 /// Each run is killed one step later than the previous one. On Mnesia, the start works only if the
 /// order was kept.
@@ -79,7 +80,7 @@ fn killed(world: &World) {
     let before = world.credentials();
 
     for words in COOKIE_STEPS {
-        kill_after(world, &COOKIE, words);
+        kill_after(world, &[&COOKIE[..], &["-v"]].concat(), words);
     }
     world.mqctl(&COOKIE).expect(0);
 

@@ -1,4 +1,4 @@
-//! The users of applications, proved by AMQP logins.
+//! Application users, verified with AMQP logins.
 
 use lapin::options::QueueDeclareOptions;
 use lapin::types::FieldTable;
@@ -13,9 +13,9 @@ use crate::harness::world::{NAME, World};
 use crate::lifecycle::killed::INSTALL;
 
 const FIRST: &str = "canary-first";
-/// Contains characters that Erlang, JSON or a shell would change.
+/// Contains characters that Erlang, JSON or a shell could mangle.
 const SECOND: &str = "canary \"2\" \\ $x 'é' ~s.";
-/// The beginning of both passwords, also as base64.
+/// The prefix of both passwords, plain and base64-encoded.
 const CANARIES: [&str; 2] = ["canary", "Y2FuYXJ5"];
 const UPGRADE: [&str; 4] = ["upgrade", NAME, "--yes", "-vv"];
 const CONFIRMED: [&str; 4] = ["upgrade", NAME, "--confirm", NAME];
@@ -26,7 +26,7 @@ pub(super) fn tests() -> Vec<Test> {
 
 fn whole_life(world: &mut World) {
     declare(world);
-    kill_after(world, &INSTALL, "1 broker ready");
+    kill_after(world, &INSTALL, "1 broker is ready");
     assert_no_password(&world.install().everything());
     client(world, "orders", FIRST).at("shop").publish(Kind::Quorum, 5);
     rotate(world);
@@ -55,7 +55,7 @@ fn declare(world: &mut World) {
     world
         .mqctl(&INSTALL)
         .expect(78)
-        .assert_stderr(&["Secret `apps` of user `orders` does not exist"]);
+        .assert_stderr(&["Secret `apps` for user `orders` does not exist"]);
     world.assert_nothing_changed();
     world.namespace.kubectl(&["create", "namespace", &world.namespace.0]);
     store(world, FIRST);
@@ -92,22 +92,22 @@ fn refuse(world: &mut World) {
             [{validation_backend, rabbit_credential_validator_min_password_length}, {min_length, 99}]).'"#;
     world.namespace.shell("mq-0", script);
     for (entry, reason) in [
-        (user("manual", "/", ""), "that mqctl did not create"),
-        (user("orders", "shop", "(a"), "is not a regular expression"),
-        (user("new", "shop", ""), "rejects the password of `new`"),
+        (user("manual", "/", ""), "and mqctl did not create it"),
+        (user("orders", "shop", "(a"), "is not a valid regular expression"),
+        (user("new", "shop", ""), "rejected the password for `new`"),
     ] {
         world.set_field("/users", json!([entry]));
         world.mqctl(&CONFIRMED).expect(78).assert_stderr(&[reason, "nothing was changed"]);
     }
 }
 
-/// Kills mqctl between the change of one user and the deletion of another.
+/// Kills mqctl between changing one user and deleting another.
 fn change_and_remove(world: &mut World) {
     assert!(may_declare(&client(world, "audit", SECOND), "audit"));
     let mut audit = user("audit", "shop", "^log");
     audit["tags"] = json!(["monitoring"]);
     world.set_field("/users", json!([user("orders", "shop", ".*"), audit]));
-    kill_after(world, &CONFIRMED, "users written: audit");
+    kill_after(world, &CONFIRMED, "Configured 1 user: audit");
     world.mqctl(&CONFIRMED).expect(0);
     assert!(!may_declare(&client(world, "audit", SECOND), "audit"));
     assert!(!may_declare(&client(world, "audit", SECOND).at("shop"), "audit"));
@@ -116,7 +116,7 @@ fn change_and_remove(world: &mut World) {
     assert!(users.contains("audit\t[monitoring, mqctl:") && !users.contains("old\t"), "{users}");
 }
 
-/// Changes the Secret and the list while no broker runs.
+/// Changes the Secret and the list while the brokers are down.
 fn reinstall(world: &mut World) {
     world.delete();
     store(world, FIRST);
@@ -124,19 +124,19 @@ fn reinstall(world: &mut World) {
     world
         .mqctl(&INSTALL)
         .expect(78)
-        .assert_stderr(&["no broker is ready", "that mqctl did not create"]);
+        .assert_stderr(&["no broker is ready", "and mqctl did not create it"]);
     assert!(may_declare(&client(world, "orders", SECOND).at("shop"), "any"));
     world.set_field("/users", json!([user("orders", "shop", ".*")]));
     world
         .mqctl(&CONFIRMED)
         .expect(0)
-        .assert_stderr(&["users written: orders", "users deleted: audit"]);
+        .assert_stderr(&["Configured 1 user: orders", "Deleted 1 user: audit"]);
 }
 
 fn remove_all(world: &mut World) {
     world.set_field("/users", Value::Null);
     world.mqctl(&UPGRADE).expect(64);
-    world.mqctl(&CONFIRMED).expect(0).assert_stderr(&["users deleted: "]);
+    world.mqctl(&CONFIRMED).expect(0).assert_stderr(&["Deleted 1 user: orders"]);
     for password in [FIRST, SECOND] {
         assert!(!may_declare(&client(world, "orders", password).at("shop"), "any"));
     }

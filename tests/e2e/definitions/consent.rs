@@ -1,4 +1,5 @@
-//! Plans name what a real broker and a real Helm will do: to connected clients, and with hooks.
+//! Plans predict what a real broker will do to connected clients, and what real Helm will do with
+//! hooks.
 
 use serde_json::{Value, json};
 
@@ -35,7 +36,7 @@ fn hooks_are_named(world: &mut World) {
     });
     let template = world.work().join("chart/templates/tidy.yaml");
     std::fs::write(&template, job.to_string()).expect("a file");
-    let line = |event: &str| format!("runs Helm hook Job/tidy ({event}): image {image}");
+    let line = |event: &str| format!("Will run Helm hook Job/tidy ({event}): image {image}");
 
     world.install().assert_stderr(&[&line("post-install")]);
     world.mqctl(&["delete", NAME]).expect(64).assert_stderr(&[&line("pre-delete")]);
@@ -84,22 +85,22 @@ fn definitions_in_use_need_the_name(world: &mut World) {
         world
             .mqctl(&["upgrade", NAME, "--yes"])
             .expect(64)
-            .assert_stderr(&["sets message-ttl 1", "may allow less"]);
+            .assert_stderr(&["sets message-ttl 1", "may become more restrictive"]);
 
         write(world, &json!({"queues": [queue]}));
         world.mqctl(&prune).expect(64).assert_stderr(&[
             "- user `clerk`: clients are connected",
             "- exchange `/ sales`: clients are connected",
-            "only this binding routes are dropped",
+            "with no other route will be dropped",
         ]);
     });
     assert_eq!(broker.drain(Kind::Classic), messages(Kind::Classic, 3));
 
-    // Without its client, the user needs only `--yes`.
+    // With its client gone, the user only requires `--yes`.
     let exchange = json!({"vhost": "/", "name": "sales", "type": "topic", "durable": true, "auto_delete": false, "arguments": {}});
     let binding = json!({"vhost": "/", "source": "sales", "destination": "e2e.classic", "destination_type": "queue", "routing_key": "#", "arguments": {}});
     write(world, &json!({"queues": [queue], "exchanges": [exchange], "bindings": [binding]}));
-    world.mqctl(&prune).expect(0).assert_stderr(&["deleted 1 user"]);
+    world.mqctl(&prune).expect(0).assert_stderr(&["Deleted 1 user"]);
 
     restricting_a_user_of_the_profile_needs_the_name(world);
 }

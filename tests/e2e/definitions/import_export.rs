@@ -45,7 +45,7 @@ fn policy(vhost: &str, name: &str, pattern: &str) -> Value {
         "definition": {"max-length": 100}})
 }
 
-/// The file of the profile. It tries to take all permissions from the user of the profile.
+/// The profile's definitions file. It tries to strip the profile's user of all permissions.
 fn declared() -> Value {
     json!({
         "vhosts": [{"name": "/"}, {"name": "shop"}],
@@ -56,7 +56,7 @@ fn declared() -> Value {
     })
 }
 
-/// One entry of each kind that the file of the profile lacks.
+/// One entry of each kind that isn't in the profile's definitions file.
 fn additions() -> Value {
     let limit = json!({"pattern": "^tmp", "apply-to": "queues", "priority": 0, "definition": {"max-length": 5}});
     json!({
@@ -117,7 +117,7 @@ fn life(mut world: World) {
     }
 }
 
-/// The broker has 512 MiB, and the text of this file can be compressed only to a half.
+/// The broker has 512 MiB, and this file only compresses to half its size.
 fn imports_3_mb_into_a_small_broker(world: &World) {
     let hash = |n: u32| format!("{:016x}", BuildHasherDefault::<DefaultHasher>::new().hash_one(n));
     let value = |n: u32| (n * 1000..(n + 1) * 1000).map(hash).collect::<String>();
@@ -129,7 +129,7 @@ fn imports_3_mb_into_a_small_broker(world: &World) {
         &["import", NAME, "--file", "large.json", "--yes", "--timeout", "1s"],
         0,
     );
-    assert!(!import.stderr.contains("trying again"), "{}", import.stderr);
+    assert!(!import.stderr.contains("retrying for"), "{}", import.stderr);
 }
 
 fn export_fails_at_a_routing_key_that_is_not_utf8(world: &World) {
@@ -155,7 +155,7 @@ fn exports_keep_numbers_and_null(world: &World) {
 fn prune_keeps_a_protected_vhost(world: &World) {
     world.namespace.shell(POD, "rabbitmqctl enable_vhost_deletion_protection shop");
     let prune = definitions(world, &["sync", NAME, "--prune", "--confirm", NAME], 0).everything();
-    assert!(prune.contains("virtual host `shop` stays with its content"), "{prune}");
+    assert!(prune.contains("virtual host `shop` and its contents will be kept"), "{prune}");
     assert!(
         world
             .namespace
@@ -200,22 +200,21 @@ fn sync_changes_values_in_place(world: &World) {
     );
 }
 
-/// Stops the only broker, or the majority of three. RabbitMQ 3.10 then skips quorum queues without
-/// an error.
+/// Stops the only broker, or a majority of three. RabbitMQ 3.10 then silently skips quorum queues.
 fn import_waits_for_stopped_brokers(world: &World) {
     let pods: &[&str] = if world.profile["replicas"] == 1 { &[POD] } else { &["mq-1", "mq-2"] };
     for pod in pods {
         world.namespace.shell(pod, "rabbitmqctl stop_app");
     }
     let mut import = world.start(&["definitions", "import", NAME, "--file", "more.json", "--yes"]);
-    import.wait_for_stderr("trying again", LIMIT);
+    import.wait_for_stderr("retrying for", LIMIT);
     for pod in pods {
         world.namespace.shell(pod, "rabbitmqctl start_app");
     }
     import
         .wait(LIMIT)
         .expect(0)
-        .assert_stderr(&["mqctl keeps the existing permission `shop user`"]);
+        .assert_stderr(&["mqctl will keep the existing permission `shop user`"]);
 }
 
 fn exports_are_comparable(world: &World) {
@@ -239,19 +238,19 @@ fn exports_are_comparable(world: &World) {
         all.filter(|one| one["change"] == change).map(|one| one["object"].clone()).collect()
     };
 
-    // The administrator's access to a new virtual host is never a surplus.
+    // The administrator's access to a new virtual host never counts as an extra entry.
     let mut additions = objects(&added, "added");
     assert_eq!(additions.len(), 12, "{added:#}");
     additions.retain(|object| object != "permission `\"old one\" user`");
     assert_eq!(additions, objects(&surplus, "removed"));
 }
 
-/// mqctl does not check the patterns of policies, so only the broker refuses this file.
+/// mqctl doesn't validate policy patterns, so only the broker rejects this file.
 fn a_refusal_names_the_entry(world: &World) {
     let policies = [policy("/", "a", "^a"), policy("/", "broken", "("), policy("/", "c", "^c")];
     write(world, "bad.json", &json!({"policies": policies}));
     definitions(world, &["import", NAME, "--file", "bad.json", "--yes"], 1).assert_stderr(&[
-        "refuses to import policy `/ broken` of `bad.json`",
+        "RabbitMQ rejected policy `/ broken` in `bad.json`",
         "regular expression",
     ]);
 }
@@ -262,22 +261,19 @@ fn killed_runs_end_complete(world: &World) {
     write(world, "profiles/d.json", &changed);
     let plan = world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(2).stdout;
     assert!(
-        plan.contains("~ policy `shop short`") && !plan.contains("delete definitions"),
+        plan.contains("~ policy `shop short`") && !plan.contains("Delete definitions"),
         "{plan}"
     );
     let rebuild = world.mqctl(&["rebuild", NAME, "--dry-run"]).expect(0).stdout;
-    assert!(
-        rebuild.contains("replaces the values of the backup for policy `shop short`"),
-        "{rebuild}"
-    );
+    assert!(rebuild.contains("override the backup for policy `shop short`"), "{rebuild}");
     let sync = ["definitions", "sync", NAME, "--prune", "--confirm", NAME];
-    for words in ["definitions saved", "imported 1 policy", "deleted 1 virtual host"] {
+    for words in ["Saved the definitions", "Imported 1 policy", "Deleted 1 virtual host"] {
         kill_after(world, &sync, words);
     }
     world.mqctl(&sync).expect(0);
     definitions(world, &["diff", NAME], 0);
     let import = ["definitions", "import", NAME, "--file", "more.json", "--yes"];
-    for words in ["definitions saved", "imported 1 virtual host"] {
+    for words in ["Saved the definitions", "Imported 1 virtual host"] {
         kill_after(world, &import, words);
     }
     assert!(world.mqctl(&import).expect(0).stdout.contains("nothing to import"));
@@ -315,7 +311,7 @@ fn queue_that_failed_to_recover() {
 
     let prune =
         world.mqctl(&["definitions", "sync", NAME, "--prune", "--dry-run"]).expect(0).stdout;
-    assert!(prune.contains("virtual host `shop` stays"), "{prune}");
+    assert!(prune.contains("virtual host `shop` will be kept"), "{prune}");
     let rebuild = world.mqctl(&["rebuild", NAME, "--dry-run"]).expect(0).stdout;
     assert!(
         rebuild.contains("unknown  orders in shop") && rebuild.contains(UNEXPORTED),

@@ -1,4 +1,4 @@
-//! A bundle of a real release contains no canary secret, and gives the same findings as the
+//! A bundle from a real release contains no canary secrets, and gives the same findings as the
 //! cluster.
 
 use std::os::unix::fs::PermissionsExt as _;
@@ -54,8 +54,8 @@ fn plant(world: &World) {
         [COOKIE, PASSWORD, OF_SECRET].into_iter().flat_map(in_many_forms).collect();
     lines.push("amqps://app:CanaryOfAUrl@host".to_owned());
     let text = lines.join("\n");
-    // Only the definitions show that this is a secret, and only a ready broker has them. The log
-    // ends with the broker.
+    // Only the definitions reveal that this is a secret, and only a ready broker has them. The log
+    // goes away with the broker.
     lines.extend(in_many_forms(OF_SHOVEL));
     let labels = json!({"app.kubernetes.io/instance": NAME, "release": NAME, "app": NAME});
     let metadata = json!({"name": "planted", "labels": labels, "annotations": {"note": "CanaryOfAnAnnotation"}});
@@ -95,8 +95,8 @@ fn break_the_image(world: &World) {
     });
 }
 
-/// Returns the findings in a new bundle. Checks that they are those of the cluster, and that it has
-/// no canary.
+/// Returns the findings from a new bundle, after checking that they match the cluster's and that it
+/// contains no canaries.
 pub(crate) fn same_findings(world: &World) -> Value {
     let saved = world.mqctl(&["bundle", NAME, "--file", "b.tar.gz", "-o", "json"]).expect(0).json();
     assert_eq!([&saved["warnings"], &saved["failedReads"]], [&json!([]), &json!([])], "{saved:#}");
@@ -105,13 +105,13 @@ pub(crate) fn same_findings(world: &World) -> Value {
     let mut offline =
         world.mqctl_command(&["doctor", "--from-bundle", "work/b.tar.gz", "-o", "json"]);
     let replayed = World::run(offline.env_clear().current_dir(world.root()));
-    // Kubernetes changes its messages about an image between two attempts.
+    // Kubernetes changes its image pull messages between attempts.
     let stable = |mut page: Value| {
         page["findings"]
             .as_array_mut()
             .unwrap()
             .iter_mut()
-            .for_each(|finding| finding["proof"] = Value::Null);
+            .for_each(|finding| finding["evidence"] = Value::Null);
         page["nodes"]
             .as_array_mut()
             .unwrap()

@@ -21,8 +21,7 @@ fn fixes_help() {
     );
     world.install();
 
-    // Not among them: the consumer with a global prefetch, and the one that rejects a message again
-    // and again.
+    // This excludes the consumer with a global prefetch and the one that keeps rejecting a message.
     let denied = [
         "amqp_address_v1",
         "amqp_filter_set_bug",
@@ -32,7 +31,9 @@ fn fixes_help() {
     assert_eq!(failing_clients(&world), denied);
     let found = findings(&world);
     assert!(
-        found.iter().any(|finding| finding["message"].to_string().contains("refuse no client")),
+        found.iter().any(|finding| finding["message"]
+            .to_string()
+            .contains("accept but apply per consumer")),
         "{found:#?}"
     );
     apply_fix(&mut world, &found);

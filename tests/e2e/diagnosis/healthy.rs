@@ -18,7 +18,7 @@ use crate::harness::runner::Test;
 use crate::harness::world::{NAME, World};
 use crate::lifecycle::killed::INSTALL;
 
-/// Enough time for three brokers that restart one by one.
+/// Enough time for a rolling restart of three brokers.
 const LIMIT: Duration = Duration::from_secs(420);
 
 pub(super) fn tests() -> Vec<Test> {
@@ -50,14 +50,14 @@ fn test(
     let body = move || {
         let (mut world, mut alarms) = (World::new(name, helm, tag, nodes), Alarms::default());
         body(&mut world, &mut alarms);
-        println!("       {} looks of the doctor, {} alarms", alarms.looks, alarms.told.len());
+        println!("       {} doctor runs, {} alarms", alarms.looks, alarms.told.len());
         assert!(alarms.told.is_empty(), "false alarms:\n{}", alarms.told.join("\n"));
     };
     Test::new(name, body).long()
 }
 
-/// The false alarms of all situations. They are reported together at the end, because each
-/// situation takes long.
+/// False alarms from every situation. They're reported together at the end, because each situation
+/// is slow to run.
 #[derive(Default)]
 struct Alarms {
     looks: usize,
@@ -73,7 +73,7 @@ impl Alarms {
         let ran = world.mqctl(&["doctor", name, "-o", "json"]);
         let found = ran.json();
         self.looks += 1;
-        // A broker that restarts makes the release unhealthy for a moment, and is no finding.
+        // A restarting broker makes the release briefly unhealthy, but isn't a finding.
         if !codes(&found).is_empty() {
             self.told.push(format!(
                 "{situation}: exit {:?}, {:?}: {found:#}",
@@ -83,17 +83,17 @@ impl Alarms {
         }
     }
 
-    /// Runs the doctor repeatedly until `over` returns true, and once more afterwards.
+    /// Runs `doctor` until `over` returns true, then once more.
     #[track_caller]
     fn look_while(&mut self, world: &World, situation: &str, mut over: impl FnMut() -> bool) {
         let (begun, before) = (Instant::now(), self.looks);
         while !over() {
-            assert!(begun.elapsed() < LIMIT, "{situation}: no end");
+            assert!(begun.elapsed() < LIMIT, "{situation}: timed out");
             self.look(world, situation);
-            // Each look takes CPU time from the starting brokers.
+            // Each check takes CPU time away from the booting brokers.
             std::thread::sleep(Duration::from_secs(5));
         }
-        assert!(self.looks > before, "{situation}: it was over before the doctor looked");
+        assert!(self.looks > before, "{situation}: it was over before doctor ran");
         self.look(world, &format!("{situation}, and over"));
     }
 }
@@ -146,7 +146,7 @@ fn clients(world: &World, alarms: &mut Alarms, broker: &Broker) {
     broker.session(async |channel| {
         is_blocked_for_a_while(world, channel).await?;
         world.mqctl(&["doctor", NAME, "--wait", "--timeout", "2m"]).expect(0);
-        alarms.look(world, "an alarm cleared, and a connection that is blocked no more");
+        alarms.look(world, "an alarm cleared, and a connection that is no longer blocked");
         Ok(())
     });
 }
@@ -158,7 +158,7 @@ async fn takes_and_stops(channel: &Channel) -> lapin::Result<Consumer> {
     channel.basic_consume("e2e.quorum".into(), "stopped".into(), options, arguments).await
 }
 
-/// Publishes during an alarm, because a broker blocks a connection only then.
+/// Publishes during an alarm, because that's the only time a broker blocks a connection.
 async fn is_blocked_for_a_while(world: &World, channel: &Channel) -> lapin::Result<()> {
     eval(world, "mq-0", "vm_memory_monitor:set_vm_memory_high_watermark(0.000001).");
     let mut states = String::new();
@@ -207,7 +207,7 @@ fn foreign_changes(world: &World, alarms: &mut Alarms) {
     for object in ["persistentvolumeclaim/data-mq-0", "pod/mq-0", "statefulset/mq", "service/mq"] {
         world.namespace.kubectl(&["label", object, "team=blue"]);
     }
-    alarms.look(world, "labels of somebody's");
+    alarms.look(world, "labels added by hand");
     let larger = json!({"spec": {"resources": {"requests": {"storage": "2Gi"}}}}).to_string();
     world.namespace.kubectl(&["patch", "persistentvolumeclaim", "data-mq-0", "--patch", &larger]);
     alarms.look(world, "a volume claim that was grown");
@@ -215,7 +215,7 @@ fn foreign_changes(world: &World, alarms: &mut Alarms) {
 
 fn first_boot_and_restarts(world: &mut World, alarms: &mut Alarms) {
     let mut install = world.start(&INSTALL);
-    install.wait_for_stderr("helm release installed", BOOT);
+    install.wait_for_stderr("Installed the Helm release", BOOT);
     alarms.look_while(world, "the first boot", || install.status().is_some());
     install.wait(BOOT).expect(0);
     let password = world.credentials().agree().password().to_owned();

@@ -1,4 +1,4 @@
-//! Logs of real brokers, followed through a container restart and a new pod. No process is left.
+//! Follows real broker logs through a container restart and a new pod, leaving no processes behind.
 
 use std::time::Duration;
 
@@ -22,19 +22,19 @@ fn logs(world: &World) {
     world.install();
     let all = world.mqctl(&["logs", NAME]).expect(0).stdout;
     for pod in world.brokers() {
-        assert!(all.contains(&format!("{pod} | ")), "nothing of {pod}");
+        assert!(all.contains(&format!("{pod} | ")), "no lines from {pod}");
         assert!(
             all.contains(&format!("── {pod}: startup complete ──")),
-            "no boot of {pod} is marked"
+            "no startup marker for {pod}"
         );
     }
     let credentials = world.credentials().agree();
-    assert!(!all.contains(credentials.password()), "the password is in the log as it is shown");
+    assert!(!all.contains(credentials.password()), "the output contains the password");
     the_container_before_is_shown(world);
     a_follower_sees_a_new_pod(world);
 }
 
-/// Stops the broker, so that its container restarts. The log of the previous container needs
+/// Stops the broker so that its container restarts. Reading the previous container's log requires
 /// `--previous`.
 fn the_container_before_is_shown(world: &World) {
     world.mqctl(&["logs", NAME, "--broker", "0", "--previous"]).expect(1);

@@ -1,5 +1,5 @@
-//! What `status`, `doctor`, `logs`, `bundle` and the evidence report. The drill has the faults that
-//! have a way out.
+//! What `status`, `doctor`, `logs`, `bundle` and the evidence report. Faults that have a fix are
+//! covered by the drill.
 
 pub(crate) mod blank_volume;
 pub(crate) mod bundle;

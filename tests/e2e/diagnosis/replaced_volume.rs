@@ -1,5 +1,5 @@
-//! The only broker gets a blank volume. It loses the ledger's user too, so this is no row of the
-//! drill.
+//! The only broker gets a blank volume. That loses the ledger's user too, so this can't be a drill
+//! row.
 
 use std::time::Duration;
 
@@ -11,7 +11,8 @@ use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
 
-/// `doctor` takes a volume that is only this much newer than its StatefulSet for the first one.
+/// `doctor` assumes that a volume is the original if it's at most this much newer than its
+/// StatefulSet.
 const TOLERANCE: Duration = Duration::from_secs(30);
 
 pub(super) fn tests() -> Vec<Test> {

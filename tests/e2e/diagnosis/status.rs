@@ -1,4 +1,4 @@
-//! The queues on the page of `mqctl status`, and `mqctl list` with many releases.
+//! Queues in `mqctl status`, and `mqctl list` with many releases.
 
 use std::time::Duration;
 
@@ -38,7 +38,7 @@ fn queues(world: &World) {
     let stop =
         r#"rabbitmqctl eval 'ra:stop_server(quorum_queues, {list_to_atom("%2F_large"), node()}).'"#;
     world.namespace.shell("mq-0", stop);
-    let page = world.mqctl(&["status", NAME]).expect(1).stdout;
+    let page = world.mqctl(&["status", NAME]).expect(4).stdout;
     assert!(page.contains("2: 1 running, 1 without a majority"), "{page}");
 
     let limit =
@@ -49,7 +49,7 @@ fn queues(world: &World) {
         .mqctl(&["definitions", "import", NAME, "--file", "limit.json", "--dry-run"])
         .expect(0)
         .stdout;
-    assert!(plan.contains("may delete messages that are in `Grüße 中` now"), "{plan}");
+    assert!(plan.contains("may delete messages already in `Grüße 中`"), "{plan}");
 
     world.namespace.kubectl(&["delete", "statefulset", NAME, "--cascade=orphan"]);
     assert_eq!(states(world), ["noStatefulSet"]);
@@ -66,7 +66,7 @@ fn states(world: &World) -> Vec<Value> {
 fn many_releases(world: &World) {
     create_stopped_releases(world, 50);
 
-    // The release of the test's own profile comes last.
+    // The test's own release comes last.
     let mut expected = vec!["installed"; 50];
     expected.push("notInstalled");
     assert_eq!(states(world), expected);

@@ -1,4 +1,4 @@
-//! The ways in which people install RabbitMQ without mqctl.
+//! The ways people install RabbitMQ without mqctl.
 
 use serde_json::{Value, json};
 
@@ -51,7 +51,7 @@ pub(super) fn deployment(world: &World) {
     deployment_with(world, |_| {});
 }
 
-/// `change` gets the `spec` of the pod.
+/// `change` receives the pod's `spec`.
 pub(crate) fn deployment_with(world: &World, change: fn(&mut Value)) {
     let mut objects = written_by_hand(world);
     let mut workload = objects.pop().expect("the StatefulSet");
@@ -112,8 +112,8 @@ pub(super) fn argo_application(world: &World) {
 }
 
 pub(crate) fn rabbitmq_cluster(world: &World) {
-    // The operator's own startup probe, with more than its 5 s. Each probe that times out leaves an
-    // Erlang VM running, and on a busy machine these starve all pods of the node.
+    // The operator's own startup probe, with a timeout above its usual 5 s. Each probe that times
+    // out leaves an Erlang VM running, and on a busy machine those starve every pod on the node.
     let is_formed =
         "rabbitmqctl eval 'rabbit_nodes:reached_target_cluster_size().' | grep -q '^true$'";
     let broker = json!({

@@ -1,4 +1,4 @@
-//! RabbitMQ that another person has installed, and mqctl in an empty folder.
+//! Runs mqctl from an empty directory against RabbitMQ that someone else installed.
 
 pub(crate) mod installations;
 
@@ -30,7 +30,7 @@ pub(crate) fn tests() -> Vec<Test> {
                 survives_a_shutdown(world, "mq-server");
             })
             .long(),
-        // On another cluster, this would replace the definition of a real Argo CD.
+        // On any other cluster, this could overwrite a real Argo CD's CRD.
         Setup::family(Family::Bitnami, Helm::Four, 2)
             .test("Argo CD", suspends_argo)
             .long()
@@ -39,7 +39,7 @@ pub(crate) fn tests() -> Vec<Test> {
     ]
 }
 
-/// Other tests have releases too, so each command names the namespace.
+/// Other tests have releases too, so each command specifies the namespace.
 fn mqctl(world: &World, line: &str) -> RunResult {
     let mut args = vec!["-n", &world.namespace.0];
     args.extend(line.split(' '));
@@ -50,10 +50,10 @@ fn connect(world: &World) -> Broker {
     Broker::connected(world, &["-n", &world.namespace.0])
 }
 
-/// Removes all files, asks `doctor` and `status`, and publishes messages.
+/// Removes all files, runs `doctor` and `status`, and publishes messages.
 fn meet(world: &World) {
-    std::fs::remove_dir_all(world.work()).expect("the folder");
-    std::fs::create_dir(world.work()).expect("an empty folder");
+    std::fs::remove_dir_all(world.work()).expect("the directory");
+    std::fs::create_dir(world.work()).expect("an empty directory");
     world.link_mqctl();
 
     // Not every installation tells the brokers their memory limit.
@@ -81,7 +81,7 @@ fn follow_fix(world: &mut World, code: &str) -> String {
 fn assert_served(world: &World) {
     mqctl(world, "doctor --wait").expect(0);
     assert_eq!(connect(world).empty(QUEUE), messages(Kind::Quorum, 20));
-    assert_eq!(std::fs::read_dir(world.work()).expect("the folder").count(), 0);
+    assert_eq!(std::fs::read_dir(world.work()).expect("the directory").count(), 0);
 }
 
 /// Returns the output of the recovery.
@@ -102,7 +102,7 @@ fn survives_a_shutdown(world: &mut World, set: &str) -> String {
     output
 }
 
-/// No controller runs, so this shows only what mqctl does to the Application.
+/// No controller is running, so this only shows what mqctl does to the Application.
 fn suspends_argo(world: &mut World) {
     installations::argo_application(world);
     let is_suspended = |world: &World| {
@@ -112,7 +112,7 @@ fn suspends_argo(world: &mut World) {
 
     let output = survives_a_shutdown(world, NAME);
     assert!(
-        output.contains("Argo CD Application `mq` suspended") && !is_suspended(world),
+        output.contains("Suspended Argo CD Application `mq`") && !is_suspended(world),
         "{output}"
     );
 
@@ -140,7 +140,7 @@ fn diagnoses_a_deployment(world: &mut World) {
     mqctl(world, "bundle --file bundle.tar.gz").expect(0);
     world.mqctl(&["doctor", "--from-bundle", "bundle.tar.gz"]).expect(0);
 
-    // The refusals name the commands of kubectl.
+    // The refusals suggest kubectl commands.
     for command in ["stop mq --yes", "start mq --yes"] {
         let refusal = mqctl(world, command).expect(78).stderr;
         let hint = refusal.lines().rev().find_map(|line| line.strip_prefix("hint: "));
@@ -158,7 +158,7 @@ fn diagnoses_a_deployment(world: &mut World) {
     assert!(page.contains("pods/exec") && page.contains("checks passed"), "{page}");
 }
 
-/// Switches to a user who has Kubernetes' role `view` in the namespace, and nothing else.
+/// Switches to a user who only has the Kubernetes `view` role in the namespace.
 fn become_viewer(world: &mut World) {
     let namespace = &world.namespace;
     namespace.kubectl(&["create", "rolebinding", "view", "--clusterrole=view", "--user=viewer"]);

@@ -1,10 +1,10 @@
-//! Moves a release from a Makefile to mqctl with the documented commands: import, delete, a full
-//! shutdown, three brokers, another chart. All messages exist at the end.
+//! Moves a release from a Makefile to mqctl using the documented commands: import, delete, a full
+//! shutdown, three brokers and a new chart. No messages are lost.
 
 use std::os::unix::fs::symlink;
 use std::time::Duration;
 
-use crate::documentation::tour::{PATIENCE, as_on_page, shell};
+use crate::documentation::tour::{TIMEOUT, as_on_page, shell};
 use crate::families::plain_helm::image_values;
 use crate::harness::amqp::{Broker, Kind, messages};
 use crate::harness::environment::image;
@@ -26,7 +26,7 @@ const BOOT: Duration = Duration::from_secs(300);
 
 pub(super) fn tests() -> Vec<Test> {
     let name = "from a Makefile to mqctl";
-    // Who has such a Makefile has had helm 3 for years.
+    // Anyone with a Makefile like this has been on Helm 3 for years.
     vec![Test::new(name, move || way(&World::new(name, Helm::Three, MNESIA, 2))).long()]
 }
 
@@ -56,12 +56,12 @@ fn way(world: &World) {
 /// Creates the files next to the Makefile, and runs its recipe.
 fn make_install(world: &World, page: &Page) {
     let (work, namespace) = (world.work(), &world.namespace);
-    std::fs::create_dir(work.join("charts")).expect("a folder");
+    std::fs::create_dir(work.join("charts")).expect("a directory");
     symlink(Family::Stable.look_alike(), work.join("charts/rabbitmq")).expect("a link");
     let mut values = Family::Stable.look_alike_values();
     values["fullnameOverride"] = NAME.into();
     values["image"] = image_values(&image(), MNESIA);
-    values["resources"]["limits"]["memory"] = "1Gi".into(); // as in the documented plan of `migrate`
+    values["resources"]["limits"]["memory"] = "1Gi".into(); // matches the documented `migrate` plan
     std::fs::write(work.join("values.yaml"), values.to_string()).expect("the values");
     let service = page.blocks("yaml").next().expect("a Service");
     std::fs::write(work.join("loadbalancer.yaml"), service).expect("the Service");
@@ -69,7 +69,7 @@ fn make_install(world: &World, page: &Page) {
     let recipe =
         recipe(page, "install").replace("$(COOKIE)", COOKIE).replace("$(PASSWORD)", PASSWORD);
     World::run(&mut shell(world, &here(world, &format!("set -e\n{recipe}")))).expect(0);
-    namespace.until("2 brokers of the Makefile's are ready", BOOT, |namespace| {
+    namespace.until("the Makefile's 2 brokers are ready", BOOT, |namespace| {
         namespace.object("statefulset", NAME)["status"]["readyReplicas"] == 2
     });
 }
@@ -81,15 +81,15 @@ fn recipe(page: &Page, target: &str) -> String {
     lines.take_while(|line| line.starts_with(['\t', ' '])).collect::<Vec<_>>().join("\n")
 }
 
-/// Replaces the namespace with that of the test.
+/// Substitutes the test's namespace.
 fn here(world: &World, command: &str) -> String {
     command.replace("--namespace rabbitmq", &format!("--namespace {}", world.namespace.0))
 }
 
 #[track_caller]
 fn walked(world: &World, stop: &Stop) {
-    let (seen, code) = stop.at_terminal(shell(world, &here(world, &stop.command)), PATIENCE);
-    assert_eq!(code != 0, stop.is_refused(), "`{}` ended with {code}: {seen}", stop.command);
+    let (seen, code) = stop.at_terminal(shell(world, &here(world, &stop.command)), TIMEOUT);
+    assert_eq!(code != 0, stop.is_refused(), "`{}` exited with {code}: {seen}", stop.command);
     for secret in [PASSWORD, COOKIE] {
         assert!(!seen.contains(secret), "`{}` shows a secret", stop.command);
     }
@@ -107,7 +107,7 @@ fn full_stop(world: &World) {
     set.deadlock(world);
 }
 
-/// Adds a member of the quorum queue on the third broker, as documented.
+/// Adds a quorum queue member on the third broker, as documented.
 fn grown(world: &World) {
     let members = world.namespace.shell("prodmq-0", "rabbitmqctl -q list_queues name members");
     assert!(

@@ -1,4 +1,4 @@
-//! A person who does exactly what mqctl prints, and agrees to every plan.
+//! Simulates a user who does exactly what mqctl says and confirms every plan.
 
 use serde_json::{Map, Value};
 
@@ -6,27 +6,27 @@ use super::ledger::Loss;
 use crate::harness::running::RunResult;
 use crate::harness::world::{NAME, World};
 
-/// A command that still fails after this many hints is given up.
+/// Give up on a command that still fails after this many hints.
 const MOST_HINTS: usize = 3;
 
-/// What the person has typed and read.
+/// What the user has typed and read.
 #[derive(Default)]
 pub(crate) struct Advised {
     transcript: String,
 }
 
-/// The hint of a command that has failed.
+/// One step of a fix or hint.
 enum Step<'a> {
     Command(&'a str),
     /// Lines for the profile, such as `values: {podManagementPolicy: Parallel}`.
     Setting(Map<String, Value>),
-    /// Work outside mqctl, such as "let consumers drain queues". The row of the fault does it.
+    /// Work outside mqctl, such as "let consumers drain queues". The fault's row handles it.
     Manual,
 }
 
 impl<'a> Step<'a> {
     fn parse(text: &'a str) -> Self {
-        // A remark follows after five spaces.
+        // Anything after five spaces is a remark.
         let text = text.split_once("     ").map_or(text, |(step, _remark)| step);
         if ["mqctl ", "kubectl ", "helm ", "printf "]
             .iter()
@@ -35,7 +35,7 @@ impl<'a> Step<'a> {
             return Self::Command(text);
         }
 
-        // Words may lead to the command, as in "finish it: mqctl credentials rotate mq".
+        // The command may have a lead-in, as in "finish it: mqctl credentials rotate mq".
         if let Some(colon) = text.find(": mqctl ") {
             return Self::Command(&text[colon + 2..]);
         }
@@ -50,7 +50,7 @@ impl Advised {
         &self.transcript
     }
 
-    /// Takes the steps of a fix of `doctor` in their order.
+    /// Follows the steps of a `doctor` fix in order.
     pub(crate) fn follow(&mut self, world: &mut World, finding: &Value) {
         let fix = finding["fix"].as_str().expect("a fix");
         self.transcript += &format!("fix: {fix}\n");
@@ -65,7 +65,7 @@ impl Advised {
         }
     }
 
-    /// Runs a command in a shell, and follows its first hint while it fails. Returns whether the
+    /// Runs a command in a shell, following the first hint each time it fails. Returns whether the
     /// last command succeeded.
     pub(super) fn execute(&mut self, world: &mut World, command: &str) -> bool {
         let mut command = command.to_owned();
@@ -85,7 +85,7 @@ impl Advised {
         false
     }
 
-    /// Notes a loss that `doctor` has reported.
+    /// Records a loss that `doctor` reported.
     pub(super) fn read_finding(&mut self, message: &str) {
         self.transcript += &format!("finding: {message}\n");
     }
@@ -96,7 +96,7 @@ impl Advised {
     }
 
     /// Reads the loss from the hint to rebuild, and from the recommended strategies, such as
-    /// `1  keep mq-0, forget mq-2, then let it rejoin  loses the classic queues of mq-2 with their
+    /// `1  keep mq-0, forget mq-2, then let it rejoin  loses the classic queues on mq-2 and their
     /// messages  recommended`.
     pub(super) fn announced_loss(&self) -> Loss {
         let is_rebuild =
@@ -110,24 +110,30 @@ impl Advised {
                 || line.starts_with("finding: ")
         };
         for strategy in self.transcript.lines().filter(announces) {
-            let (_, rest) = strategy.split_once("classic queues of ").unwrap_or_default();
+            // The phrase is mid-sentence in a strategy or finding, but begins a line in a plan.
+            let (_, rest) = strategy
+                .split_once("classic queues on ")
+                .or_else(|| strategy.split_once("Classic queues on "))
+                .unwrap_or_default();
             let pods = rest
                 .split([' ', ','])
                 .filter(|word| !word.is_empty())
                 .take_while(|word| word.starts_with("mq-"));
             loss.classic_queues_of.extend(pods.map(str::to_owned));
-            loss.newest |=
-                strategy.contains("what only they knew") || strategy.contains("from the damage on");
+            loss.newest |= strategy.contains("anything stored only there")
+                || strategy.contains("after the damaged record");
         }
 
-        for line in self.transcript.lines().filter(|line| line.contains("that lose all messages")) {
+        for line in
+            self.transcript.lines().filter(|line| line.contains("that will lose all messages"))
+        {
             loss.emptied.extend(line.split('`').skip(1).step_by(2).map(str::to_owned));
         }
 
-        // The ledger's stream has one segment, and its single broker one classic queue.
+        // The ledger's stream has one segment, and a single broker has only one classic queue.
         let of_files = [
-            ("the stream `stream` in `/` loses the messages", "stream"),
-            ("loses the messages of the classic queue with the damaged index", "classic.mq-0"),
+            ("the stream `stream` in `/` will lose the messages", "stream"),
+            ("loses the messages in the classic queue with the damaged index", "classic.mq-0"),
         ];
         for (words, queue) in of_files {
             if self.transcript.contains(words) {
@@ -138,8 +144,8 @@ impl Advised {
     }
 }
 
-/// Prepares a command line. The consent is in the environment, so that the line stays as it was
-/// printed.
+/// Prepares a command line. Confirmation comes from the environment so that the line runs exactly
+/// as printed.
 pub(crate) fn shell(world: &World, command: &str) -> std::process::Command {
     let mut shell = world.command("sh");
     shell.args(["-c", command]).env("MQCTL_YES", "true").env("MQCTL_CONFIRM", NAME);

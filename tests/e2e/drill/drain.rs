@@ -25,7 +25,7 @@ pub(super) fn test() -> Test {
 
 fn drain_all() {
     let mut release = Release::install(Setup::builtin(Helm::Four, KHEPRI, 3), "drain");
-    // Unlike the other tests, this one uses the hook as users get it.
+    // Unlike the other tests, this one uses the hook's default settings.
     release.world.set_field("/values/preStop", json!({}));
     release.world.set_field("/values/podLabels", json!({"drained": "yes"}));
     release.world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
@@ -70,7 +70,7 @@ fn while_a_queue_is_short(world: &World, node: &Node<'_>) {
     node.uncordon();
 }
 
-/// A broker can't leave the node of its volume, so the second drain has to wait for the first.
+/// A broker is tied to its volume's node, so the second drain has to wait for the first.
 fn while_another_broker_is_away(world: &World, first: &Node<'_>, second: &Node<'_>) {
     until_safe(world, [true, true, true]);
     first.drain().wait(BOOT).expect(0);
@@ -108,7 +108,7 @@ fn until_found(world: &World, code: &str) -> Value {
     found.expect("the finding")
 }
 
-/// The node of a broker. It is schedulable again when this value is dropped.
+/// A broker's node, which is uncordoned when this value is dropped.
 struct Node<'a> {
     world: &'a World,
     name: String,

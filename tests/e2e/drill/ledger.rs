@@ -20,7 +20,7 @@ use crate::harness::amqp::Broker;
 use crate::harness::environment::OLD;
 use crate::harness::world::World;
 
-/// The application has a user of its own, so that it outlives a rotation, and shows that users
+/// The application has its own user so that it outlives a rotation. This also shows that users
 /// survive a fault.
 const USER: &str = "clerk";
 const PASSWORD: &str = "clerk-password";
@@ -28,17 +28,17 @@ const PASSWORD: &str = "clerk-password";
 const EXCHANGE: &str = "ledger";
 const QUORUM: &str = "quorum";
 const STREAM: &str = "stream";
-/// A message waits in `delay` for its own time to live, then in `retry` for that of the queue, and
-/// ends in `due`. Both hops are at least once, because RabbitMQ's default loses messages by design.
+/// A message waits in `delay` for its own TTL, then in `retry` for the queue's TTL, and ends up in
+/// `due`. Both hops are at-least-once, because RabbitMQ's default loses messages by design.
 const DELAY: &str = "delay";
 const RETRY: &str = "retry";
 pub(super) const DUE: &str = "due";
 
-/// During a fault, a publisher gives up a confirm after this time, and goes on with the next queue.
+/// How long a publisher waits for a confirm during a fault before moving on to the next queue.
 const HASTE: Duration = Duration::from_secs(3);
-/// A healthy broker answers within this time, even on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(40);
-/// RabbitMQ sends a dead letter again if its target hasn't confirmed it for three minutes.
+/// A healthy broker responds within this time, even on a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(40);
+/// RabbitMQ resends a dead letter if its target hasn't confirmed it within three minutes.
 const REDELIVERY: Duration = Duration::from_secs(240);
 /// The traffic moves on to the next broker after this time.
 const VISIT: Duration = Duration::from_secs(15);
@@ -49,12 +49,12 @@ const PAUSE: Duration = Duration::from_secs(1);
 pub(super) struct Loss {
     /// The pods whose classic queues lose all their messages.
     pub(super) classic_queues_of: BTreeSet<String>,
-    /// Further queues that lose all their messages.
+    /// Other queues that lose all their messages.
     pub(super) emptied: BTreeSet<String>,
     /// Whether anything that was confirmed after the fault began may be lost, too.
     pub(super) newest: bool,
-    /// Whether the messages that were published after the traffic began may be lost, as in the
-    /// restore of a backup. Earlier ones must arrive, even if they were still on their way.
+    /// Whether messages published after the traffic started may be lost, as when restoring a
+    /// backup. Earlier ones must arrive, even if they were still in flight.
     pub(super) later_messages: bool,
     /// Whether all messages are lost, as in a rebuild.
     pub(super) all_messages: bool,
@@ -65,11 +65,12 @@ pub(super) struct Loss {
 struct Book {
     last_number: u64,
     last_before_fault: u64,
-    /// No announced loss covers a later message: mqctl has called the release healthy by then.
+    /// An announced loss never covers later messages, because mqctl had declared the release
+    /// healthy by then.
     last_before_audit: u64,
     /// The messages that each queue must have.
     messages: BTreeMap<String, BTreeSet<u64>>,
-    /// For each confirmed message, the last number that was in use when its confirm came.
+    /// For each confirmed message, the highest number in use when its confirm arrived.
     last_at_confirm: BTreeMap<u64, u64>,
     /// The exchanges that must exist.
     exchanges: BTreeSet<u64>,
@@ -95,8 +96,8 @@ impl Book {
         (is_covered || is_later || loss.all_messages) && number <= self.last_before_audit
     }
 
-    /// A message must come before all that were published after its confirm. Those that two
-    /// publishers have sent at the same time may come in any order.
+    /// A message must precede everything published after its confirm. Messages that two publishers
+    /// sent concurrently may arrive in any order.
     fn is_in_order(&self, mut numbers: impl Iterator<Item = u64>) -> bool {
         let mut highest = 0;
         numbers.all(|number| {
@@ -132,10 +133,7 @@ impl Drop for Traffic {
     fn drop(&mut self) {
         self.is_over.store(true, Ordering::SeqCst);
         let ended = self.thread.take().map(JoinHandle::join);
-        assert!(
-            std::thread::panicking() || matches!(ended, Some(Ok(()))),
-            "the publisher has crashed"
-        );
+        assert!(std::thread::panicking() || matches!(ended, Some(Ok(()))), "the publisher crashed");
     }
 }
 
@@ -174,15 +172,15 @@ impl Ledger {
         ledger
     }
 
-    /// Gives each queue a message from before the fault, and then publishes through one broker
-    /// after the other.
+    /// Seeds each queue with a message from before the fault, then publishes through each broker in
+    /// turn.
     pub(super) fn start_traffic(&self) -> Traffic {
         let confirmed =
-            self.through(self.pods[0], async |client| self.publish_round(client, PATIENCE).await);
+            self.through(self.pods[0], async |client| self.publish_round(client, TIMEOUT).await);
         assert_eq!(
-            confirmed.expect("the release is whole").len(),
+            confirmed.expect("the release is healthy").len(),
             self.queues().len(),
-            "the release is whole"
+            "the release is healthy"
         );
         let last_number = self.book().last_number;
         self.book().last_before_fault = last_number;
@@ -199,8 +197,8 @@ impl Ledger {
         Traffic { is_over, thread: Some(thread) }
     }
 
-    /// Declares an exchange and publishes messages through this broker. Brokers that are down know
-    /// nothing of them.
+    /// Declares an exchange and publishes messages through this broker. Brokers that are down miss
+    /// both.
     pub(super) fn write_through(&self, pod: &str) {
         let number = self.next_number();
         let written = self.through(pod, async |client| {
@@ -212,8 +210,8 @@ impl Ledger {
         self.book().exchanges.insert(number);
     }
 
-    /// Publishes and consumes through every broker. Returns who was not served, and what is lost
-    /// beyond this loss.
+    /// Publishes and consumes through every broker. Reports clients that weren't served and any
+    /// loss beyond `loss`.
     pub(super) fn audit(&self, loss: &Loss) -> Vec<String> {
         let last_number = self.book().last_number;
         self.book().last_before_audit = last_number;
@@ -222,16 +220,16 @@ impl Ledger {
 
         let mut last = BTreeMap::new();
         for pod in &self.pods {
-            match self.through(pod, async |client| self.publish_round(client, PATIENCE).await) {
+            match self.through(pod, async |client| self.publish_round(client, TIMEOUT).await) {
                 Ok(confirmed) => {
                     let silent =
                         self.queues().into_iter().filter(|queue| !confirmed.contains_key(queue));
                     broken.extend(
-                        silent.map(|queue| format!("{pod} confirms no message to `{queue}`")),
+                        silent.map(|queue| format!("{pod} did not confirm a message to `{queue}`")),
                     );
                     last.extend(confirmed);
                 }
-                Err(error) => broken.push(format!("{pod} serves no publisher: {error}")),
+                Err(error) => broken.push(format!("cannot publish through {pod}: {error}")),
             }
         }
 
@@ -252,7 +250,7 @@ impl Ledger {
         broken
     }
 
-    /// Consumes a queue up to its last message, and compares that with the book.
+    /// Consumes a queue up to its last message, and compares the result with the ledger.
     fn audit_queue(&self, pod: &str, queue: &str, last: u64, loss: &Loss) -> Result<(), String> {
         let consumed = self.consume(pod, queue, &BTreeSet::from([last]))?;
 
@@ -262,7 +260,7 @@ impl Ledger {
         let first_copies =
             consumed.iter().filter(|number| confirmed.contains(number) && seen.insert(**number));
         if !book.is_in_order(first_copies.copied()) {
-            return Err(format!("`{queue}` has changed the order on {pod}: {consumed:?}"));
+            return Err(format!("`{queue}` reordered messages on {pod}: {consumed:?}"));
         }
 
         let consumed = BTreeSet::from_iter(consumed);
@@ -275,7 +273,7 @@ impl Ledger {
         if missing.is_empty() {
             Ok(())
         } else {
-            Err(format!("`{queue}` has lost confirmed messages on {pod}: {missing:?}"))
+            Err(format!("`{queue}` lost confirmed messages on {pod}: {missing:?}"))
         }
     }
 
@@ -300,16 +298,16 @@ impl Ledger {
     fn consume(&self, pod: &str, queue: &str, awaited: &BTreeSet<u64>) -> Result<Vec<u64>, String> {
         let received = self
             .through(pod, async |client| receive(client.channel, queue, awaited.clone()).await)
-            .map_err(|error| format!("{pod} serves no consumer of `{queue}`: {error}"))?;
+            .map_err(|error| format!("cannot consume `{queue}` through {pod}: {error}"))?;
 
         match received.iter().find(|(number, body)| *body != self.body(queue, *number)) {
-            Some((number, _)) => Err(format!("`{queue}` has damaged message {number} on {pod}")),
+            Some((number, _)) => Err(format!("`{queue}` corrupted message {number} on {pod}")),
             None => Ok(received.into_iter().map(|(number, _)| number).collect()),
         }
     }
 
-    /// Repeats the number up to a size that depends on it. A classic queue keeps messages above
-    /// 4 KiB in other files than small ones, and the largest take several frames.
+    /// Repeats the number to fill a size derived from it. A classic queue stores messages over 4
+    /// KiB in separate files, and the largest span several frames.
     fn body(&self, queue: &str, number: u64) -> Vec<u8> {
         // The rows that damage the only broker's message store must know what is in it.
         let stays_small = self.pods.len() == 1 && queue == classic_queue(self.pods[0]);
@@ -337,15 +335,15 @@ impl Ledger {
         required.filter_map(find).collect()
     }
 
-    /// Declares them again at each audit, because Mnesia deletes the queues of a forgotten broker.
-    /// Returns the errors.
+    /// Redeclares them for each audit, because Mnesia deletes a forgotten broker's queues. Returns
+    /// any errors.
     fn declare_classic_queues(&self) -> Vec<String> {
         let declare = |pod: &&str| {
             let queue = classic_queue(pod);
             let declared = self.through(pod, async |client| {
                 self.declare_queue(client.channel, &queue, "classic", FieldTable::default()).await
             });
-            declared.err().map(|error| format!("{pod} declares no queue: {error}"))
+            declared.err().map(|error| format!("cannot declare a queue on {pod}: {error}"))
         };
         self.pods.iter().filter_map(declare).collect()
     }
@@ -384,15 +382,13 @@ impl Ledger {
         Ok(())
     }
 
-    /// Publishes one message to each queue. Returns the number of those that were confirmed within
-    /// the limit.
+    /// Publishes one message to each queue. Returns how many were confirmed in time.
     async fn publish_round(
         &self,
         client: &Client<'_>,
         limit: Duration,
     ) -> lapin::Result<BTreeMap<String, u64>> {
-        // A broker also confirms a message that reaches no queue. With this flag it returns the
-        // message first.
+        // A broker confirms unroutable messages too. With this flag, it returns them first.
         let options = BasicPublishOptions { mandatory: true, ..BasicPublishOptions::default() };
 
         let mut confirmed = BTreeMap::new();
@@ -486,8 +482,7 @@ fn dead_lettering_to(queue: &str) -> FieldTable {
     arguments
 }
 
-/// Returns the number and the body of each message, until the awaited ones have come or the queue
-/// falls silent.
+/// Collects each message's number and body until the awaited ones arrive or the queue goes quiet.
 async fn receive(
     channel: &Channel,
     queue: &str,
@@ -504,7 +499,7 @@ async fn receive(
 
     let mut received = Vec::new();
     while !awaited.is_empty()
-        && let Ok(Some(delivery)) = timeout(PATIENCE, deliveries.next()).await
+        && let Ok(Some(delivery)) = timeout(TIMEOUT, deliveries.next()).await
     {
         let delivery = delivery?;
         let body = String::from_utf8_lossy(&delivery.data);

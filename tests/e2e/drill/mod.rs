@@ -1,15 +1,15 @@
-//! The drill: one piece of code that runs every row of a table of faults.
+//! The drill runs every row in the fault table through the same steps:
 //!
-//! 1. Clients publish numbered messages with confirms to classic queues, a quorum queue, a
-//!    stream and a delay queue, and keep a ledger.
-//! 2. The row causes its fault.
-//! 3. `doctor` names the cause first, and `status` and `recover` give the same verdict.
-//! 4. The fix that `doctor` prints is executed as printed, at most three times.
-//! 5. Now that mqctl says healthy, a client publishes and consumes through every broker. The ledger
-//!    must match, except for the loss that mqctl has announced.
+//! 1. Clients publish numbered messages with confirms to classic queues, a quorum queue, a stream
+//!    and a delay queue, and keep a ledger.
+//! 2. The row injects its fault.
+//! 3. `doctor` reports the cause first, and `status` and `recover` give the same verdict.
+//! 4. The fix from `doctor` is run exactly as printed, at most three times.
+//! 5. Once mqctl says the release is healthy, a client publishes and consumes through every broker.
+//!    The ledger must match, except for any loss that mqctl announced.
 //!
-//! To add a fault, add a row to a file in `faults/`. The soak draws from the same rows. The faults
-//! of clients have their own table in `applications/`, because the brokers stay healthy.
+//! To add a fault, add a row to a file in `faults/`. The soak test draws from the same rows. Client
+//! faults have their own table in `applications/`, because the brokers stay healthy.
 
 pub(crate) mod advice;
 mod applications;
@@ -29,12 +29,12 @@ use self::release::Release;
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
 
-/// The releases of one setup that rows have left whole. They are deleted when the last row of that
-/// setup has ended.
+/// A setup's releases that earlier rows left intact. They're deleted when the setup's last row
+/// finishes.
 type Idle = Arc<Mutex<Vec<Release>>>;
 
 pub(crate) fn tests() -> Vec<Test> {
-    // Rows with the same setup follow each other, so that few idle brokers exist at any time.
+    // Rows with the same setup run back to back, to keep the number of idle brokers low.
     let mut by_setup: Vec<(Setup, Vec<Fault>)> = Vec::new();
     for fault in faults::all() {
         match by_setup.iter_mut().find(|(setup, _)| *setup == fault.setup) {

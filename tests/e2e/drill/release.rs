@@ -12,18 +12,18 @@ use crate::harness::outage::assert_no_trace;
 use crate::harness::setup::Setup;
 use crate::harness::world::{Credentials, NAME, World};
 
-/// Advice that has not helped after this many fixes leads in a circle.
+/// Advice that hasn't helped after this many fixes is going in circles.
 const MOST_FIXES: usize = 3;
 
 /// No command undoes what these findings report, so they stay. The ledger checks what is lost.
 const PAST_EVENTS: [&str; 4] = ["VOLUME-REPLACED", "DATA-LOST", "BROKER-WARNING", "CLIENT-REFUSED"];
 
 pub(super) struct Release {
-    /// Comes first, so that the node runs again when the namespace is deleted.
+    /// Declared first so that the node is running again by the time the namespace is deleted.
     pub(super) silent_node: Option<SilentNode>,
     pub(super) world: World,
     pub(super) ledger: Ledger,
-    /// What the person at the keyboard has done in this round.
+    /// What the simulated user has done in this round.
     pub(super) advised: Advised,
     /// The findings whose fixes were followed in this round.
     fixed: Vec<Value>,
@@ -33,7 +33,7 @@ pub(super) struct Release {
 impl Release {
     pub(super) fn install(setup: Setup, name: &str) -> Self {
         let mut world = setup.world(name);
-        // Delayed messages pile up there until the audit, which is no finding of a row.
+        // Delayed messages pile up there until the audit, which shouldn't count as a finding.
         world.set_field("/doctor", json!({"ignoreQueues": [DUE]}));
         world.link_mqctl();
         world.install();
@@ -53,7 +53,7 @@ impl Release {
         self.advised.transcript()
     }
 
-    /// Runs one row. Returns the promises that mqctl has broken.
+    /// Runs one row. Returns the promises that mqctl broke.
     pub(super) fn drill(&mut self, fault: &Fault) -> Vec<String> {
         let mut broken = self.under_traffic(&fault.may_lose(&self.world), |release| {
             (fault.cause)(release);
@@ -80,12 +80,12 @@ impl Release {
             broken
         });
 
-        broken.extend(missing(self.transcript(), fault.says, "the way out"));
+        broken.extend(missing(self.transcript(), fault.says, "the fix's output"));
         broken
     }
 
-    /// Disturbs the release while clients publish, follows the advice back to health, and asks the
-    /// clients. Returns the broken promises, with those that `disturb` has found.
+    /// Disrupts the release while clients publish, follows the advice until it's healthy, and
+    /// audits the ledger. Returns the broken promises, including any that `disturb` found.
     pub(super) fn under_traffic(
         &mut self,
         may_lose: &Loss,
@@ -97,7 +97,10 @@ impl Release {
         let mut broken = disturb(self);
 
         if let Err(report) = self.follow_advice() {
-            broken.push(format!("the advice does not lead back to health: {}", report["findings"]));
+            broken.push(format!(
+                "still unhealthy after following the advice: {}",
+                report["findings"]
+            ));
             return broken;
         }
         drop(traffic);
@@ -107,19 +110,18 @@ impl Release {
             || announced.emptied != may_lose.emptied
             || announced.all_messages != may_lose.all_messages
         {
-            broken.push(format!(
-                "mqctl has announced {announced:?}, but the fault costs {may_lose:?}"
-            ));
+            broken.push(format!("mqctl announced {announced:?}, but the fault costs {may_lose:?}"));
         }
         broken.extend(
             self.ledger.audit(&Loss { newest: announced.newest && may_lose.newest, ..announced }),
         );
         broken.extend(self.audit_credentials());
 
-        // Helm meets no field of another manager, and the profile still describes the release.
+        // Helm won't run into another manager's fields, and the profile still describes the
+        // release.
         assert_no_trace(&self.world);
         if !self.advised.execute(&mut self.world, &format!("mqctl upgrade {NAME}")) {
-            broken.push("the next upgrade fails".to_owned());
+            broken.push("the next upgrade failed".to_owned());
         }
         broken
     }
@@ -129,8 +131,8 @@ impl Release {
         let of_doctor = report["healthy"] == true;
         let of_status =
             self.world.mqctl(&["status", NAME, "-o", "json"]).json()["verdict"] == "healthy";
-        // Without consent, `recover` succeeds only if it sees nothing to do. It also repairs what
-        // is only a warning.
+        // Without confirmation, `recover` only succeeds if it has nothing to do. It also repairs
+        // problems that are only warnings.
         let of_recover = of_doctor || self.world.mqctl(&["recover", NAME]).code == Some(0);
 
         [("status", of_status), ("recover", of_recover)]
@@ -147,8 +149,8 @@ impl Release {
         self.fixed.push(finding.clone());
     }
 
-    /// Follows the fixes of `doctor` until it finds no problem. Returns its last report if they do
-    /// not get there.
+    /// Follows `doctor`'s fixes until it finds no problems. Returns the last report if that never
+    /// happens.
     fn follow_advice(&mut self) -> Result<(), Value> {
         loop {
             let report = self.settled_report();
@@ -159,7 +161,7 @@ impl Release {
                 return Ok(());
             }
 
-            // A release that was stopped on purpose is no problem, but has a fix.
+            // A deliberately stopped release isn't a problem, but still has a fix.
             let finding = problem.unwrap_or(&report["findings"][0]);
             if finding.is_null() || self.fixed.len() == MOST_FIXES {
                 return Err(report);
@@ -183,8 +185,8 @@ impl Release {
         self.world.mqctl(&[&DOCTOR[..], &["--wait", "--timeout", "3m"]].concat()).json()
     }
 
-    /// The secrets file and the cluster have the same credentials, which only a rotation changes,
-    /// and a client logs in.
+    /// Checks that the secrets file and the cluster have the same credentials, that only a rotation
+    /// changes them, and that a client can log in.
     fn audit_credentials(&mut self) -> Vec<String> {
         let now = self.world.credentials();
         let mut broken = Vec::new();
@@ -192,12 +194,12 @@ impl Release {
             broken.push("the secrets file and the cluster have different credentials".to_owned());
         }
         if now != self.credentials && !self.transcript().contains("$ mqctl credentials rotate") {
-            broken.push("the credentials have changed without a rotation".to_owned());
+            broken.push("the credentials changed without a rotation".to_owned());
         }
 
         let administrator = Broker::of(&self.world.namespace, self.world.pod(0), now.password());
         if let Err(error) = administrator.try_session(async |_| Ok(())) {
-            broken.push(format!("the user of the profile cannot log in: {error}"));
+            broken.push(format!("the profile's user cannot log in: {error}"));
         }
         self.credentials = now;
         broken
@@ -206,5 +208,5 @@ impl Release {
 
 fn missing(text: &str, expected: &[&str], speaker: &str) -> Vec<String> {
     let absent = expected.iter().filter(|words| !text.contains(**words));
-    absent.map(|words| format!("{speaker} does not say `{words}`")).collect()
+    absent.map(|words| format!("{speaker} does not contain `{words}`")).collect()
 }

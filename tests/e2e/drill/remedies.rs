@@ -1,4 +1,4 @@
-//! Ways out that `doctor` does not print, but that people choose.
+//! Fixes that people choose even though `doctor` doesn't suggest them.
 
 use std::time::Duration;
 
@@ -9,17 +9,17 @@ use crate::harness::kills::STEP;
 use crate::harness::running::{Running, polled};
 use crate::harness::world::{NAME, World};
 
-const RECOVER: &str = "mqctl recover mq --strategy auto";
+const RECOVER: &str = "mqctl recover mq --strategy auto -v";
 
-/// Runs a command that must succeed at the first attempt.
+/// Runs a command that must succeed on the first try.
 fn run(release: &mut Release, command: &str) {
     let ran = World::run(&mut shell(&release.world, command));
     release.advised.record(command, &ran);
     ran.expect(0);
 }
 
-/// Boots `mq-2` with its own data. mqctl cannot choose between it and `mq-1`, so it keeps a copy of
-/// each folder.
+/// Boots `mq-2` with its own data. mqctl can't choose between it and `mq-1`, so it keeps a copy of
+/// each directory.
 pub(super) fn force_boot(release: &mut Release, via: &str) {
     let node = release.world.pod(2);
     run(release, &format!("mqctl force-boot mq --broker {node} --method {via}"));
@@ -28,15 +28,15 @@ pub(super) fn force_boot(release: &mut Release, via: &str) {
         let find = "find /var/lib/rabbitmq /opt/bitnami /data -path '*/mqctl-copy-of-*/schema.DAT' 2>/dev/null; true";
         assert!(
             release.world.namespace.shell(pod, find).contains(pod),
-            "{pod} has no copy of its folder"
+            "{pod} has no copy of its data directory"
         );
     }
 }
 
-/// Recovers from the loss of the volume of `mq-2`. Each run is killed after the first step that no
-/// earlier run has completed. Clients must never meet the blank broker before the others.
+/// Recovers from losing `mq-2`'s volume. Each run is killed after the first step that no earlier
+/// run completed. Clients must never reach the blank broker before the others.
 pub(super) fn killed_after_each_step(release: &mut Release) {
-    /// More than any strategy has steps.
+    /// More than the number of steps in any strategy.
     const MOST_RUNS: usize = 30;
     let served = Served::watch(&release.world);
 
@@ -58,31 +58,33 @@ pub(super) fn killed_after_each_step(release: &mut Release) {
         }
 
         killed_after.extend(new_step);
-        assert!(killed_after.len() < MOST_RUNS, "no end: {killed_after:#?}");
-        if killed_after.last().is_some_and(|step| step.contains("progress saved")) {
+        assert!(killed_after.len() < MOST_RUNS, "the recovery never finished: {killed_after:#?}");
+        if killed_after.last().is_some_and(|step| step.contains("Recorded the recovery")) {
             let status = release.world.mqctl(&["status", NAME]);
             assert!(status.stdout.contains("mqctl recover"), "{}", status.summary());
         }
     }
 
-    assert!(killed_after.iter().any(|step| step == "mq-2 forgotten"), "{killed_after:#?}");
+    assert!(killed_after.iter().any(|step| step == "Forgot mq-2"), "{killed_after:#?}");
     served.until_all(&release.world.pods());
     served.assert_others_first(&["mq-2".to_owned()]);
 }
 
-/// Returns the text at the end of each step, from lines such as ` 12.3s mq-2 released`. Other lines
-/// of that form show the state of a pod, or a detail within a step.
+/// Returns each step's completion message, from lines such as ` 12.3s Forgot mq-2`. Other lines
+/// in that format show a pod's state or a detail within a step.
 fn ended_steps(stderr: &str) -> impl Iterator<Item = String> {
-    const STEPS_OF_PODS: [&str; 6] =
-        ["released", "held back", "started", "recreated", "starts with", "forgotten"];
-    const DETAILS: [&str; 4] = ["succeeded after", "the API server", " queue, ", " queues, "];
+    const DETAILS: [&str; 4] = ["Succeeded after", "API server", " queue, ", " queues, "];
 
     stderr.lines().filter_map(|line| {
         let (time, text) = line.trim_start().split_once(' ')?;
         time.strip_suffix('s')?.parse::<f64>().ok()?;
 
         let has = |parts: &[&str]| parts.iter().any(|part| text.contains(part));
-        let is_step = if text.starts_with("mq-") { has(&STEPS_OF_PODS) } else { !has(&DETAILS) };
+        let is_step = if text.starts_with("mq-") {
+            text.contains("is starting with")
+        } else {
+            !has(&DETAILS)
+        };
         // Each run saves the definitions to a file with a new name.
         is_step.then(|| text.split_once(" to /").map_or(text, |(step, _)| step).to_owned())
     })

@@ -1,5 +1,4 @@
-//! The soak: faults of the drill, commands and kills in an order that nobody has planned.
-//! `tests/soak` starts it.
+//! The soak test runs drill faults, commands and kills in random order. Start it with `tests/soak`.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
@@ -17,7 +16,7 @@ use crate::harness::runner::Test;
 use crate::harness::running::{Running, becomes};
 use crate::harness::setup::Setup;
 
-/// What people type. None of it may lose anything.
+/// Everyday commands. None of them may lose anything.
 const COMMANDS: [&str; 11] = [
     "mqctl backup create mq --repository backups",
     "mqctl backup create mq --repository backups --cold",
@@ -31,16 +30,16 @@ const COMMANDS: [&str; 11] = [
     "mqctl install mq",
     "mqctl recover mq --strategy auto",
 ];
-/// Most commands take less than this many seconds for their first changes.
+/// Most commands make their first changes within this many seconds.
 const LATEST_KILL: u64 = 30;
 
-/// One disturbance of the release.
+/// One disruption to the release.
 enum Round {
     Fault(Fault),
     Command(&'static str),
-    /// A backup under traffic, and its restore over the release.
+    /// Takes a backup under traffic, then restores it over the release.
     Restore,
-    /// A command is killed after some seconds. People then rarely type the same one again.
+    /// Kills a command after a few seconds. People rarely rerun the same one afterward.
     Killed {
         command: &'static str,
         seconds: u64,
@@ -65,7 +64,7 @@ pub(crate) fn tests() -> Vec<Test> {
     SOAKED.map(test).into()
 }
 
-/// Goes on with a new release after a failure, so that one run finds several.
+/// Continues with a new release after a failure, so that one run can find several.
 fn soak(name: &str, setup: Setup, mut random: Rng, duration: Duration) {
     let end = Instant::now() + duration;
     let mut failures = Vec::new();
@@ -79,8 +78,8 @@ fn soak(name: &str, setup: Setup, mut random: Rng, duration: Duration) {
             sequence.push(round.describe());
 
             let broken = catch_unwind(AssertUnwindSafe(|| round.play(&mut release)));
-            let broken = broken
-                .unwrap_or_else(|_| vec!["a check has failed: see its message above".to_owned()]);
+            let broken =
+                broken.unwrap_or_else(|_| vec!["a check failed; see its message above".to_owned()]);
             if !broken.is_empty() {
                 let failure = format!("after\n  {}\n{}", sequence.join("\n  "), broken.join("\n"));
                 println!("FAILED {name} {failure}\n{}", release.transcript());
@@ -123,7 +122,7 @@ impl Round {
             Self::Killed { command, seconds, next } => {
                 format!(
                     "{command}, killed after {seconds} s, then {}",
-                    next.unwrap_or("the advice of doctor")
+                    next.unwrap_or("doctor's advice")
                 )
             }
         }

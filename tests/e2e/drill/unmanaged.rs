@@ -1,6 +1,6 @@
 //! The drill for installations without a profile. Each test installs RabbitMQ in one of the usual
-//! ways, and then causes one fault after the other. The fix that `doctor` prints is executed as
-//! printed, and the ledger must match afterwards.
+//! ways, then injects one fault after another. The fix from `doctor` is run exactly as printed, and
+//! the ledger must match afterward.
 
 use std::time::Duration;
 
@@ -55,7 +55,7 @@ impl<'a> Installation<'a> {
         self
     }
 
-    /// Other tests have releases too, so each command names the namespace.
+    /// Other tests have releases too, so each command specifies the namespace.
     fn mqctl(&self, line: &str) -> RunResult {
         let args = ["-n", &self.world.namespace.0].into_iter().chain(line.split(' '));
         self.world.mqctl(&args.collect::<Vec<_>>())
@@ -74,7 +74,7 @@ impl<'a> Installation<'a> {
 
     /// Causes a fault while clients publish, and follows the fix of the finding with these words.
     #[track_caller]
-    fn cure(&mut self, words: &str, cause: impl FnOnce(&World)) -> Value {
+    fn remedy(&mut self, words: &str, cause: impl FnOnce(&World)) -> Value {
         let traffic = self.ledger.as_ref().map(Ledger::start_traffic);
         cause(self.world);
         let finding = self.follow(words);
@@ -106,11 +106,11 @@ impl<'a> Installation<'a> {
         let finding = self.execute_fix(words);
 
         // The old pod may still be ready while Kubernetes begins the rollout.
-        let is_cured = polled(LIMIT, Duration::from_secs(5), &mut || {
+        let is_fixed = polled(LIMIT, Duration::from_secs(5), &mut || {
             let report = self.mqctl("doctor -o json");
             report.code == Some(0) && !report.stdout.contains(words) && self.is_rolled_out()
         });
-        assert!(is_cured, "{finding:#}\n{}", self.mqctl("doctor").stdout);
+        assert!(is_fixed, "{finding:#}\n{}", self.mqctl("doctor").stdout);
         finding
     }
 
@@ -144,18 +144,18 @@ fn deployment(world: &mut World) {
     assert_has(&it.finding("is named after its pod").expect("a warning"), "fix", "hostname");
 
     // Any other fix that replaces the pod has to keep the name too.
-    let memory = it.cure("more memory than the container's limit", |_| {});
+    let memory = it.remedy("more memory than the container's limit", |_| {});
     assert_has(&memory, "risk", "the broker restarts");
     assert_eq!(it.finding("NODE-NAME"), None);
 
-    // What clients publish under the wrong name would stay behind, so they pause.
+    // Anything published under the wrong name would be left behind, so the clients pause.
     drop(it.ledger.as_ref().map(Ledger::start_traffic));
     it.world
         .namespace
         .patch("deployment/mq", &json!({"spec": {"template": {"spec": {"hostname": null}}}}));
-    let cure = it.execute_fix("of queues and messages, because");
+    let remedy = it.execute_fix("of queues and messages because");
     it.follow("of queues and messages on its volume");
-    it.audit(&cure);
+    it.audit(&remedy);
 
     let namespace = it.world.namespace.0.clone();
     Broker::connected(it.world, &["-n", &namespace]).fill("moved", Kind::Classic, 20, None);
@@ -170,9 +170,9 @@ fn stateful_set(world: &mut World) {
     installations::manifests(world);
     let mut it = Installation::new(world).with_ledger(&["mq-0", "mq-1"]);
 
-    it.cure("cannot start after a full shutdown", |_| {});
+    it.remedy("won't start after a full shutdown", |_| {});
 
-    it.cure("has no setting `queue_lazy_mode`", |world| {
+    it.remedy("doesn't recognize the setting `queue_lazy_mode`", |world| {
         let settings = world.namespace.object("configmap", "settings");
         let text = settings["data"]["peers.conf"].as_str().expect("settings");
         let text = format!("{text}{SECRET_SETTING}\n{UNKNOWN_SETTING}\n");
@@ -183,7 +183,7 @@ fn stateful_set(world: &mut World) {
         it.world.namespace.object("configmap", "settings").to_string().contains(SECRET_SETTING)
     );
 
-    it.cure("that this image doesn't have", |world| {
+    it.remedy("that this image doesn't have", |world| {
         let probe = json!({"exec": {"command": ["sh", "-c", "curl-7 localhost"]}, "initialDelaySeconds": 60, "periodSeconds": 2});
         let pod = json!({"containers": [{"name": "server", "livenessProbe": probe}]});
         let patch = json!({"spec": {"template": {"spec": pod}}}).to_string();
@@ -224,10 +224,10 @@ fn first_attempt(world: &mut World) {
     );
 
     let mut it = Installation::new(world);
-    it.execute_fix("gets no volume");
+    it.execute_fix("cannot get a volume");
     it.follow("a literal `$(POD)`");
 
-    it.cure("its postStart hook fails", |world| {
+    it.remedy("its postStart hook failed", |world| {
         // The hook always loses its race, because it first looks for the AMQP port (0x1628).
         let hook = json!({"exec": {"command": ["sh", "-c", "grep -q :1628 /proc/net/tcp /proc/net/tcp6 && rabbitmqctl add_vhost shop"]}});
         let pod = json!({"containers": [{"name": "rabbitmq", "lifecycle": {"postStart": hook}}]});
@@ -243,19 +243,19 @@ fn operator(world: &mut World) {
         world.namespace.patch("rabbitmqcluster/mq", &json!({"spec": spec}));
     };
 
-    it.cure("has no setting `queue_lazy_mode`", |world| {
+    it.remedy("doesn't recognize the setting `queue_lazy_mode`", |world| {
         let text = format!("{SECRET_SETTING}\n{UNKNOWN_SETTING}");
         patch(world, json!({"rabbitmq": {"additionalConfig": text}}));
     });
 
-    let fix = it.cure("no node can run", |world| {
+    let fix = it.remedy("no node can run", |world| {
         patch(world, json!({"resources": {"requests": {"cpu": "900"}, "limits": {"cpu": "900"}}}));
     });
     assert_has(&fix, "fix", "patch rabbitmqcluster/mq");
 }
 
-/// Installs the chart with plain Helm. The fixes name a chart by its public address or as `CHART`.
-/// Helm looks for a directory of that name first, so links keep it from using the network.
+/// Installs the chart with plain Helm. The fixes refer to a chart by its public address or as
+/// `CHART`. Helm looks for a directory with that name first, so symlinks keep it off the network.
 fn install(world: &World, chart: &str, values: &Value) {
     for name in ["CHART", mqctl::chart::ChartFamily::Bitnami.public_reference("16.0.16")] {
         let link = world.work().join(name);
@@ -290,16 +290,16 @@ fn chart(world: &mut World) {
     install(world, &Family::Bitnami.chart(world), &values);
     let mut it = Installation::new(world).with_ledger(&["mq-0"]);
 
-    // One fix cures both the low limit and the broker's ignorance of it.
-    let memory = it.cure("more memory than the container's limit", |_| {});
+    // One fix both raises the limit and tells the broker about it.
+    let memory = it.remedy("more memory than the container's limit", |_| {});
     assert_has(&memory, "fix", "--set resources.limits.memory=1024Mi");
     assert_eq!(it.finding("\"MEM\""), None);
 
-    it.cure("ports 4369 and 25672", |world| {
+    it.remedy("ports 4369 and 25672", |world| {
         upgrade(world, &json!({"service": {"type": "NodePort"}}));
     });
 
-    let slow = it.cure("gets no answer within its timeout", |world| {
+    let slow = it.remedy("the probe is timing out", |world| {
         let probe = json!({"exec": {"command": ["sleep", "3"]}, "timeoutSeconds": 1});
         upgrade(world, &json!({"customReadinessProbe": probe}));
     });
@@ -325,7 +325,7 @@ fn subchart(world: &mut World) {
     crate::applications::forecast::old_celery(it.world);
     let mut it = it.with_ledger(&["mq-0"]);
 
-    it.cure("has no setting `queue_lazy_mode`", |world| {
+    it.remedy("doesn't recognize the setting `queue_lazy_mode`", |world| {
         let existing = values["extraConfiguration"].as_str().expect("settings");
         let text = format!("{existing}\n{SECRET_SETTING}\n{UNKNOWN_SETTING}");
         upgrade(world, &json!({"bus": {"extraConfiguration": text}}));
@@ -333,13 +333,13 @@ fn subchart(world: &mut World) {
     let kept = it.world.helm(&["get", "values", NAME]).expect(0).stdout;
     assert!(kept.contains(SECRET_SETTING), "{kept}");
 
-    let fix = it.cure("no node can run", |world| {
+    let fix = it.remedy("no node can run", |world| {
         upgrade(world, &json!({"bus": {"resources": {"requests": {"cpu": "900"}}}}));
     });
     assert_has(&fix, "fix", "--set bus.resources.requests.cpu=100m");
 }
 
-/// The broker first waits for a permission that the values have turned off, and then meets a version
+/// The broker first waits for a permission that the values turned off, then runs into a version
 /// that needs more feature flags.
 fn version_jump(world: &mut World) {
     let image = |tag| {
@@ -351,9 +351,9 @@ fn version_jump(world: &mut World) {
     install(world, &Family::Bitnami.chart(world), &values);
 
     let mut it = Installation::new(world);
-    assert_has(&it.follow("may not list endpoints"), "fix", "--set rbac.create=true");
+    assert_has(&it.follow("is not allowed to list endpoints"), "fix", "--set rbac.create=true");
 
     let mut it = it.with_ledger(&["mq-0"]);
-    let fix = it.cure("needs the feature flag", |world| upgrade(world, &image(MNESIA)));
+    let fix = it.remedy("needs the feature flag", |world| upgrade(world, &image(MNESIA)));
     assert_has(&fix, "fix", "rollback mq");
 }

@@ -1,4 +1,4 @@
-//! All brokers are down while the release is not yet as the profile describes it.
+//! All brokers go down before the release matches its profile.
 
 use super::plain_helm::{self, PASSWORD, assert_hidden};
 use crate::harness::environment::Helm;
@@ -36,12 +36,12 @@ fn down(world: &mut World) {
         assert_hidden(&ran.everything());
         assert!(
             ran.code == Some(0) || ran.everything().contains("mqctl "),
-            "{args:?} names no way out: {}",
+            "{args:?} suggests no fix: {}",
             ran.summary()
         );
     }
 
-    // The chart gets the values of the release, and not yet those of the profile.
+    // The chart still gets the release's values rather than the profile's.
     world
         .mqctl(&["force-boot", NAME, "--broker", "mq-1", "--method", "chart", "--confirm", NAME])
         .expect(0);

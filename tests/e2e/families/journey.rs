@@ -1,5 +1,5 @@
-//! One journey for each family: plain Helm, the take-over, an upgrade, a new password, a new Erlang
-//! cookie, delete, install. All messages exist at its end.
+//! One journey per family: plain Helm, takeover, upgrade, new password, new Erlang cookie, delete
+//! and install. No messages are lost.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ pub(super) fn tests() -> Vec<Test> {
         Setup::family(family, helm, brokers)
             .test(&format!("journey: {name}"), move |world| journey(world, family))
     };
-    // The drill has clusters of the other families.
+    // The drill covers clusters for the other families.
     vec![
         test("stable", Family::Stable, Helm::Four, 3).long(),
         test("bitnami", Family::Bitnami, Helm::Four, 1),
@@ -65,10 +65,10 @@ fn take_over(world: &World, family: Family) {
 fn first_plan(family: Family) -> &'static [&'static str] {
     match family {
         Family::Stable | Family::Bitnami | Family::Bitnami8 => {
-            &["keep Secret mq", "the pods restart to read", "delete Secret mq"]
+            &["Keep Secret mq", "The pods will restart to read", "Delete Secret mq"]
         }
         Family::CloudPirates => &["secretKeyRef.name: mq -> mq-mqctl-credentials"],
-        // The old ones stand there in clear.
+        // The old manifest has the secrets in plain text.
         Family::Groundhog2k => &[
             "data.rabbitmq.conf: - default_pass = (masked)",
             "env[ERLANG_COOKIE].value: - (masked)",
@@ -78,8 +78,8 @@ fn first_plan(family: Family) -> &'static [&'static str] {
     }
 }
 
-/// In a cluster, the container of an old pod restarts meanwhile, although its Secret has left the
-/// release.
+/// With multiple brokers, an old pod's container restarts partway through, after its Secret has
+/// been removed from the release.
 fn first_upgrade(world: &World, family: Family) {
     let before = world.namespace.pods();
     let run = world.start(&["upgrade", NAME, "--yes", "-v"]);
@@ -87,7 +87,7 @@ fn first_upgrade(world: &World, family: Family) {
         world
             .namespace
             .until("the last pod is replaced", BOOT, |namespace| !namespace.pods().contains(last));
-        // The command ends with the container.
+        // The command dies with the container.
         world
             .namespace
             .command(&["exec", "mq-0", "--", "sh", "-c", "kill 1"])
@@ -98,7 +98,7 @@ fn first_upgrade(world: &World, family: Family) {
 
     assert_all_replaced(&before, &world.namespace.pods());
     let own_secret = world.namespace.object("secret", NAME);
-    // The chart of CloudPirates tells Helm to keep its Secret.
+    // The CloudPirates chart tells Helm to keep its Secret.
     assert_eq!(own_secret.is_null(), family != Family::CloudPirates, "{own_secret:#}");
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
     world.mqctl(&["doctor", NAME]).expect(0);
@@ -149,7 +149,7 @@ fn rotate_cookie(world: &World, family: Family) {
     let rotated = world.mqctl(&["credentials", "rotate", NAME, "--cookie", "--yes"]);
     if family == Family::Groundhog2k {
         rotated.expect(64).assert_stderr(&[
-            "write the Erlang cookie to a volume only once",
+            "only write the Erlang cookie to a volume once",
             "nothing was changed",
         ]);
         return;

@@ -1,4 +1,4 @@
-//! The charts of others. With `MQCTL_E2E_CHARTS`, each test that has a family in its name runs the
+//! Third-party charts. If `MQCTL_E2E_CHARTS` is set, every test with a family in its name runs the
 //! public chart.
 
 mod down;

@@ -1,4 +1,4 @@
-//! Releases that somebody has installed with plain Helm, with password and cookie in `--set`.
+//! Releases installed with plain Helm, with the password and cookie passed through `--set`.
 
 use serde_json::{Value, json};
 
@@ -12,7 +12,7 @@ use crate::harness::world::{NAME, World, merge};
 pub(crate) const PASSWORD: &str = "e2e0PlainHelmPassword0of32Letter";
 pub(super) const COOKIE: &str = "E2E0PLAIN0HELM0COOKIE0OF32LETTER";
 
-/// Returns the value `image` of the public charts, which have the registry apart.
+/// Returns the `image` value for the public charts, which take the registry separately.
 pub(crate) fn image_values(repository: &str, tag: &str) -> Value {
     let (registry, repository) = match repository.split_once('/') {
         Some((host, rest)) if host.contains(['.', ':']) => (host, rest.to_owned()),
@@ -22,8 +22,8 @@ pub(crate) fn image_values(repository: &str, tag: &str) -> Value {
     json!({"registry": registry, "repository": repository, "tag": tag})
 }
 
-/// Returns the values of a person who knows the cluster settings of the chart, for the image and
-/// size in the profile.
+/// Returns the values that someone familiar with the chart's clustering settings would write for
+/// the profile's image and size.
 pub(crate) fn values(world: &World, family: Family) -> Value {
     let (repository, tag) = family.image(family.tag());
     let (size, brokers) = ("1Gi", &world.profile["replicas"]);
@@ -116,7 +116,7 @@ pub(super) fn init(world: &World, profile: &str) -> RunResult {
     ran
 }
 
-/// Replaces the profile of the suite by the one that `init` writes, and returns its text.
+/// Replaces the suite's profile with the one that `init` writes, and returns its text.
 pub(super) fn take_over(world: &World) -> String {
     let profile = world.work().join("profiles/mq.yaml");
     std::fs::remove_file(&profile).expect("the profile of the suite");

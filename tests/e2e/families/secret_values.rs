@@ -1,5 +1,5 @@
-//! A release of plain Helm has its users in its values, and the broker imports them at each boot.
-//! They can log in after the take-over, a rotation and a new installation.
+//! A plain Helm release defines its users in its values, and the broker imports them on every boot.
+//! They can still log in after a takeover, a rotation and a reinstall.
 
 use serde_json::{Value, json};
 

@@ -18,7 +18,7 @@ use crate::harness::outage::BOOT;
 use crate::harness::running::{Running, becomes};
 use crate::harness::world::World;
 
-/// The time limit of a whole session, so that a broker that does not answer fails the test.
+/// The timeout for a whole session, so that an unresponsive broker fails the test.
 const LIMIT: Duration = Duration::from_secs(120);
 
 /// A kind of durable queue.
@@ -39,7 +39,7 @@ impl Kind {
     }
 }
 
-/// A local port that is forwarded to one broker while this value exists.
+/// A local port that's forwarded to one broker until this value is dropped.
 pub(crate) struct Broker {
     url: String,
     _forward: Running,
@@ -51,7 +51,7 @@ impl Broker {
         Self::forward(&namespace.0, pod, password).expect("kubectl forwards a port")
     }
 
-    /// Returns the error of kubectl if the pod does not run.
+    /// Returns kubectl's error if the pod isn't running.
     pub(crate) fn forward(namespace: &str, pod: &str, password: &str) -> Result<Self, String> {
         let mut command = Command::new("kubectl");
         command.args([
@@ -90,23 +90,22 @@ impl Broker {
         Self { url, _forward: forward }
     }
 
-    /// Logs in as another user than the administrator.
+    /// Logs in as a user other than the administrator.
     pub(crate) fn with_user(self, name: &str) -> Self {
         Self { url: self.url.replacen("//user:", &format!("//{name}:"), 1), ..self }
     }
 
-    /// Selects another virtual host of the same broker.
+    /// Selects a different virtual host on the same broker.
     pub(crate) fn at(self, vhost: &'static str) -> Self {
         Self { url: format!("{}/{vhost}", self.url), ..self }
     }
 
-    /// Declares the queue of a kind and publishes persistent messages; each is confirmed by the
-    /// broker.
+    /// Declares this kind's queue and publishes persistent messages with confirms.
     pub(crate) fn publish(&self, kind: Kind, count: usize) {
         self.fill(&queue(kind), kind, count, None);
     }
 
-    /// Publishes like `publish` to a queue of any name, and selects the location of its leader.
+    /// Like `publish`, but with a custom queue name and leader location.
     pub(crate) fn fill(
         &self,
         queue: &str,
@@ -127,8 +126,7 @@ impl Broker {
         });
     }
 
-    /// Reads the first messages of a stream. The session runs into its time limit if the stream has
-    /// fewer.
+    /// Reads a stream's first `count` messages. The session times out if there are fewer.
     pub(crate) fn read_stream(&self, stream: &str, count: usize) -> Vec<String> {
         self.session(async |channel| {
             let mut arguments = FieldTable::default();
@@ -148,22 +146,22 @@ impl Broker {
         })
     }
 
-    /// Publishes like `publish` to a queue that exists.
+    /// Like `publish`, for an existing queue.
     pub(crate) fn send(&self, queue: &str, kind: Kind, count: usize) {
         self.session(async |channel| send(channel, queue, kind, count).await);
     }
 
-    /// Declares a durable topic exchange, and binds the queue of a kind to it.
+    /// Declares a durable topic exchange and binds this kind's queue to it.
     pub(crate) fn bind(&self, exchange: &str, kind: Kind, key: &str) {
         self.session(async |channel| bind(channel, exchange, &queue(kind), key).await);
     }
 
-    /// Consumes all messages in the order of the queue, and acknowledges each.
+    /// Consumes and acknowledges all messages in order.
     pub(crate) fn drain(&self, kind: Kind) -> Vec<String> {
         self.empty(&queue(kind))
     }
 
-    /// Consumes like `drain` from a queue of any name.
+    /// Like `drain`, for any queue.
     pub(crate) fn empty(&self, queue: &str) -> Vec<String> {
         self.session(async |channel| take(channel, queue, usize::MAX).await)
     }
@@ -188,7 +186,7 @@ impl Broker {
         let (connected, is_connected) = mpsc::channel();
         std::thread::scope(|scope| {
             scope.spawn(move || self.hold(&connected, &ended));
-            // Its drop is the end, also that of a panic.
+            // Dropping this signals the end of the work, even on a panic.
             let _working = working;
             is_connected.recv_timeout(LIMIT).expect("the client is connected");
             work()
@@ -214,7 +212,7 @@ impl Broker {
         self.try_session(work).expect("the AMQP session succeeds")
     }
 
-    /// Returns the error if the broker refuses the login or the work, or does not answer.
+    /// Returns an error if the broker refuses the login or the work, or doesn't respond.
     pub(crate) fn try_session<T>(
         &self,
         work: impl AsyncFnOnce(&Channel) -> lapin::Result<T>,
@@ -222,7 +220,7 @@ impl Broker {
         self.try_channels(1, async |channels| work(&channels[0]).await)
     }
 
-    /// The same for work on several channels of one connection.
+    /// Like `try_session`, with several channels on one connection.
     pub(crate) fn try_channels<T>(
         &self,
         count: usize,
@@ -252,7 +250,7 @@ fn port_in(said: &str) -> Option<u16> {
     rest.split(' ').next()?.parse().ok()
 }
 
-/// Returns the name of the queue of this kind.
+/// Returns the queue name for this kind.
 pub(crate) fn queue(kind: Kind) -> String {
     format!("e2e.{}", kind.word())
 }
@@ -307,8 +305,8 @@ async fn bind(channel: &Channel, exchange: &str, queue: &str, key: &str) -> lapi
         .await
 }
 
-/// Consumes messages. A quorum queue answers a `get` after all earlier entries of its log. So the
-/// last `get`, which finds no message, proves that all acknowledgements have arrived.
+/// Consumes messages. A quorum queue only responds to a `get` after applying all earlier log
+/// entries, so the final, empty `get` proves that every acknowledgment arrived.
 async fn take(channel: &Channel, queue: &str, most: usize) -> lapin::Result<Vec<String>> {
     let mut taken = Vec::new();
     while taken.len() < most

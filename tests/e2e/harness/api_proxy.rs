@@ -1,5 +1,5 @@
-//! A proxy between the mqctl of one test and the API server. The test can close it without an
-//! effect on other tests.
+//! A proxy between one test's mqctl and the API server. The test can close it without affecting
+//! other tests.
 
 use std::io;
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::harness::namespace::Namespace;
 
-/// The pause between two checks for new connections.
+/// The polling interval for new connections.
 const PAUSE: Duration = Duration::from_millis(5);
 
 pub(crate) struct ApiProxy {
@@ -24,7 +24,7 @@ pub(crate) struct ApiProxy {
 
 impl ApiProxy {
     /// Opens a local port that forwards to the API server.
-    pub(crate) fn open(namespace: &Namespace, folder: &Path) -> Self {
+    pub(crate) fn open(namespace: &Namespace, dir: &Path) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let own = listener.local_addr().expect("its number");
         let text = namespace.kubectl(&["config", "view", "--raw", "--minify", "--output", "json"]);
@@ -34,12 +34,12 @@ impl ApiProxy {
             cluster["server"].as_str().expect("a server").trim_start_matches("https://").to_owned();
         let (server, path) = url.split_once('/').unwrap_or((&url, ""));
         if cluster["tls-server-name"].is_null() {
-            // The certificate is that of the server, whatever the port that leads to it.
+            // The certificate is still the server's, regardless of which port leads to it.
             cluster["tls-server-name"] =
                 server.rsplit_once(':').map_or(server, |(host, _)| host).into();
         }
         cluster["server"] = format!("https://{own}/{path}").trim_end_matches('/').into();
-        let kubeconfig = folder.join("kubeconfig-through-a-proxy");
+        let kubeconfig = dir.join("kubeconfig-through-a-proxy");
         std::fs::write(&kubeconfig, config.to_string()).expect("a kubeconfig");
         let proxy = Self { kubeconfig, shut: Arc::default(), over: Arc::default() };
         let (shut, over) = (Arc::clone(&proxy.shut), Arc::clone(&proxy.over));
@@ -48,7 +48,7 @@ impl ApiProxy {
         proxy
     }
 
-    /// Ends all connections and rejects new ones for this time.
+    /// Closes all connections and rejects new ones for this long.
     pub(crate) fn shut_for(&self, time: Duration) {
         self.shut.store(true, Ordering::SeqCst);
         std::thread::sleep(time);

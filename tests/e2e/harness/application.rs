@@ -1,4 +1,4 @@
-//! Applications in real pods: a script in Python or Ruby, run as a Deployment.
+//! Applications in real pods: a Python or Ruby script, run as a Deployment.
 
 use std::sync::Once;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::harness::namespace::Namespace;
 /// Built by `tests/cluster/parts/client-image`.
 pub(crate) const IMAGE: &str = "mqctl-client:1";
 
-/// A Deployment whose pods have the label `app=NAME`. Kubernetes restarts a script that ends.
+/// A Deployment whose pods have the label `app=NAME`. Kubernetes restarts the script if it exits.
 #[derive(Clone, Copy)]
 pub(crate) struct Application<'a> {
     pub(crate) name: &'a str,
@@ -38,7 +38,8 @@ impl<'a> Application<'a> {
         }
     }
 
-    /// Creates the Deployment in a namespace that exists, and waits until all its pods run.
+    /// Creates the Deployment in an existing namespace, and waits until all of its pods are
+    /// running.
     #[track_caller]
     pub(crate) fn start(&self, namespace: &Namespace) {
         static IMPORT: Once = Once::new();
@@ -102,8 +103,8 @@ impl<'a> Application<'a> {
     }
 }
 
-/// Deletes an application, if it exists, and waits until its pods are gone. Its processes, and so
-/// its connections, may last two seconds longer.
+/// Deletes an application, if it exists, and waits until its pods are gone. Its processes and their
+/// connections may linger for another two seconds.
 #[track_caller]
 pub(crate) fn delete(namespace: &Namespace, name: &str) {
     let selector = format!("--selector=app={name}");

@@ -15,7 +15,7 @@ type Pods = BTreeSet<String>;
 impl Served {
     pub(crate) fn watch(world: &World) -> Self {
         let service = format!("kubernetes.io/service-name={NAME}");
-        // A range in a jsonpath ends kubectl at the second object.
+        // With a jsonpath range, kubectl exits on the second object.
         let line = r#"go-template={{range .endpoints}}{{if .conditions.ready}}{{.targetRef.name}} {{end}}{{end}}{{"\n"}}"#;
         let args = ["get", "endpointslices", "--selector", &service, "--watch", "--output", line];
         Self(Running::start(&mut world.namespace.command(&args)))
@@ -42,8 +42,12 @@ impl Served {
         let is_late = |pod: &String| late.contains(pod);
         let first = moments.iter().position(|moment| moment.iter().any(is_late)).expect("all came");
         let before = moments[..first].iter().any(|moment| !moment.is_empty());
-        assert!(before, "nobody was behind the Service before {late:?}:\n{}", self.0.stdout());
+        assert!(before, "no pod was behind the Service before {late:?}:\n{}", self.0.stdout());
         let alone = |moment: &Pods| !moment.is_empty() && moment.iter().all(is_late);
-        assert!(!moments.iter().any(alone), "clients met {late:?} alone:\n{}", self.0.stdout());
+        assert!(
+            !moments.iter().any(alone),
+            "clients could reach only {late:?}:\n{}",
+            self.0.stdout()
+        );
     }
 }

@@ -1,11 +1,11 @@
-//! The environment of the suite. `tests/cluster/env` prints all that is needed.
+//! The suite's environment. `tests/cluster/env` prints everything you need.
 //!
 //! - `KUBECONFIG`, and `kubectl` on `PATH`: the cluster.
-//! - `MQCTL_E2E_HELM3`, `MQCTL_E2E_HELM4`: the two programs.
-//! - `MQCTL_E2E_IMAGE`: the repository of the images, by default `rabbitmq`.
-//! - `MQCTL_E2E_CHARTS`: a folder with the public charts, which then replace their look-alikes.
-//! - `MQCTL_E2E_SHARD`: `K/N`, to run only that part of the suite. `tests/run` adds its own steps in
-//!   `MQCTL_E2E_STEPS`, one on each line, so that they are balanced together with the tests.
+//! - `MQCTL_E2E_HELM3`, `MQCTL_E2E_HELM4`: the two Helm binaries.
+//! - `MQCTL_E2E_IMAGE`: the image repository, `rabbitmq` by default.
+//! - `MQCTL_E2E_CHARTS`: a directory of public charts to use instead of their look-alikes.
+//! - `MQCTL_E2E_SHARD`: `K/N`, to run only that part of the suite. `tests/run` lists its own steps
+//!   in `MQCTL_E2E_STEPS`, one per line, so that they're balanced along with the tests.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -49,7 +49,7 @@ impl Helm {
     }
 }
 
-/// The images of the suite. The tags are the same as in the official repository.
+/// The suite's images. The tags match the official repository's.
 pub(crate) const OLD: &str = "3.10.8-management";
 pub(crate) const MNESIA: &str = "4.0.5-management";
 pub(crate) const KHEPRI: &str = "4.3.6-management";
@@ -63,7 +63,7 @@ pub(crate) fn image() -> String {
     std::env::var("MQCTL_E2E_IMAGE").unwrap_or_else(|_| "rabbitmq".to_owned())
 }
 
-/// Returns whether the cluster has an image of this version of RabbitMQ. Other clusters than the
+/// Returns whether the cluster has an image for this RabbitMQ version. Clusters other than the
 /// suite's can pull it.
 pub(crate) fn has_version(version: &str) -> bool {
     std::env::var("MQCTL_E2E_RABBITMQ")
@@ -71,12 +71,12 @@ pub(crate) fn has_version(version: &str) -> bool {
         .is_none_or(|all| all.split(' ').any(|one| one == version))
 }
 
-/// Returns the folder that has the public charts as `stable`, `bitnami`, `cloudpirates` and
+/// Returns the directory containing the public charts as `stable`, `bitnami`, `cloudpirates` and
 /// `groundhog2k`.
 pub(crate) fn public_charts() -> Option<String> {
-    let folder = std::env::var("MQCTL_E2E_CHARTS").ok().filter(|folder| !folder.is_empty())?;
-    assert!(folder.starts_with('/'), "MQCTL_E2E_CHARTS={folder} is no absolute path");
-    Some(folder)
+    let dir = std::env::var("MQCTL_E2E_CHARTS").ok().filter(|dir| !dir.is_empty())?;
+    assert!(dir.starts_with('/'), "MQCTL_E2E_CHARTS={dir} is not an absolute path");
+    Some(dir)
 }
 
 /// Imports these versions of RabbitMQ, or the images of these parts, into the nodes of the suite's
@@ -87,7 +87,7 @@ pub(crate) fn add_images(versions: &[&str]) {
     }
 }
 
-/// Installs act, actionlint and gitlab-ci-local in their folder on `PATH`, unless they are there.
+/// Installs act, actionlint and gitlab-ci-local into their directory on `PATH` if they're missing.
 pub(crate) fn install_runners() {
     output(cluster_script("prepare").arg("runners"));
 }
@@ -103,16 +103,16 @@ pub(crate) fn has_helmfile() -> bool {
 
 pub(crate) fn has_program(name: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).any(|folder| folder.join(name).is_file())
+    std::env::split_paths(&path).any(|dir| dir.join(name).is_file())
 }
 
-/// Returns `ipv4`, `ipv6` or `dual` for a cluster of `tests/cluster/up`, and `None` for other
-/// clusters.
+/// Returns `ipv4`, `ipv6` or `dual` for a cluster created by `tests/cluster/up`, and `None` for any
+/// other.
 pub(crate) fn ip_family() -> Option<String> {
     std::env::var("MQCTL_E2E_IP_FAMILY").ok()
 }
 
-/// Returns the number of this shard, counted from 1, and the number of all shards.
+/// Returns this shard's 1-based number and the total number of shards.
 pub(super) fn shard() -> Option<(usize, usize)> {
     let text = std::env::var("MQCTL_E2E_SHARD").ok().filter(|text| !text.is_empty())?;
     let shard = text
@@ -137,13 +137,13 @@ pub(crate) fn check() {
     );
     let is_meant = std::env::var("MQCTL_E2E_NODE").is_ok()
         || std::env::var("MQCTL_E2E_USE_CURRENT").is_ok_and(|value| value == "1");
-    assert!(is_meant, "{kubeconfig} is no test cluster: MQCTL_E2E_USE_CURRENT=1 allows it");
+    assert!(is_meant, "{kubeconfig} is not a test cluster; MQCTL_E2E_USE_CURRENT=1 allows it");
 
     for helm in [Helm::Three, Helm::Four] {
         let said = output(Command::new(helm.program()).args(["version", "--short"]));
         assert!(
             said.starts_with(helm.major()),
-            "{} is no helm {}x: it says {said}",
+            "{} is not Helm {}x: it reports {said}",
             helm.variable(),
             helm.major()
         );

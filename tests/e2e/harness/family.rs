@@ -1,5 +1,4 @@
-//! The charts of the families: small look-alikes, or the public charts themselves if
-//! `MQCTL_E2E_CHARTS` has them.
+//! Each family's chart: a small look-alike, or the real public chart if it's in `MQCTL_E2E_CHARTS`.
 
 use serde_json::{Value, json};
 
@@ -13,7 +12,7 @@ const SMALL: [(&str, &str); 2] = [
 ];
 const LOOK_ALIKES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/charts");
 
-/// The family of a chart.
+/// A chart family.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Family {
     Stable,
@@ -34,8 +33,8 @@ impl Family {
         }
     }
 
-    /// Returns the tag that the tests of this family run. The probes of the stable chart work only
-    /// with RabbitMQ 3.
+    /// Returns the tag that this family's tests run. The stable chart's probes only work with
+    /// RabbitMQ 3.
     pub(crate) const fn tag(self) -> &'static str {
         if matches!(self, Self::Stable) { OLD } else { MNESIA }
     }
@@ -44,14 +43,14 @@ impl Family {
         format!("{LOOK_ALIKES}/{}-like", self.word())
     }
 
-    /// Returns the folder of the public chart, if the suite runs that.
+    /// Returns the public chart's directory, if the suite is using it.
     fn public_chart(self) -> Option<String> {
         let has_one = self != Self::Bitnami8;
-        public_charts().filter(|_| has_one).map(|folder| format!("{folder}/{}", self.word()))
+        public_charts().filter(|_| has_one).map(|dir| format!("{dir}/{}", self.word()))
     }
 
-    /// Returns repository and tag of an image that the chart can run. Two of the public charts need
-    /// Bitnami's layout.
+    /// Returns the repository and tag of an image that the chart can run. Two of the public charts
+    /// need Bitnami's layout.
     pub(crate) fn image(self, tag: &str) -> (String, String) {
         if matches!(self, Self::Stable | Self::Bitnami) && self.public_chart().is_some() {
             ("bitnamilegacy/rabbitmq".to_owned(), version(tag).to_owned())
@@ -60,7 +59,7 @@ impl Family {
         }
     }
 
-    /// Sets chart, image and values in the profile.
+    /// Sets the chart, image and values in the profile.
     pub(crate) fn set_chart(self, world: &mut World) {
         let chart = json!({"ref": self.chart(world)});
         let (repository, tag) = self.image(world.profile["image"]["tag"].as_str().expect("a tag"));
@@ -70,7 +69,7 @@ impl Family {
         world.set_field("/values", self.values());
     }
 
-    /// Returns the folder of the chart. For an older version, only the version number differs.
+    /// Returns the chart directory. For an older version, only the version number differs.
     pub(crate) fn chart(self, world: &World) -> String {
         let newest = self.public_chart().unwrap_or_else(|| self.look_alike());
         if !matches!(self, Self::Bitnami8) {
@@ -99,7 +98,7 @@ impl Family {
         values
     }
 
-    /// Returns values for small Erlang VMs and fast probes, with the object names of the suite.
+    /// Returns values for small Erlang VMs, fast probes and the suite's object names.
     pub(crate) fn look_alike_values(self) -> Value {
         let env = SMALL;
         let mut values = json!({
@@ -110,8 +109,8 @@ impl Family {
         match self {
             Self::Stable => {
                 let env: std::collections::BTreeMap<_, _> = env.into_iter().collect();
-                // With schedulers, the chart sets the arguments of the Erlang VM a second time,
-                // which Helm 4 rejects.
+                // With schedulers set, the chart defines the Erlang VM arguments twice, which Helm
+                // 4 rejects.
                 values["rabbitmq"] =
                     json!({"env": env, "extraConfiguration": limit, "maxAvailableSchedulers": 0});
             }
@@ -129,7 +128,7 @@ impl Family {
             }
         }
         if self == Self::Bitnami {
-            // With its own settings for a probe, a profile would keep the one that logs in.
+            // A profile with its own probe settings would keep the probe that logs in.
             values.as_object_mut().expect("a mapping").remove("readinessProbe");
         }
         values
@@ -147,7 +146,7 @@ impl Family {
 
         match self {
             Self::Stable => {
-                // The start command fails above the hard limit of the node.
+                // The start command fails if this exceeds the node's hard limit.
                 values["rabbitmq"]["ulimitNofiles"] = json!("20000");
             }
             Self::CloudPirates => {

@@ -13,17 +13,17 @@ pub(crate) const DOCTOR: [&str; 4] = ["doctor", NAME, "-o", "json"];
 const LIMIT: Duration = Duration::from_secs(300);
 const PAUSE: Duration = Duration::from_secs(2);
 
-/// Returns the errors and warnings of a report, without their consequences. Those about
-/// applications are left out, because most tests fill queues that have no consumer.
+/// Returns a report's errors and warnings, without their consequences. Application findings are
+/// omitted because most tests fill queues that have no consumer.
 fn serious(report: &Value) -> impl Iterator<Item = &Value> {
     let findings = report["findings"].as_array().expect("findings");
-    findings.iter().filter(|finding| {
-        finding["severity"] != "information" && finding["layer"] != "applications"
-    })
+    findings
+        .iter()
+        .filter(|finding| finding["severity"] != "info" && finding["layer"] != "applications")
 }
 
-/// Returns the errors and warnings without the forecasts, which the defaults of some charts always
-/// cause.
+/// Returns the errors and warnings except for forecasts, which some charts' defaults always
+/// trigger.
 pub(crate) fn problems(report: &Value) -> Vec<&Value> {
     serious(report).filter(|finding| finding["forecast"] != true).collect()
 }

@@ -1,4 +1,4 @@
-//! Messages that a test publishes first, and finds again at its end.
+//! Messages that a test publishes at the start and expects to find at the end.
 
 use super::amqp::{Broker, Kind, messages};
 use super::world::World;

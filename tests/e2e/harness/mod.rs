@@ -1,5 +1,4 @@
-//! What the tests of all subjects use: the cluster, the programs, the clients, and the ways to stop
-//! brokers.
+//! Shared test helpers: the cluster, the programs, the clients, and ways to stop brokers.
 
 pub(crate) mod amqp;
 pub(crate) mod api_proxy;

@@ -1,4 +1,4 @@
-//! One namespace of the cluster, read with kubectl. Tests compare the output of mqctl with it.
+//! One namespace as seen through kubectl. Tests check mqctl's output against it.
 
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -8,17 +8,17 @@ use serde_json::Value;
 
 use crate::harness::running::polled;
 
-/// The pause between two checks. Each kubectl process uses a tenth of a second of CPU time.
+/// The polling interval. Each kubectl process uses a tenth of a second of CPU time.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Gives each test its own namespace, even if two have the same name.
 static COUNT: AtomicUsize = AtomicUsize::new(0);
 
-/// The namespace of one test. It is deleted at the end, even if the test fails.
+/// A test's namespace. It's deleted at the end, even if the test fails.
 pub(crate) struct Namespace(pub(crate) String);
 
 impl Namespace {
-    /// Chooses the name of the namespace; mqctl creates it.
+    /// Only picks the name. mqctl creates the namespace.
     pub(crate) fn new(test: &str) -> Self {
         let fits = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
         let test: String = test.chars().map(fits).take(40).collect();
@@ -45,8 +45,8 @@ impl Namespace {
     /// Creates or changes objects.
     pub(crate) fn apply(&self, objects: &[Value]) {
         let list = serde_json::json!({"apiVersion": "v1", "kind": "List", "items": objects});
-        let folder = tempfile::tempdir().expect("a folder");
-        let file = folder.path().join("objects.json");
+        let dir = tempfile::tempdir().expect("a directory");
+        let file = dir.path().join("objects.json");
         std::fs::write(&file, list.to_string()).expect("a file in it");
         self.kubectl(&["apply", "--filename", &file.display().to_string()]);
     }
@@ -83,7 +83,7 @@ impl Namespace {
             .is_empty()
     }
 
-    /// Returns name, UID and restarts of each pod. If they are unchanged, no pod was touched.
+    /// Returns each pod's name, UID and restart count. If they're unchanged, no pod was touched.
     pub(crate) fn pods(&self) -> Vec<(String, String, u64)> {
         let text = |pod: &Value, path: &str| {
             pod.pointer(path).and_then(Value::as_str).unwrap_or_default().to_owned()
@@ -99,7 +99,7 @@ impl Namespace {
         pods
     }
 
-    /// Returns the log of a broker, which is empty before its container has started.
+    /// Returns a broker's log, which is empty until its container starts.
     pub(crate) fn log(&self, pod: &str) -> String {
         let output = self.command(&["logs", pod]).output().expect("kubectl starts");
         String::from_utf8_lossy(&output.stdout).into_owned()
@@ -111,7 +111,7 @@ impl Namespace {
         self.kubectl(&["patch", object, "--type", "merge", "--patch", &patch.to_string()]);
     }
 
-    /// Replaces the quota of the namespace, and waits until Kubernetes has counted its use.
+    /// Replaces the namespace's quota, and waits for Kubernetes to calculate its usage.
     #[track_caller]
     pub(crate) fn limit(&self, hard: &str) {
         self.kubectl(&["delete", "resourcequota", "limit", "--ignore-not-found"]);
@@ -127,7 +127,7 @@ impl Namespace {
         self.kubectl(&["exec", pod, "--", "sh", "-c", script])
     }
 
-    /// Waits for a condition of the cluster, and returns how long it took.
+    /// Waits for a condition in the cluster, and returns how long it took.
     #[track_caller]
     pub(crate) fn until(
         &self,
@@ -137,7 +137,12 @@ impl Namespace {
     ) -> Duration {
         let begun = Instant::now();
         let came = polled(limit, PAUSE, &mut || condition(self));
-        assert!(came, "not within {} s: {what}\n{}", limit.as_secs(), self.describe());
+        assert!(
+            came,
+            "timed out after {} s waiting until: {what}\n{}",
+            limit.as_secs(),
+            self.describe()
+        );
         begun.elapsed()
     }
 
@@ -157,15 +162,14 @@ impl Drop for Namespace {
         let quietly = |args: &[&str]| {
             self.command(args).stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok()
         };
-        // First the namespace, so that no controller makes new pods; then the pods without their
-        // long grace.
+        // Delete the namespace first so that no controller creates new pods. Then delete the pods,
+        // skipping their long grace period.
         quietly(&["delete", "namespace", &self.0, "--ignore-not-found", "--wait=false"]);
         quietly(&["delete", "pods", "--all", "--grace-period", "1", "--wait=false"]);
     }
 }
 
-/// Waits until all namespaces of this run are deleted. Tests do not wait for it themselves, to save
-/// time.
+/// Waits until all of this run's namespaces are deleted. To save time, individual tests don't wait.
 pub(crate) fn until_all_are_gone() {
     let mine = format!("-{}-", std::process::id());
     let left = || {
@@ -177,5 +181,5 @@ pub(crate) fn until_all_are_gone() {
         names.map(str::to_owned).collect::<Vec<_>>()
     };
     let gone = polled(Duration::from_secs(180), PAUSE, &mut || left().is_empty());
-    assert!(gone, "namespaces that do not go away: {:?}", left());
+    assert!(gone, "namespaces that were never deleted: {:?}", left());
 }

@@ -1,11 +1,11 @@
-//! Faults that only the nodes of the test cluster can cause.
+//! Faults that require access to the test cluster's nodes.
 
 use std::process::Command;
 
 use super::world::World;
 
-/// Runs a shell script beside the control plane, where it sees the processes and the network of
-/// all nodes.
+/// Runs a shell script next to the control plane, where it can see every node's processes and
+/// network.
 #[track_caller]
 fn on_nodes(script: &str) {
     let variable = |name| std::env::var(name).expect("tests/cluster/env sets it");
@@ -18,7 +18,7 @@ fn field(world: &World, pod: &str, pointer: &str) -> String {
     object.pointer(pointer).and_then(|value| value.as_str()).expect("the pod runs").to_owned()
 }
 
-/// Sends a signal to the Erlang VM of this broker.
+/// Sends a signal to this broker's Erlang VM.
 pub(crate) fn signal_broker(world: &World, pod: &str, signal: &str) {
     let uid = field(world, pod, "/metadata/uid");
     on_nodes(&format!(
@@ -51,11 +51,11 @@ pub(crate) fn heal(world: &World) {
     on_nodes(&format!("nft delete table inet {}", world.namespace.0));
 }
 
-/// A node whose kubelet stands still. It goes on when this value is dropped.
+/// A node whose kubelet is frozen until this value is dropped.
 pub(crate) struct SilentNode(String);
 
 impl SilentNode {
-    /// Silences the node of this pod, and ends its broker as a power failure does.
+    /// Silences this pod's node, and kills its broker as a power failure would.
     pub(crate) fn of(world: &World, pod: &str) -> Self {
         let node = Self(field(world, pod, "/spec/nodeName"));
         node.signal_kubelet("STOP");

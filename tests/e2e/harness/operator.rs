@@ -7,11 +7,11 @@ use serde_json::json;
 
 use super::world::{NAME, World};
 
-/// The variable that names the folder with the operator's image and manifest.
-const FOLDER: &str = "MQCTL_E2E_OPERATOR";
+/// The variable that points to the directory with the operator's image and manifest.
+const DIR: &str = "MQCTL_E2E_OPERATOR";
 
 pub(super) fn is_available() -> bool {
-    std::env::var_os(FOLDER).is_some()
+    std::env::var_os(DIR).is_some()
 }
 
 pub(super) fn set_chart(world: &mut World) {
@@ -19,7 +19,7 @@ pub(super) fn set_chart(world: &mut World) {
     install_operator(world);
 }
 
-/// Lets mqctl install the operator if this is the first test that needs it.
+/// Has mqctl install the operator if this is the first test that needs it.
 fn install_operator(world: &World) {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
@@ -31,7 +31,7 @@ fn install_operator(world: &World) {
         return;
     }
     let variable = |name| std::env::var(name).expect(name);
-    let folder = variable(FOLDER);
+    let dir = variable(DIR);
     for node in 1..=world.namespace.list("nodes").len() {
         let mut import = Command::new(variable("MQCTL_E2E_NODE"));
         import.args([variable("MQCTL_E2E_NAME"), node.to_string()]);
@@ -41,7 +41,7 @@ fn install_operator(world: &World) {
             "k8s.io",
             "images",
             "import",
-            &format!("{folder}/image.tar"),
+            &format!("{dir}/image.tar"),
         ]))
         .expect(0);
     }
@@ -49,14 +49,14 @@ fn install_operator(world: &World) {
         .mqctl(&["install", NAME, "--yes"])
         .expect(78)
         .assert_stderr(&["mqctl install mq --install-operator"]);
-    let flag = format!("--install-operator={folder}/cluster-operator.yml");
+    let flag = format!("--install-operator={dir}/cluster-operator.yml");
     world.mqctl(&["install", NAME, &flag]).expect(64);
     world.assert_nothing_changed();
-    // Without the chart, the test still begins with an empty namespace once that is deleted.
+    // Skip the chart and delete the namespace afterward, so that the test still starts clean.
     world
         .mqctl(&["install", NAME, &flag, "--yes", "--without-chart"])
         .expect(0)
-        .assert_stderr(&["operator started"]);
+        .assert_stderr(&["The operator is running"]);
     world.namespace.kubectl(&["delete", "namespace", &world.namespace.0]);
     std::fs::remove_file(world.secrets_file()).expect("the secrets file");
 }

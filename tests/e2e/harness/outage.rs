@@ -1,4 +1,4 @@
-//! Stops brokers as a power failure does, and keeps them from starting again.
+//! Stops brokers as a power failure would, and keeps them from starting again.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use super::world::{NAME, World};
 
 pub(crate) const AUTO: [&str; 6] = ["recover", NAME, "--strategy", "auto", "--yes", "-v"];
 pub(crate) const PODS: [&str; 3] = ["mq-0", "mq-1", "mq-2"];
-/// The time limit for a start of brokers beside other tests.
+/// How long brokers get to start while other tests are running.
 pub(crate) const BOOT: Duration = Duration::from_secs(300);
 
 pub(crate) fn ready(pod: &Value) -> bool {
@@ -47,7 +47,7 @@ pub(crate) fn halt(world: &World, pods: &[&str]) {
     let code = call_of_run(include_str!("halt.erl"), &format!("{pods:?}"));
     let mut exec = world.namespace.command(&["exec", pods[0], "--", "timeout", "-k", "2", "40"]);
     exec.args(["rabbitmqctl", "-q", "eval", &code]);
-    // The CLI fails with the broker that it asked.
+    // The CLI fails when the broker it's talking to dies.
     exec.stdout(Stdio::null()).stderr(Stdio::null()).status().expect("kubectl starts");
 
     world
@@ -84,7 +84,8 @@ pub(crate) fn is_refused(pod: &Value) -> bool {
         .any(|status| status["lastState"]["terminated"]["exitCode"] == 75)
 }
 
-/// A StatefulSet that was deleted without its pods, so that no pod that ends comes back.
+/// A StatefulSet that was deleted without its pods, so that they aren't recreated when they go
+/// away.
 pub(crate) struct Removed(Value);
 
 impl Removed {
@@ -100,21 +101,21 @@ impl Removed {
         Self(set)
     }
 
-    /// Creates the StatefulSet again with this `podManagementPolicy`.
+    /// Recreates the StatefulSet with this `podManagementPolicy`.
     pub(crate) fn restore(mut self, world: &World, policy: &str) {
         self.0["spec"]["podManagementPolicy"] = json!(policy);
         world.namespace.apply(&[self.0]);
     }
 
-    /// Creates the StatefulSet again with ordered pods. The first one waits for peers that exist
-    /// only after it is ready.
+    /// Recreates the StatefulSet with ordered pods. The first one waits for peers that won't exist
+    /// until it's ready.
     pub(crate) fn deadlock(self, world: &World) {
         let first = format!("{}-0", self.0["metadata"]["name"].as_str().expect("a name"));
         self.restore(world, "OrderedReady");
 
         world.namespace.until("the first broker waits", BOOT, |namespace| {
             let log = namespace.log(&first);
-            // Khepri waits without a word, after the second start of its Raft system.
+            // Khepri waits silently after its Raft system starts for the second time.
             let khepri_waits =
                 world.is_on_khepri() && log.matches("starting Ra system: coordination").count() > 1;
             khepri_waits || log.contains("Waiting for Mnesia tables")
@@ -122,8 +123,7 @@ impl Removed {
     }
 }
 
-/// Halts these groups of brokers one after the other, and lets ordered pods run into their
-/// deadlock.
+/// Halts these groups of brokers in turn, then lets the ordered pods deadlock.
 pub(crate) fn deadlock(world: &World, groups: &[&[&str]]) {
     let set = Removed::new(world, NAME);
     for pods in groups {
@@ -132,7 +132,7 @@ pub(crate) fn deadlock(world: &World, groups: &[&[&str]]) {
     set.deadlock(world);
 }
 
-/// Checks that all messages exist, and that nothing of the recovery is left.
+/// Checks that no messages were lost and that the recovery left nothing behind.
 #[track_caller]
 pub(crate) fn assert_back(world: &World, password: &str) {
     drain(world, password);
@@ -141,7 +141,7 @@ pub(crate) fn assert_back(world: &World, password: &str) {
     world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
 }
 
-/// Checks that a recovery has removed its notes and switches.
+/// Checks that a recovery removed its records and temporary settings.
 #[track_caller]
 pub(crate) fn assert_no_trace(world: &World) {
     assert!(world.namespace.object("configmap", "mq-hold").is_null(), "a broker is held back");

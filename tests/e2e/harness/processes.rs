@@ -1,4 +1,4 @@
-//! Reads arguments and environment of a process group as often as possible.
+//! Samples a process group's arguments and environment as often as possible.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -12,7 +12,7 @@ pub(crate) struct Seen {
     pub(crate) looks: usize,
     /// Each program with its arguments.
     pub(crate) programs: BTreeSet<String>,
-    /// The places of secrets, as `cmdline of …` or `environ of …`.
+    /// Where secrets were found, as `cmdline of …` or `environ of …`.
     pub(crate) hits: BTreeSet<String>,
 }
 
@@ -77,7 +77,7 @@ fn group_of(process: &Path) -> Option<u32> {
     stat.rsplit_once(')')?.1.split_whitespace().nth(2)?.parse().ok()
 }
 
-/// Separates the values at NUL. Returns an empty text if the process has ended.
+/// Splits the values on NUL. Returns an empty string if the process has exited.
 fn text(file: &Path) -> String {
     let bytes = std::fs::read(file).unwrap_or_default();
     String::from_utf8_lossy(&bytes).replace('\0', " ")

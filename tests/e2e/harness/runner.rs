@@ -11,10 +11,11 @@ use super::setup::Setup;
 use super::shards::{self, Job};
 use super::{environment, namespace, times};
 
-/// A test waits for pods much of its time, so two cores serve this many at once.
+/// Tests spend much of their time waiting for pods, so two cores can run this many in parallel.
 const THREADS: usize = 4;
 
-/// The seconds that a shard allows for a step, a core test and a long test without a recorded time.
+/// The seconds that a shard budgets for a step, a core test and a long test when there's no
+/// recorded time.
 const USUAL_STEP: u64 = 120;
 const USUAL_TEST: u64 = 120;
 const USUAL_LONG_TEST: u64 = 300;
@@ -29,7 +30,7 @@ pub(crate) struct Test {
     runs_alone: bool,
     /// Tests with the same setup run in the same shard.
     setup: Option<String>,
-    /// What this cluster lacks for the test.
+    /// What the test needs that this cluster doesn't have.
     lacks: Option<String>,
     body: Box<dyn FnOnce() + Send>,
 }
@@ -51,28 +52,28 @@ impl Test {
         Self { is_long: true, ..self }
     }
 
-    /// Runs no other test meanwhile, because this one measures times or changes the whole cluster.
+    /// Runs the test by itself, because it measures timing or changes the whole cluster.
     pub(crate) fn alone(self) -> Self {
         Self { runs_alone: true, ..self }
     }
 
-    /// Keeps the test in one shard with the others that can use its release.
+    /// Keeps the test in the same shard as others that can reuse its release.
     pub(crate) fn sharing(self, setup: Setup) -> Self {
         Self { setup: Some(format!("{setup:?}")), ..self }
     }
 
-    /// Reports the test as ignored, with what it needs, unless the cluster has that.
+    /// If the cluster doesn't meet this requirement, reports the test as ignored and says why.
     pub(crate) fn needs(self, what: &str, is_there: bool) -> Self {
         if is_there { self } else { Self { lacks: Some(what.to_owned()), ..self } }
     }
 
-    /// Needs a cluster of `tests/cluster/up` with this `--ip-family`.
+    /// Requires a cluster created by `tests/cluster/up` with this `--ip-family`.
     pub(crate) fn on_test_cluster(self, ip_family: &str) -> Self {
         let is_there = environment::ip_family().as_deref() == Some(ip_family);
         self.needs(&format!("tests/cluster/up --ip-family {ip_family}"), is_there)
     }
 
-    /// Needs the image of this version of RabbitMQ.
+    /// Requires the image for this RabbitMQ version.
     pub(crate) fn needs_version(self, version: &str) -> Self {
         self.needs(&format!("RabbitMQ {version}"), environment::has_version(version))
     }
@@ -104,13 +105,13 @@ impl Test {
     }
 }
 
-/// Runs the tests that the command line selects. Each subject is a folder, and the first part of
-/// its tests' names.
+/// Runs the tests selected on the command line. Each subject is a directory, and prefixes its
+/// tests' names.
 pub(crate) fn run(mut subjects: Vec<(&str, Vec<Test>)>) -> ExitCode {
     if let Some(shard) = environment::shard() {
         let names = names_in_shard(&subjects, shard);
 
-        // `tests/run` asks this before it begins, to learn which of its steps to run.
+        // `tests/run` calls this first to find out which of its steps to run.
         if std::env::args().any(|argument| argument == "--list-shard") {
             println!("{}", Vec::from_iter(names).join("\n"));
             return ExitCode::SUCCESS;
@@ -158,8 +159,8 @@ fn names_in_shard(
     shards::split(jobs, count).swap_remove(number - 1).into_iter().collect()
 }
 
-/// Spreads the tests of each subject evenly over the run, so that those which share a release
-/// rarely need it at the same time. Tests that run alone come first, where they wait for nobody.
+/// Spreads each subject's tests evenly over the run, so that tests that share a release rarely need
+/// it at the same time. Tests that run alone go first, when there's nothing to wait for.
 fn interleave(subjects: Vec<(&str, Vec<Test>)>) -> Vec<Trial> {
     let mut placed = Vec::new();
     for (subject, tests) in subjects {

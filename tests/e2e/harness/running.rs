@@ -7,10 +7,10 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// The pause between two checks, which are cheap.
+/// The polling interval. These checks are cheap.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// Waits for a condition of this process.
+/// Waits for a condition that's local to this process.
 pub(crate) fn becomes(limit: Duration, mut condition: impl FnMut() -> bool) -> bool {
     polled(limit, PAUSE, &mut condition)
 }
@@ -30,7 +30,8 @@ pub(crate) fn polled(
         if Instant::now() >= end {
             return false;
         }
-        // A slow check shows that the computer is busy, and the brokers need the CPU time more.
+        // A slow check means that the machine is busy, and the brokers need the CPU more than we
+        // do.
         std::thread::sleep((begun.elapsed() * 4).clamp(pause, pause * 5));
     }
 }
@@ -38,7 +39,7 @@ pub(crate) fn polled(
 /// The result of a program.
 #[derive(Debug)]
 pub(crate) struct RunResult {
-    /// `None` if a signal ended the program.
+    /// `None` if the program was killed by a signal.
     pub(crate) code: Option<i32>,
     pub(crate) signal: Option<i32>,
     pub(crate) stdout: String,
@@ -47,12 +48,12 @@ pub(crate) struct RunResult {
 }
 
 impl RunResult {
-    /// Returns the exit code or the signal, in words.
+    /// Describes the exit code or signal.
     pub(crate) fn ending(&self) -> String {
         self.code.map_or_else(|| format!("signal {:?}", self.signal), |code| format!("exit {code}"))
     }
 
-    /// Returns a short form of both outputs for assertion messages.
+    /// Returns an excerpt of stdout and stderr for assertion messages.
     pub(crate) fn summary(&self) -> String {
         let end = self.ending();
         let (stdout, stderr) = (excerpt(&self.stdout), excerpt(&self.stderr));
@@ -62,7 +63,7 @@ impl RunResult {
         )
     }
 
-    /// Returns both outputs completely.
+    /// Returns all of stdout and stderr.
     pub(crate) fn everything(&self) -> String {
         format!("{}{}", self.stdout, self.stderr)
     }
@@ -73,15 +74,11 @@ impl RunResult {
         self
     }
 
-    /// Checks that the error output contains these texts.
+    /// Checks that stderr contains these strings.
     #[track_caller]
     pub(crate) fn assert_stderr(self, words: &[&str]) -> Self {
         for word in words {
-            assert!(
-                self.stderr.contains(word),
-                "`{word}` is not in what it said: {}",
-                self.summary()
-            );
+            assert!(self.stderr.contains(word), "`{word}` is not in stderr: {}", self.summary());
         }
         self
     }
@@ -89,11 +86,11 @@ impl RunResult {
     #[track_caller]
     pub(crate) fn json(&self) -> serde_json::Value {
         serde_json::from_str(&self.stdout)
-            .unwrap_or_else(|e| panic!("the answer is no JSON ({e}): {}", self.summary()))
+            .unwrap_or_else(|e| panic!("stdout is not JSON ({e}): {}", self.summary()))
     }
 }
 
-/// Returns the last lines in a short form, because `-vv` prints pages of input.
+/// Returns the last lines, truncated, because `-vv` prints pages of input.
 fn excerpt(output: &str) -> String {
     let lines: Vec<&str> = output.lines().collect();
     let last = lines.iter().skip(lines.len().saturating_sub(60));
@@ -136,13 +133,13 @@ impl Running {
         self.stderr.lock().expect("readers do not die").clone()
     }
 
-    /// Waits until the error output contains this text. Fails if the program ends before.
+    /// Waits until stderr contains this text. Fails if the program exits first.
     #[track_caller]
     pub(crate) fn wait_for_stderr(&mut self, words: &str, limit: Duration) {
         becomes(limit, || self.stderr().contains(words) || self.status().is_some());
-        // The last line may be on its way here when the program has ended.
+        // The last line may still be in the pipe after the program exits.
         let said = becomes(Duration::from_secs(1), || self.stderr().contains(words));
-        assert!(said, "it never said `{words}`:\n{}", self.stderr());
+        assert!(said, "it never printed `{words}`:\n{}", self.stderr());
     }
 
     pub(crate) fn status(&mut self) -> Option<ExitStatus> {
@@ -151,7 +148,7 @@ impl Running {
 
     /// Sends a signal to the whole process group, like a terminal.
     pub(crate) fn signal(&self, name: &str) {
-        // Without `unsafe` there is no kill(2) in the standard library; the shell has it built in.
+        // Calling kill(2) directly would need `unsafe`, so use the shell builtin.
         let script = format!("kill -{name} -{}", self.group());
         Command::new("sh").args(["-c", &script]).stderr(Stdio::null()).status().expect("sh runs");
     }
@@ -161,7 +158,7 @@ impl Running {
         self.child.kill().expect("a child can be killed");
     }
 
-    /// Waits for the end of the program. After the time limit, kills the group and fails the test.
+    /// Waits for the program to exit. On timeout, kills the group and fails the test.
     #[track_caller]
     pub(crate) fn wait(mut self, limit: Duration) -> RunResult {
         let mut status = None;
@@ -172,7 +169,7 @@ impl Running {
         if !ended {
             self.signal("KILL");
             panic!(
-                "it did not end within {} s:\n{}{}",
+                "it did not exit within {} s:\n{}{}",
                 limit.as_secs(),
                 self.stdout(),
                 self.stderr()
@@ -191,7 +188,7 @@ impl Running {
 }
 
 impl Drop for Running {
-    /// Kills all processes that a failed test has left.
+    /// Kills any processes that a failed test left behind.
     fn drop(&mut self) {
         if self.status().is_none() {
             self.signal("KILL");

@@ -14,7 +14,7 @@ enum Chart {
     Of(Family),
 }
 
-/// Chart, version of Helm, image tag and number of brokers.
+/// The chart, Helm version, image tag and number of brokers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Setup {
     chart: Chart,
@@ -63,13 +63,13 @@ impl Setup {
         world
     }
 
-    /// Returns a test that has a world of its own.
+    /// Returns a test with its own world.
     pub(crate) fn test(self, name: &str, body: impl FnOnce(&mut World) + Send + 'static) -> Test {
         let title = name.to_owned();
         self.if_possible(Test::new(name, move || body(&mut self.world(&title))))
     }
 
-    /// Leaves the test out if the cluster cannot run the chart.
+    /// Skips the test if the cluster can't run the chart.
     pub(crate) fn if_possible(self, test: Test) -> Test {
         test.needs(
             "the image of the operator",

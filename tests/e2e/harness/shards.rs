@@ -1,5 +1,6 @@
-//! Splits the tests and the steps of `tests/run --all` into shards that take about equally long.
-//! Each shard calculates the whole split by itself, so the result depends only on the input.
+//! Splits the tests and steps of `tests/run --all` into shards of roughly equal duration.
+//!
+//! Each shard computes the whole split independently, so the result must depend only on the input.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -18,7 +19,7 @@ pub(crate) fn split(jobs: Vec<Job>, count: usize) -> Vec<Vec<String>> {
     let total: u64 = jobs.iter().map(|job| job.cost).sum();
     let mut groups = group(jobs, total / count as u64);
 
-    // The longest group goes first, each to the shard that has the least work so far.
+    // Assign groups longest first, each to the shard with the least work so far.
     groups.sort_by_key(|group| Reverse(cost(group)));
     let mut shards: Vec<Vec<Job>> = (0..count).map(|_| Vec::new()).collect();
     for group in groups {
@@ -28,7 +29,7 @@ pub(crate) fn split(jobs: Vec<Job>, count: usize) -> Vec<Vec<String>> {
     shards.into_iter().map(|shard| shard.into_iter().map(|job| job.name).collect()).collect()
 }
 
-/// Groups the jobs by their setup, and cuts a group that would exceed a shard's fair share.
+/// Groups the jobs by setup, splitting any group that would exceed a shard's fair share.
 fn group(jobs: Vec<Job>, fair_share: u64) -> Vec<Vec<Job>> {
     let mut groups = Vec::new();
     let mut by_setup: BTreeMap<String, Vec<Job>> = BTreeMap::new();

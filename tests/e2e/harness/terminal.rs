@@ -6,12 +6,12 @@ use rexpect::session::{PtySession, spawn_command};
 use crate::harness::world::World;
 use crate::program;
 
-/// The time limit for a question, which covers the slowest step.
+/// How long to wait for a prompt. This has to cover the slowest step.
 const PATIENCE_MS: u64 = 420_000;
 
 pub(crate) fn open_terminal(world: &World, args: &[&str]) -> PtySession {
     let mut command = world.command(program::mqctl());
-    // A pipeline that runs this test is no person.
+    // mqctl wouldn't prompt if it saw that this test is running in CI.
     command.args(args).env_remove("CI");
     spawn_command(command, Some(PATIENCE_MS)).expect("a terminal")
 }

@@ -1,4 +1,4 @@
-//! How long the tests take. Both files have one line for each test: its seconds, a tab and its name.
+//! How long the tests take. Both files have one line per test: the seconds, a tab and the name.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -18,13 +18,13 @@ pub(super) fn known() -> BTreeMap<String, u64> {
     text.expect("tests/times.tsv").lines().map(parse).collect()
 }
 
-/// Appends the time of a test that has passed to `target/times.tsv`, for `tests/merge-times`.
+/// Appends a passing test's time to `target/times.tsv`, for `tests/merge-times`.
 pub(super) fn record(name: &str, took: Duration) {
-    let folder = Path::new(REPOSITORY).join("target");
-    fs::create_dir_all(&folder).expect("the folder `target`");
+    let dir = Path::new(REPOSITORY).join("target");
+    fs::create_dir_all(&dir).expect("the `target` directory");
 
-    // One write for the whole line, because tests end at the same time.
+    // Use a single write for the line, because tests can finish simultaneously.
     let line = format!("{}\t{name}\n", took.as_secs());
-    let file = fs::File::options().create(true).append(true).open(folder.join("times.tsv"));
+    let file = fs::File::options().create(true).append(true).open(dir.join("times.tsv"));
     file.and_then(|mut file| file.write_all(line.as_bytes())).expect("target/times.tsv");
 }

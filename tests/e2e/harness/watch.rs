@@ -1,4 +1,4 @@
-//! Watches the release record of Helm, to kill Helm during an operation.
+//! Watches Helm's release record in order to kill Helm mid-operation.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ impl Watch {
         self.0.stdout().matches(&name).count()
     }
 
-    /// Waits until Helm has created (`times` = 1) or changed (2) the record of a revision.
+    /// Waits until Helm has created (`times` = 1) or updated (2) a revision's record.
     #[track_caller]
     pub(crate) fn until_seen(&self, revision: u32, times: usize) {
         let seen = becomes(Duration::from_secs(60), || self.seen(revision) >= times);
@@ -30,8 +30,8 @@ impl Watch {
     }
 }
 
-/// A point in an operation of Helm: its subcommand, and how often it has written the record of a
-/// revision.
+/// A point in a Helm operation: the subcommand, and how many times it has written the revision's
+/// record.
 pub(crate) struct Point {
     pub(crate) verb: &'static str,
     pub(crate) revision: u32,
@@ -40,7 +40,7 @@ pub(crate) struct Point {
     pub(crate) status: &'static str,
 }
 
-/// Runs mqctl, and kills it together with Helm after Helm has created its record, but not completed
+/// Runs mqctl, and kills it along with Helm once Helm has created its record but not yet finalized
 /// it.
 #[track_caller]
 pub(crate) fn kill_in_helm(world: &World, args: &[&str], point: &Point) {
@@ -60,7 +60,7 @@ pub(crate) fn kill_in_helm(world: &World, args: &[&str], point: &Point) {
     );
 }
 
-/// Pauses Helm most of the time, because events arrive later than Helm continues.
+/// Keeps Helm paused most of the time, because it would otherwise outrun the watch events.
 fn slowly(run: &Running, news: impl Fn() -> bool) {
     becomes(Duration::from_secs(60), || {
         run.signal("STOP");

@@ -1,5 +1,5 @@
-//! The environment of one test: a namespace, a home folder, a working folder with a profile, and
-//! one Helm version.
+//! A test's environment: a namespace, a home directory, a working directory with a profile, and one
+//! Helm version.
 
 use std::cell::RefCell;
 use std::path::PathBuf;
@@ -17,17 +17,17 @@ use crate::program;
 /// The time limit for each command on a small, busy cluster.
 const LIMIT: Duration = Duration::from_secs(600);
 
-/// The name of the release and of the profile.
+/// The release and profile name.
 pub(crate) const NAME: &str = "mq";
 
 pub(crate) struct World {
     pub(crate) namespace: Namespace,
     pub(crate) profile: Value,
-    /// Replaces the kubeconfig of the suite.
+    /// Overrides the suite's kubeconfig.
     pub(crate) kubeconfig: Option<PathBuf>,
-    /// Further environment variables of all commands.
+    /// Extra environment variables for every command.
     pub(crate) variables: Vec<(&'static str, String)>,
-    folder: TempDir,
+    dir: TempDir,
     helm: Helm,
     /// The name and duration of each mqctl command.
     took: RefCell<Vec<String>>,
@@ -36,15 +36,15 @@ pub(crate) struct World {
 impl World {
     /// Writes the profile and creates nothing in the cluster.
     pub(crate) fn new(test: &str, helm: Helm, tag: &str, replicas: u32) -> Self {
-        let folder = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("a directory");
         for name in ["bin", "home", "tmp", "work/profiles"] {
-            std::fs::create_dir_all(folder.path().join(name)).expect("a folder in it");
+            std::fs::create_dir_all(dir.path().join(name)).expect("a subdirectory");
         }
-        std::os::unix::fs::symlink(helm.program(), folder.path().join("bin/helm")).expect("a link");
+        std::os::unix::fs::symlink(helm.program(), dir.path().join("bin/helm")).expect("a link");
         let namespace = Namespace::new(test);
         let profile = profile(&namespace.0, tag, replicas);
         let (variables, took) = Default::default();
-        let world = Self { namespace, profile, kubeconfig: None, variables, folder, helm, took };
+        let world = Self { namespace, profile, kubeconfig: None, variables, dir, helm, took };
         world.write_profile();
         world
     }
@@ -56,21 +56,21 @@ impl World {
         self.write_profile();
     }
 
-    /// Adds fields to the profile on disk, like a person who pastes a hint into it.
+    /// Adds fields to the profile on disk, like a user pasting in a hint.
     pub(crate) fn add_fields(&mut self, fields: Map<String, Value>) {
         self.read_profile();
         merge(&mut self.profile, Value::Object(fields));
         self.write_profile();
     }
 
-    /// Reads the profile again, after mqctl has written it.
+    /// Reloads the profile after mqctl has written it.
     pub(crate) fn read_profile(&mut self) {
         let text = std::fs::read(self.work().join("profiles/mq.yaml")).expect("the profile");
         self.profile = serde_yaml::from_slice(&text).expect("the profile is YAML");
     }
 
-    /// Lets a preStop hook that waits for a quorum wait longer than any test does. A test then
-    /// fails by a hang, and needs no stopwatch.
+    /// Makes the preStop hook wait for quorum longer than any test runs. An unwanted wait then
+    /// shows up as a hang, so tests don't have to time it.
     pub(crate) fn with_patient_pre_stop_hook(mut self) -> Self {
         self.set_field("/values/preStop", json!({"limitSeconds": 540}));
         self
@@ -83,32 +83,32 @@ impl World {
     }
 
     pub(crate) fn root(&self) -> PathBuf {
-        self.folder.path().to_owned()
+        self.dir.path().to_owned()
     }
 
     pub(crate) fn work(&self) -> PathBuf {
-        self.folder.path().join("work")
+        self.dir.path().join("work")
     }
 
     pub(crate) fn secrets_file(&self) -> PathBuf {
         self.work().join("profiles/mq.secrets.yaml")
     }
 
-    /// Returns the folder with the extracted built-in chart.
+    /// Returns the directory that the built-in chart was extracted to.
     pub(crate) fn chart(&self) -> PathBuf {
-        let folder = self.folder.path().join("home/.cache/mqctl/charts");
-        let charts: Vec<PathBuf> = std::fs::read_dir(&folder)
+        let dir = self.dir.path().join("home/.cache/mqctl/charts");
+        let charts: Vec<PathBuf> = std::fs::read_dir(&dir)
             .expect("the cache")
             .map(|e| e.expect("an entry").path())
             .collect();
-        assert_eq!(charts.len(), 1, "one chart, and nothing half done beside it: {charts:?}");
+        assert_eq!(charts.len(), 1, "expected one chart and no leftovers: {charts:?}");
         charts[0].clone()
     }
 
-    /// Prepares a program in the environment of the test.
+    /// Prepares a program in the test's environment.
     pub(crate) fn command(&self, program: impl AsRef<std::ffi::OsStr>) -> Command {
         let mut command = Command::new(program);
-        let root = self.folder.path();
+        let root = self.dir.path();
         let path =
             format!("{}:{}", root.join("bin").display(), std::env::var("PATH").unwrap_or_default());
         let foreign = |name: &String| {
@@ -125,17 +125,16 @@ impl World {
 
     /// Adds mqctl to `PATH` for scripts.
     pub(crate) fn link_mqctl(&self) {
-        std::os::unix::fs::symlink(program::mqctl(), self.folder.path().join("bin/mqctl"))
+        std::os::unix::fs::symlink(program::mqctl(), self.dir.path().join("bin/mqctl"))
             .expect("a link");
     }
 
-    /// Runs a program until it ends.
+    /// Runs a program to completion.
     #[track_caller]
     pub(crate) fn run(command: &mut Command) -> RunResult {
         Running::start(command).wait(LIMIT)
     }
 
-    /// Prepares an mqctl command.
     pub(crate) fn mqctl_command(&self, args: &[&str]) -> Command {
         let mut command = self.command(program::mqctl());
         command.args(args);
@@ -147,7 +146,7 @@ impl World {
         Running::start(&mut self.mqctl_command(args))
     }
 
-    /// Runs mqctl until it ends.
+    /// Runs mqctl to completion.
     #[track_caller]
     pub(crate) fn mqctl(&self, args: &[&str]) -> RunResult {
         let ran = self.start(args).wait(LIMIT);
@@ -155,7 +154,7 @@ impl World {
         ran
     }
 
-    /// Returns the name of the StatefulSet. The test charts get the name of the release for it.
+    /// Returns the StatefulSet name. The test charts are set up to use the release name.
     pub(crate) fn stateful_set(&self) -> &'static str {
         if self.profile["chart"] == "operator" { "mq-server" } else { NAME }
     }
@@ -173,7 +172,7 @@ impl World {
         self.pods()[ordinal as usize]
     }
 
-    /// Returns the pods of the brokers that the profile asks for, up to five.
+    /// Returns the broker pods that the profile asks for, up to five.
     pub(crate) fn brokers(&self) -> Vec<&'static str> {
         let replicas = self.profile["replicas"].as_u64().expect("the suite says how many");
         self.pods()
@@ -190,7 +189,7 @@ impl World {
         format!("{template}-{}", self.pod(ordinal))
     }
 
-    /// The content of the journal, or null.
+    /// The journal's contents, or null.
     pub(crate) fn journal(&self) -> Value {
         let config_map = self.namespace.object("configmap", "mq-mqctl-journal");
         let content = config_map["data"]["journal.json"].as_str().unwrap_or_default();
@@ -202,8 +201,8 @@ impl World {
         self.has_version(KHEPRI)
     }
 
-    /// Returns whether the profile has the version of RabbitMQ that this tag has, in any variant of
-    /// the image.
+    /// Returns whether the profile has the same RabbitMQ version as this tag, ignoring the image
+    /// variant.
     pub(crate) fn has_version(&self, tag: &str) -> bool {
         self.profile["image"]["tag"].as_str().is_some_and(|own| version(own) == version(tag))
     }
@@ -223,16 +222,16 @@ impl World {
         self.mqctl(&["delete", NAME, "--purge", "--confirm", NAME, "-vv"]).expect(0)
     }
 
-    /// Brings back the real Helm, after an installation without it has taken it away.
+    /// Restores the real Helm after a Helm-less installation removed it.
     pub(crate) fn restore_helm(&self) {
-        let link = self.folder.path().join("bin/helm");
+        let link = self.dir.path().join("bin/helm");
         std::fs::remove_file(&link).expect("the link");
         std::os::unix::fs::symlink(self.helm.program(), link).expect("a link");
     }
 
     /// Runs Helm in the namespace. It may fail.
     pub(crate) fn helm(&self, args: &[&str]) -> RunResult {
-        let program = self.folder.path().join("bin/helm");
+        let program = self.dir.path().join("bin/helm");
         Running::start(self.command(program).args(args).args(["--namespace", &self.namespace.0]))
             .wait(LIMIT)
     }
@@ -241,7 +240,7 @@ impl World {
         self.helm.word()
     }
 
-    /// Returns status and revision of all releases in the namespace.
+    /// Returns the status and revision of each release in the namespace.
     pub(crate) fn releases(&self) -> Vec<(String, String)> {
         let states = [
             "--deployed",
@@ -254,7 +253,7 @@ impl World {
         let listed =
             self.helm(&[&["list", "--output", "json"], &states[..]].concat()).expect(0).json();
         let text = |release: &Value, key: &str| {
-            release[key].as_str().expect("helm prints texts").to_owned()
+            release[key].as_str().expect("helm prints strings").to_owned()
         };
         listed
             .as_array()
@@ -264,7 +263,7 @@ impl World {
             .collect()
     }
 
-    /// Returns the credentials of the profile and of the Secret, with their fingerprints.
+    /// Returns the credentials from the profile and the Secret, with their fingerprints.
     #[track_caller]
     pub(crate) fn credentials(&self) -> Credentials {
         let shown = self
@@ -298,7 +297,7 @@ impl World {
         status
     }
 
-    /// The ready messages that `status` counts. Queues report them some seconds after a boot.
+    /// The ready messages that `status` counts. Queues only report them a few seconds after boot.
     #[track_caller]
     pub(crate) fn ready_messages(&self) -> Value {
         let mut ready = Value::Null;
@@ -309,7 +308,7 @@ impl World {
         ready
     }
 
-    /// Checks that a rejected command has changed neither the cluster nor the files.
+    /// Checks that a rejected command didn't change the cluster or any files.
     #[track_caller]
     pub(crate) fn assert_nothing_changed(&self) {
         assert!(!self.namespace.exists(), "namespace {} was created", self.namespace.0);
@@ -318,7 +317,7 @@ impl World {
 }
 
 impl Drop for World {
-    /// Prints the duration of the commands.
+    /// Prints how long the commands took.
     fn drop(&mut self) {
         println!("       {}: {}", self.namespace.0, self.took.borrow().join(", "));
     }
@@ -355,7 +354,7 @@ impl Credentials {
     }
 }
 
-/// Adds the fields of one document to another, at any depth.
+/// Recursively merges one document into another.
 pub(crate) fn merge(target: &mut Value, addition: Value) {
     match addition {
         Value::Object(fields) => {

@@ -28,7 +28,7 @@ fn expose(world: &mut World) {
     load_balancer(world);
 
     world.purge();
-    assert!(service(world).is_null(), "a purge takes the Service");
+    assert!(service(world).is_null(), "a purge should delete the Service");
 }
 
 fn service(world: &World) -> Value {
@@ -83,7 +83,11 @@ fn what_is_changed_by_hand_is_taken_back(world: &World) {
 fn it_outlives_the_release(world: &World, port: u64) {
     let uid = service(world)["metadata"]["uid"].clone();
     let deleted = world.delete();
-    assert!(deleted.stdout.contains(", Service mq-external, profile"), "{}", deleted.summary());
+    assert!(
+        deleted.stdout.contains(", Service mq-external and the profile"),
+        "{}",
+        deleted.summary()
+    );
     world.install();
     let after = service(world);
     assert_eq!(
@@ -93,7 +97,7 @@ fn it_outlives_the_release(world: &World, port: u64) {
     let page = world.mqctl(&["status", NAME]).expect(0).stdout;
     assert!(page.contains("exposed       NodePort "), "{page}");
     world.mqctl(&["expose", NAME, "--remove", "--yes"]).expect(0);
-    assert!(service(world).is_null(), "--remove takes the Service");
+    assert!(service(world).is_null(), "--remove should delete the Service");
 }
 
 /// If the cluster has no load balancer controller, the test sets the address.
@@ -104,7 +108,7 @@ fn load_balancer(world: &mut World) {
     );
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(2);
     let mut running = world.start(&["install", NAME, "--yes", "--timeout", "60s"]);
-    running.wait_for_stderr("Service mq-external written", LIMIT);
+    running.wait_for_stderr("Created Service mq-external", LIMIT);
     let mut given = || !service(world)["status"]["loadBalancer"]["ingress"].is_null();
     if !polled(Duration::from_secs(30), Duration::from_millis(200), &mut given) {
         let status =
@@ -128,7 +132,7 @@ fn load_balancer(world: &mut World) {
         .expect("an address")
         .to_owned();
     assert!(
-        ran.stdout.contains(&format!("external address: amqp://user@{address}:5672")),
+        ran.stdout.contains(&format!("External address: amqp://user@{address}:5672")),
         "{}",
         ran.summary()
     );
@@ -139,7 +143,7 @@ fn load_balancer(world: &mut World) {
     );
     let nothing = world.mqctl(&["install", NAME]).expect(0);
     assert!(nothing.stdout.contains("nothing to change"), "{}", nothing.summary());
-    // An annotation that is no longer wished goes.
+    // An annotation that's no longer requested is removed.
     world.set_field("/expose", json!({"sourceRanges": ["10.0.0.0/8"]}));
     world.mqctl(&["expose", NAME, "--yes"]).expect(0);
     assert!(
@@ -147,8 +151,8 @@ fn load_balancer(world: &mut World) {
         "{:#}",
         service(world)
     );
-    // No load balancer has this address to give.
+    // No load balancer can assign this address.
     let refused =
         world.mqctl(&["expose", NAME, "--ip", "192.0.2.77", "--yes", "--timeout", "2s"]).expect(78);
-    refused.assert_stderr(&[&format!("has the address {address} instead of 192.0.2.77")]);
+    refused.assert_stderr(&[&format!("was assigned {address} instead of 192.0.2.77")]);
 }

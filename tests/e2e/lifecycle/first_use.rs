@@ -1,5 +1,5 @@
-//! What a new user does besides the tour: connect clients, open the management page, and turn on
-//! MQTT and TLS.
+//! What a new user does beyond the tour: connect clients, open the management UI, and turn on MQTT
+//! and TLS.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ pub(super) fn tests() -> Vec<Test> {
 
 fn everyday_tasks(world: &World) {
     let check = world.mqctl(&["check", NAME]).expect(0);
-    assert!(check.stdout.contains("passed · next:"), "{}", check.summary());
+    assert!(check.stdout.contains("to address before production.\nNext:"), "{}", check.summary());
     world.assert_nothing_changed();
 
     install(world);
@@ -86,7 +86,7 @@ fn connect_across_a_restart(world: &World) {
 fn open_management_page(world: &World) {
     let mut forward =
         Running::start(world.mqctl_command(&["connect", NAME, "--ui"]).env("BROWSER", "true"));
-    forward.wait_for_stderr("opened http://", BOOT);
+    forward.wait_for_stderr("Opened http://", BOOT);
     let messages = forward.stderr();
     let url = messages
         .split([' ', '\n', ';', ','])
@@ -114,7 +114,7 @@ fn change_settings(world: &World) {
 }
 
 fn use_mqtt_and_tls(world: &World) {
-    // curl reads the URLs from its input, because they contain the password.
+    // curl reads the URLs from stdin because they contain the password.
     let clients = r#"set -e
         get() { echo "url = $1" | { shift; curl -fsS --noproxy '*' --max-time 60 --config - "$@"; }; }
         get "$MANAGEMENT_TLS_URL/api/whoami" --cacert tls.crt

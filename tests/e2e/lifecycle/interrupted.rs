@@ -1,4 +1,4 @@
-//! Rotations that are abandoned, or that meet an outage of the API server.
+//! Rotations that are abandoned or run into an API server outage.
 
 use std::time::Duration;
 
@@ -19,9 +19,9 @@ pub(super) fn tests() -> Vec<Test> {
     ]
 }
 
-/// Runs the command that `status` prints for abandoning the operation that is half done.
+/// Runs the command that `status` suggests for abandoning the unfinished operation.
 fn abandon(world: &World) {
-    let status = world.mqctl(&["status", NAME, "-o", "json"]).expect(1).json();
+    let status = world.mqctl(&["status", NAME, "-o", "json"]).expect(4).json();
     let command = status["unfinished"]["abandon"].as_str().expect("a way back");
     World::run(&mut shell(world, command)).expect(0);
 }
@@ -32,21 +32,21 @@ fn rotations(world: &mut World) {
     let password = with_messages(world);
     let before = world.credentials().agree();
 
-    kill_after(world, &["credentials", "rotate", NAME, "--yes"], "stored in the Secret");
+    kill_after(world, &["credentials", "rotate", NAME, "--yes"], "Stored the new");
     abandon(world);
-    kill_after(world, &COOKIE, "mq-0 stopped");
+    kill_after(world, &COOKIE, "Stopped mq-0");
     abandon(world);
     assert_eq!(world.credentials().agree(), before);
     world.assert_healthy();
 
-    // The outage begins while the broker starts, and is longer than the duration of the Lease. A
-    // stop can be over before mqctl has seen it.
+    // The outage begins while the broker is starting, since a stop can be over before mqctl sees
+    // it. It lasts longer than the Lease.
     let proxy = ApiProxy::open(&world.namespace, &world.root());
     world.kubeconfig = Some(proxy.kubeconfig.clone());
     let mut rotate = world.start(&COOKIE);
     rotate.wait_for_stderr("mq-0 starting", STEP);
     proxy.shut_for(Duration::from_secs(50));
-    rotate.wait(STEP).expect(0).assert_stderr(&["the API server answers again"]);
+    rotate.wait(STEP).expect(0).assert_stderr(&["The API server is responding again"]);
     world.kubeconfig = None;
 
     assert_ne!(world.credentials().agree(), before);

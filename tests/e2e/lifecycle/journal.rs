@@ -1,4 +1,4 @@
-//! The journal on a real cluster: forged copies, and what `abandon` makes of interrupted commands.
+//! The journal on a real cluster: forged copies, and how `abandon` handles interrupted commands.
 
 use serde_json::{Value, json};
 
@@ -23,7 +23,7 @@ pub(super) fn tests() -> Vec<Test> {
 /// Writes the saved StatefulSet into every ConfigMap that mqctl reads.
 fn forge(world: &World, set: &Value) {
     let recovery = json!({"strategy": "together", "details": {}, "statefulSet": set});
-    let in_evidence = json!({"strategy": "together", "way": {}, "statefulSet": set});
+    let in_evidence = json!({"strategy": "together", "details": {}, "statefulSet": set});
     let config_map = |name: &str, data: Value| {
         let labels = json!({"app.kubernetes.io/managed-by": "mqctl"});
         let metadata = json!({"name": name, "labels": labels});
@@ -69,13 +69,13 @@ fn copies(world: &mut World) {
         let created =
             world.namespace.kubectl(&["delete", "namespace", &marker, "--ignore-not-found"]);
         assert_eq!(created, "");
-        recovered.expect(78).assert_stderr(&["the journal of `mq` is damaged"]);
+        recovered.expect(78).assert_stderr(&["the journal for `mq` is damaged"]);
 
         world.mqctl(&ABANDON).expect(0);
         assert!(world.namespace.object("statefulset", NAME).is_null());
     }
 
-    // Kubernetes still has the revision that proves this one.
+    // Kubernetes still has the revision that proves this one is genuine.
     forge(world, &genuine);
     world.mqctl(&ABANDON).expect(0);
     world.assert_healthy();
@@ -90,12 +90,12 @@ fn forgotten_broker(world: &mut World) {
 
     // With the right timing, the kill lands before the StatefulSet is scaled. A recovery and
     // `abandon` must both bring the broker back.
-    for way_out in [&ABANDON[..], &AUTO] {
-        kill_after(world, &scale_down, "mq-2 forgotten");
+    for recovery_hint in [&ABANDON[..], &AUTO] {
+        kill_after(world, &scale_down, "Removed mq-2 from the cluster");
         assert_eq!(size(world), 3, "the kill came too late");
         world.set_field("/replicas", 3.into());
 
-        world.mqctl(way_out).expect(0);
+        world.mqctl(recovery_hint).expect(0);
         world.mqctl(&ABANDON).expect(0);
         world.assert_healthy();
     }

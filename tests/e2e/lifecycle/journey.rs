@@ -1,5 +1,5 @@
-//! The main use case: install, publish, delete, and install again on another computer. All messages
-//! exist. Then purge.
+//! The main use case: install, publish, delete, and reinstall from another machine without losing
+//! messages. Then purge.
 
 use serde_json::json;
 
@@ -35,7 +35,7 @@ fn journey(world: &World) {
     std::fs::remove_file(world.secrets_file()).expect("the secrets file was there");
 
     world.install();
-    assert_eq!(world.credentials().agree(), before, "cookie and password are those of the volumes");
+    assert_eq!(world.credentials().agree(), before, "the credentials should match the volumes");
     assert_eq!(world.ready_messages(), 2 * MESSAGES);
     assert_every_message_is_there(world, before.password());
 
@@ -43,8 +43,7 @@ fn journey(world: &World) {
     assert_nothing_is_kept(world);
 }
 
-/// Definitions as RabbitMQ exports them. They contain the user of the profile with another
-/// password.
+/// Definitions as RabbitMQ exports them. They include the profile's user with a different password.
 fn with_definitions(world: &mut World) {
     let hash = "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR";
     let user = |name: &str| json!({"name": name, "password_hash": hash, "hashing_algorithm": "rabbit_password_hashing_sha256", "tags": ""});
@@ -69,7 +68,7 @@ fn with_definitions(world: &mut World) {
     world.set_field("/definitions", json!("shop.json"));
 }
 
-/// Checks the definitions. The user has the password of the profile, because the install logged in
+/// Checks the definitions. The user must have the profile's password, since the install logged in
 /// with it.
 fn the_definitions_are_there(world: &World) {
     let said = |command: &str| world.namespace.shell("mq-1", &format!("rabbitmqctl -q {command}"));
@@ -95,7 +94,7 @@ fn publish(world: &World, password: &str) {
     }
 }
 
-/// Reads through another broker than the one that the messages were published through.
+/// Consumes through a different broker than it published through.
 fn assert_every_message_is_there(world: &World, password: &str) {
     let broker = Broker::of(&world.namespace, "mq-2", password);
     for kind in Kind::BOTH {
@@ -112,7 +111,7 @@ fn a_second_install_changes_nothing(world: &World) {
     assert_eq!((world.namespace.pods(), world.releases()), (pods, releases), "pods and revision");
 }
 
-/// Uses the values of the release.
+/// Uses the release's values.
 fn the_chart_lints_and_renders(world: &World) {
     let values = world.helm(&["get", "values", NAME, "--output", "json"]).expect(0).stdout;
     let file = world.root().join("tmp/values.json");
@@ -127,7 +126,7 @@ fn the_chart_lints_and_renders(world: &World) {
     }
     assert!(
         !kinds.contains(&"Secret"),
-        "the release owns no Secret, so that no uninstall takes one"
+        "the release must not own a Secret, or an uninstall would delete it"
     );
 }
 
@@ -141,7 +140,7 @@ fn assert_data_alone_is_kept(world: &World) {
     );
     assert_eq!(world.releases(), [], "helm has no release");
     assert!(world.secrets_file().exists() && world.work().join("profiles/mq.yaml").exists());
-    let status = world.mqctl(&["status", NAME]).expect(1);
+    let status = world.mqctl(&["status", NAME]).expect(4);
     assert!(
         status.stdout.contains("not installed") && status.stdout.contains("data-mq-2"),
         "{}",
@@ -154,7 +153,7 @@ fn assert_nothing_is_kept(world: &World) {
     assert_eq!(there, [""; 0], "after delete --purge");
     assert!(
         world.namespace.object("secret", "mq-mqctl-credentials").is_null(),
-        "purge takes mqctl's Secret"
+        "a purge should delete mqctl's Secret"
     );
-    assert!(world.secrets_file().exists(), "the secrets file is the person's");
+    assert!(world.secrets_file().exists(), "a purge should keep the secrets file");
 }

@@ -15,14 +15,14 @@ pub(super) fn tests() -> Vec<Test> {
     vec![Setup::builtin(Helm::Four, KHEPRI, 1).test("killed inside Helm", in_helm).long()]
 }
 
-/// Repeats the install, and checks that the result is that of an uninterrupted install.
+/// Reruns the install, and checks that the result matches an uninterrupted one.
 #[track_caller]
 pub(crate) fn finish_install(world: &World) {
     let file = std::fs::read_to_string(world.secrets_file()).unwrap_or_default();
     world.install();
     let credentials = world.credentials().agree();
     let now = std::fs::read_to_string(world.secrets_file()).expect("the secrets file");
-    assert!(now.starts_with(&file), "what was generated once stays");
+    assert!(now.starts_with(&file), "the generated secrets changed");
     assert!(now.contains(credentials.password()));
     world.assert_healthy();
     // Nothing is left to do.
@@ -71,7 +71,7 @@ pub(crate) fn assert_stopped(world: &World) {
     assert_eq!(world.releases(), [], "helm has no release");
 }
 
-/// Kills Helm during install, upgrade and uninstall, after it has begun its record.
+/// Kills Helm during install, upgrade and uninstall, once it has started writing its record.
 fn in_helm(world: &mut World) {
     kill_in_helm(
         world,
@@ -92,7 +92,7 @@ fn in_helm(world: &mut World) {
         .object("pod", world.pod(0))
         .pointer("/metadata/annotations/e2e~1changed")
         .cloned();
-    assert_eq!(annotation, Some("yes".into()), "what the upgrade was for");
+    assert_eq!(annotation, Some("yes".into()), "the upgrade was not applied");
 
     let revision = world.releases().remove(0).1.parse().expect("a number");
     kill_in_helm(

@@ -28,37 +28,36 @@ pub(super) fn tests() -> Vec<Test> {
 fn two_at_once() {
     let world = World::new("lock: two parallel installs", Helm::Four, KHEPRI, 1);
     let elsewhere = world.root().join("elsewhere");
-    std::fs::create_dir_all(elsewhere.join("profiles")).expect("a folder");
+    std::fs::create_dir_all(elsewhere.join("profiles")).expect("a directory");
     std::fs::copy(world.work().join("profiles/mq.yaml"), elsewhere.join("profiles/mq.yaml"))
         .expect("the profile");
-    let start = |folder: &Path| {
-        Running::start(world.command(program::mqctl()).args(INSTALL).current_dir(folder))
-    };
+    let start =
+        |dir: &Path| Running::start(world.command(program::mqctl()).args(INSTALL).current_dir(dir));
     let both = [start(&world.work()), start(&elsewhere)];
     let ended = both.map(|running| running.wait(LIMIT));
     let said: Vec<String> = ended.iter().map(RunResult::summary).collect();
-    assert!(ended.iter().any(|ran| ran.code == Some(0)), "nobody came to an end: {said:?}");
+    assert!(ended.iter().any(|ran| ran.code == Some(0)), "neither run succeeded: {said:?}");
     for ran in &ended {
         let outrun = ran.code == Some(75) && ran.stderr.contains("another mqctl ");
         assert!(ran.code == Some(0) || outrun, "{}", ran.summary());
     }
-    // Whoever was second goes on with what is there.
+    // Whichever came second picks up the existing state.
     start(&elsewhere).wait(LIMIT).expect(0);
     if !world.secrets_file().exists() {
         std::fs::copy(elsewhere.join("profiles/mq.secrets.yaml"), world.secrets_file())
             .expect("the first one has the secrets file");
     }
     finish_install(&world);
-    assert!(world.namespace.object("lease", LEASE).is_null(), "it is given back");
+    assert!(world.namespace.object("lease", LEASE).is_null(), "the Lease was not released");
 }
 
-/// The old plan would cut the cluster back to one broker. The other checkout also protects the
-/// release.
+/// The old plan would scale the cluster back down to one broker. The other checkout also protects
+/// the release.
 fn outdated_plan() {
     let mut world = World::new("lock: outdated plan", Helm::Three, KHEPRI, 1);
     world.install();
     let elsewhere = world.root().join("elsewhere");
-    std::fs::create_dir_all(elsewhere.join("profiles")).expect("a folder");
+    std::fs::create_dir_all(elsewhere.join("profiles")).expect("a directory");
     let profile =
         format!("protected: true\n{}", serde_yaml::to_string(&world.profile).expect("YAML"));
     std::fs::write(elsewhere.join("profiles/mq.yaml"), profile).expect("the profile");

@@ -1,4 +1,4 @@
-//! Install, change, stop and delete a release, and what interrupts or refuses that.
+//! Installing, changing, stopping and deleting a release, including interruptions and refusals.
 
 mod expose;
 mod first_use;

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::harness::amqp::{Broker, Kind};
 use crate::harness::world::World;
 
-/// The compared sections of the export.
+/// The export sections to compare.
 const KINDS: [&str; 9] = [
     "users",
     "vhosts",
@@ -20,17 +20,17 @@ const KINDS: [&str; 9] = [
     "bindings",
 ];
 
-/// All objects of a broker at one moment, each with its kind.
+/// A snapshot of a broker's objects, each with its kind.
 pub(super) struct Objects(BTreeSet<String>);
 
 impl Objects {
     /// Declares one object of each kind, and saves all objects.
     #[track_caller]
     pub(super) fn declare(world: &World, password: &str) -> Self {
-        // An import on 3.10 may leave a binding out without a word.
+        // An import on 3.10 may silently skip a binding.
         Broker::of(&world.namespace, world.pod(0), password).bind("sales", Kind::Quorum, "eu.#");
 
-        // The CLI never notices the end of its input here, so it reads a file.
+        // The CLI never sees EOF on stdin here, so it reads from a file.
         let import = "rabbitmqctl -q import_definitions \"$file\" >/dev/null || exit 1";
         let import = format!("file=$(mktemp)\ncat >\"$file\" <<'END'\n{}\nEND\n{import}\n", some());
         let all = exported(world, world.pod(0), &import);
@@ -43,7 +43,7 @@ impl Objects {
         Self(all)
     }
 
-    /// Returns the saved objects that do not exist any more.
+    /// Returns the saved objects that no longer exist.
     #[track_caller]
     pub(super) fn gone(&self, world: &World) -> Vec<String> {
         self.0.difference(&exported(world, world.pod(0), "")).cloned().collect()

@@ -1,4 +1,4 @@
-//! An install that waits at the start gate says so, and can be deleted.
+//! An install that's waiting at the start gate says so, and can be deleted.
 
 use crate::harness::environment::{Helm, KHEPRI};
 use crate::harness::runner::Test;
@@ -13,8 +13,8 @@ pub(super) fn tests() -> Vec<Test> {
 #[track_caller]
 fn install_in_vain(world: &World, seconds: &str) -> RunResult {
     let ran = world.mqctl(&["install", NAME, "--yes", "--timeout", seconds]).expect(75);
-    // Helm's part is done; what is there is left for the next run.
-    ran.assert_stderr(&["hint:", "brokers are ready"])
+    // Helm has finished, and what it created is left for the next run.
+    ran.assert_stderr(&["hint:", "brokers ready"])
 }
 
 fn held() {

@@ -41,7 +41,7 @@ fn volumes(world: &World) -> Vec<String> {
 
 fn backups(world: &World) -> usize {
     std::fs::read_dir(world.root().join("home/.local/state/mqctl/mq"))
-        .expect("a folder of backups")
+        .expect("a directory of backups")
         .count()
 }
 
@@ -51,7 +51,7 @@ fn backups(world: &World) -> usize {
 fn assert_rebuilt(world: &World, password: &str, objects: &Objects, old_volumes: &[String]) {
     assert!(volumes(world).iter().all(|volume| !old_volumes.contains(volume)));
     assert_eq!(world.credentials().agree().password(), password);
-    // The profile's user is created anew, so its hash has another salt.
+    // The profile's user is recreated, so its hash has a different salt.
     let is_own =
         |object: &String| object.starts_with("users ") && object.contains(r#""name":"user""#);
     assert_eq!(
@@ -107,6 +107,6 @@ fn broken(world: &World) {
         .assert_stderr(&["contains no backup", "nothing was changed"]);
     let plan = world.mqctl(&["rebuild", NAME, "--dry-run", "-o", "json"]).expect(0).json();
     assert_eq!(plan["lostMessages"]["queues"], json!(null), "{plan:#}");
-    world.mqctl(&REBUILD).expect(0).assert_stderr(&["their number is unknown", "s ago, "]);
+    world.mqctl(&REBUILD).expect(0).assert_stderr(&["no broker was able to count them", "s ago ("]);
     assert_rebuilt(world, &password, &objects, &old);
 }

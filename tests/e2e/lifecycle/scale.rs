@@ -21,7 +21,7 @@ use crate::lifecycle::stop_start::stop_and_start;
 const UPGRADE: [&str; 3] = ["upgrade", NAME, "--yes"];
 const RESTART: [&str; 3] = ["restart", NAME, "--yes"];
 
-/// Name, type and first number of members of the replicated queues. Their leaders begin on `mq-2`.
+/// Each replicated queue's name, type and initial member count. The leaders start on `mq-2`.
 const REPLICATED: [(&str, &str, i32); 4] = [
     ("quorum-of-1", "quorum", 1),
     ("quorum-of-3", "quorum", 3),
@@ -40,8 +40,8 @@ pub(super) fn tests() -> Vec<Test> {
     ]
 }
 
-/// Queues from the time of a single broker get members on all brokers, and keep their messages when
-/// brokers leave.
+/// Queues created when there was only one broker get members on all brokers, and keep their
+/// messages when brokers leave.
 fn replicas_in_the_profile(world: &mut World) {
     const QUEUES: [&str; 2] = ["orders", "events"];
     world.install();
@@ -51,7 +51,7 @@ fn replicas_in_the_profile(world: &mut World) {
     broker.fill_stream("events", MESSAGES);
 
     world.set_field("/replicas", 3.into());
-    world.mqctl(&UPGRADE).expect(0).assert_stderr(&["queue members are on 3 brokers"]);
+    world.mqctl(&UPGRADE).expect(0).assert_stderr(&["Placed queue members on 3 brokers"]);
     assert_members(world, &QUEUES, 3);
     let coordinator =
         "rabbitmqctl -q eval '{ok, All, _} = ra:members(rabbit_stream_coordinator), length(All).'";
@@ -61,19 +61,20 @@ fn replicas_in_the_profile(world: &mut World) {
     world
         .mqctl(&["install", NAME, "--yes"])
         .expect(0)
-        .assert_stderr(&["mq-2 forgotten", "mq-1 forgotten"]);
+        .assert_stderr(&["Removed mq-2 from the cluster", "Removed mq-1 from the cluster"]);
     assert_members(world, &QUEUES, 1);
 
     // Without its last step, the upgrade leaves all messages on the first volume.
     world.set_field("/replicas", 3.into());
-    kill_after(world, &UPGRADE, "helm release upgraded");
+    kill_after(world, &UPGRADE, "Upgraded the Helm release");
     world.namespace.until("the new brokers are ready", 2 * BOOT, |namespace| {
         namespace.object("statefulset", NAME)["status"]["readyReplicas"] == 3
     });
     let status = world.mqctl(&["status", NAME, "-o", "json"]).json();
     assert_eq!(status["problems"][0]["code"], "UNFINISHED", "{status}");
     let warning = &status["warnings"][0];
-    let loss = "1 quorum queue and 1 stream have too few running members: messages would be lost with the volume of mq-0";
+    let loss = "1 quorum queue and 1 stream have too few running members: losing the volume of mq-0 \
+         would lose messages";
     assert_eq!(warning["message"], loss);
     assert!(world.mqctl(&["doctor", NAME, "--fail-on", "warning"]).expect(4).stdout.contains(loss));
 
@@ -86,7 +87,7 @@ fn replicas_in_the_profile(world: &mut World) {
     world
         .namespace
         .shell(world.pod(2), "rabbitmq-queues delete_member orders \"$RABBITMQ_NODENAME\"");
-    world.mqctl(&UPGRADE).expect(0).assert_stderr(&["no queue has too few members"]);
+    world.mqctl(&UPGRADE).expect(0).assert_stderr(&["All queues have enough members"]);
     assert_members(world, &QUEUES, 3);
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
     assert_eq!(world.assert_healthy()["warnings"], serde_json::json!([]));
@@ -108,15 +109,23 @@ fn down_up_and_restart(world: &mut World) {
 
     let volumes = world.namespace.list("persistentvolumeclaims");
     let down = [
-        "definitions saved",
-        "members are on",
-        "-2 forgotten",
-        "-2 stopped",
-        "-1 forgotten",
-        "-1 stopped",
+        "Saved the definitions",
+        "Placed queue members on",
+        &format!("Removed {} from the cluster", world.pod(2)),
+        &format!("Stopped {}", world.pod(2)),
+        &format!("Removed {} from the cluster", world.pod(1)),
+        &format!("Stopped {}", world.pod(1)),
     ];
-    scale(world, 1, &[&["mq.yaml written"], &down[..], &["helm release upgraded"]].concat());
-    scale(world, 3, &["mq.yaml written", "helm release upgraded", "3 brokers ready"]);
+    scale(
+        world,
+        1,
+        &[&["Updated profiles/mq.yaml"], &down[..], &["Upgraded the Helm release"]].concat(),
+    );
+    scale(
+        world,
+        3,
+        &["Updated profiles/mq.yaml", "Upgraded the Helm release", "3 brokers are ready"],
+    );
     let uids = |claims: &[Value]| {
         claims.iter().map(|claim| claim["metadata"]["uid"].clone()).collect::<Vec<_>>()
     };
@@ -136,7 +145,7 @@ fn down_up_and_restart(world: &mut World) {
     ] {
         assert_eq!(broker.empty(queue), messages(kind, MESSAGES), "{queue}");
     }
-    // The lost queue has left nothing behind that blocks its name.
+    // The lost queue left nothing behind that would block its name.
     broker.fill("classic-on-2", Kind::Classic, 1, None);
     assert_eq!(broker.empty("classic-on-2"), messages(Kind::Classic, 1));
 }
@@ -170,7 +179,7 @@ fn with_queues(world: &World) -> String {
     password
 }
 
-/// Kills the command after each of these steps, completes it, and checks cluster, profile and
+/// Kills the command after each of these steps, finishes it, and checks the cluster, profile and
 /// queues.
 fn scale(world: &mut World, brokers: usize, steps: &[&str]) {
     let args = ["scale", NAME, &brokers.to_string(), "--confirm", NAME];
@@ -208,10 +217,10 @@ fn assert_members(world: &World, queues: &[&str], members: usize) {
 fn restart(world: &World) {
     let uid = |pod: &str| world.namespace.object("pod", pod)["metadata"]["uid"].clone();
     let mut uids = world.pods().map(uid);
-    kill_after(world, &RESTART, "restart recorded");
+    kill_after(world, &[&RESTART[..], &["-v"]].concat(), "Recorded the restart");
     for ordinal in [2, 1, 0] {
         let pod = world.pods()[ordinal];
-        kill_after(world, &RESTART, &format!("{pod} restarted"));
+        kill_after(world, &RESTART, &format!("Restarted {pod}"));
         assert_ne!(uid(pod), uids[ordinal], "{pod} has restarted");
         uids[ordinal] = uid(pod);
         assert_eq!(world.pods().map(uid), uids, "no other broker has restarted");

@@ -1,4 +1,5 @@
-//! Missing permissions: exit code 77 with verb and resource, and no change.
+//! With missing permissions, mqctl exits with 77, reports the verb and resource, and changes
+//! nothing.
 
 use serde_json::{Value, json};
 
@@ -62,7 +63,7 @@ fn refused(helm: Helm) {
         &json!([everything, write]),
         &["create statefulsets", "patch statefulsets", "create pods/exec"],
     );
-    // Without the right to read helm's records nothing can be decided at all.
+    // Without permission to read Helm's records, mqctl can't decide anything.
     let others =
         ["pods", "statefulsets", "services", "persistentvolumeclaims", "configmaps", "events"];
     let pods = rule(&["", "apps"], &others, &READ);

@@ -17,7 +17,7 @@ use crate::harness::world::World;
 
 pub(super) const EXCHANGE: &str = "amq.direct";
 
-/// Each message names this queue in its `CC` header. The default exchange would send it a copy.
+/// Each message lists this queue in its `CC` header, so the default exchange would send it a copy.
 pub(super) const BYSTANDER: &str = "bystander";
 
 pub(super) struct Client(pub(super) Broker);

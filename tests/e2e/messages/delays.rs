@@ -1,4 +1,4 @@
-//! Delayed messages that fall due while the only broker restarts.
+//! Delayed messages that expire while the only broker is restarting.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::harness::running::becomes;
 use crate::harness::world::{NAME, World, merge};
 
 const MESSAGES: u32 = 600;
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 pub(super) fn survive_a_restart(world: &mut World) {
     world.link_mqctl();
@@ -23,8 +23,9 @@ pub(super) fn survive_a_restart(world: &mut World) {
     let client = Client::of(world, 0);
     let due = client.declare(Kind::Quorum, "due", &json!({}));
 
-    // One queue has its dead-letter exchange from an argument, and one from a policy. The second
-    // asks for the right strategy, but RabbitMQ ignores that without the right overflow setting.
+    // One queue gets its dead-letter exchange from an argument, and the other from a policy. The
+    // second asks for the right strategy, but RabbitMQ ignores that without the right overflow
+    // setting.
     let classic = client.declare(Kind::Classic, "delay", &dead_lettering_to(&due));
     let policy = json!({
         "dead-letter-exchange": "", "dead-letter-routing-key": due,
@@ -46,7 +47,7 @@ pub(super) fn survive_a_restart(world: &mut World) {
     assert_eq!(report["healthy"], true);
     assert_eq!([&of_classic["subjects"][0], &of_quorum["subjects"][0]], [&classic, &quorum]);
 
-    // Both cures, as printed.
+    // Apply both fixes as printed.
     Advised::default().follow(world, of_quorum);
     let (_, printed) = of_classic["fix"].as_str().unwrap().split_once("arguments: ").unwrap();
     let mut arguments = dead_lettering_to(&due);
@@ -62,7 +63,7 @@ pub(super) fn survive_a_restart(world: &mut World) {
     assert!(!restart.stderr.contains("dead-letter"), "{}", restart.stderr);
 
     let client = Client::of(world, 0);
-    becomes(PATIENCE, || client.ready(&due) >= 2 * MESSAGES);
+    becomes(TIMEOUT, || client.ready(&due) >= 2 * MESSAGES);
     let mut arrived = client.0.empty(&due);
     arrived.sort();
     arrived.dedup();
@@ -90,7 +91,7 @@ fn plans_warn(world: &mut World) {
     world.set_field("/values", profile);
 }
 
-/// Gives each message its own time to live, in milliseconds.
+/// Gives each message its own TTL, in milliseconds.
 fn publish(client: &Client, queue: &str, delay: fn(u32) -> u32) {
     client.0.session(async |channel| {
         channel.confirm_select(ConfirmSelectOptions::default()).await?;

@@ -1,4 +1,4 @@
-//! A moved message is at least as safe as one that a client has consumed and published again.
+//! A moved message is at least as safe as one that a client consumed and republished.
 
 use lapin::BasicProperties;
 use serde_json::json;
@@ -31,7 +31,7 @@ pub(super) fn no_dead_letter_cycle(world: &mut World) {
         }
         await_ready(world, &client, &parked, 5);
 
-        // A message that is only set aside still tells where it came from.
+        // A message that's merely set aside still records where it came from.
         let aside = client.declare(kind, "aside", &json!({}));
         queues(world, "move", &[&parked, "--to", &aside]).expect(0);
         let origins = json!([{"reason": "expired", "queue": retry, "count": 5}]);

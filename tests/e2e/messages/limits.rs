@@ -1,5 +1,5 @@
-//! Whatever clients have published, mqctl's work takes little of a broker's memory, and ends with
-//! mqctl.
+//! No matter what clients have published, mqctl's work uses little broker memory and stops when
+//! mqctl exits.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::harness::world::{NAME, World};
 /// unbounded work, and leaves room for what the queue itself needs to deliver a large message.
 const MAX_RISE_IN_MIB: u64 = 300;
 
-/// Runs the work, during which the broker's memory must stay below the limit.
+/// Runs `work` and checks that the broker's memory stays under the limit.
 fn with_little_memory<T>(world: &World, what: &str, work: impl FnOnce() -> T) -> T {
     const BROKER: &str = "$(dirname $(grep -l ^beam /proc/[0-9]*/comm | head -n 1))";
     let peak_after = |command: &str| -> u64 {
@@ -107,11 +107,11 @@ pub(super) fn reads_end_with_mqctl(world: &mut World) {
         match ending {
             "Ctrl-C" => run.signal("INT"),
             "kill" => run.kill_alone(),
-            "timeout" => run.wait_for_stderr("did not answer in time", BOOT),
+            "timeout" => run.wait_for_stderr("did not respond in time", BOOT),
             _ => drop(World::run(world.command("kill").arg(run.group().to_string())).expect(0)),
         }
 
-        // The time limit of 25 seconds must not be what ends the others.
+        // The other reads must end well before the 25-second timeout would end them.
         let has_ended = becomes(Duration::from_secs(8), || act("count_callers") == "0");
         assert!(has_ended, "the read has outlived its {ending}");
         run.wait(BOOT);

@@ -123,9 +123,9 @@ fn dead_letters_return(world: &World, client: &Client, kind: Kind) {
     let page = queues(world, "peek", &[&dead]).expect(0).stdout;
     assert!(page.contains(&format!("10 dead letters: 5 rejected in `{}`", origins[1])), "{page}");
 
-    // These are no dead letters, so the move ends before them.
+    // These aren't dead letters, so the move stops when it reaches them.
     client.publish(&dead, 5..8);
-    let stopped = follow(world, &page).expect(3).assert_stderr(&["no dead letter", "10 of 13"]);
+    let stopped = follow(world, &page).expect(3).assert_stderr(&["not a dead letter", "10 of 13"]);
     for origin in &origins {
         for delivery in client.assert_has(origin, 0..5) {
             assert_eq!(delivery.exchange.as_str(), EXCHANGE);
@@ -173,7 +173,7 @@ fn full_targets_lose_nothing(world: &World, client: &Client, kind: Kind) {
     follow(world, &refused.stderr).expect(0);
     for delivery in client.assert_has(&short, 0..10) {
         assert_eq!(delivery.routing_key.as_str(), routing_key(&source));
-        // A quorum queue of RabbitMQ 3 adds this header for every consumer.
+        // On RabbitMQ 3, a quorum queue adds this header for every consumer.
         let mut headers = delivery.properties.headers().as_ref().unwrap().inner().clone();
         headers.remove("x-delivery-count");
         assert_eq!(delivery.properties.with_headers(headers.into()), properties());
@@ -190,7 +190,7 @@ fn full_targets_lose_nothing(world: &World, client: &Client, kind: Kind) {
     let hide = call_of_run(include_str!("hide_limits.erl"), &format!("{refusing:?}"));
     eval(world, world.pod(0), &hide);
     let rejected = queues(world, "move", &[&source, "--to", &refusing]);
-    rejected.expect(3).assert_stderr(&["has not confirmed", "moved 5 of"]);
+    rejected.expect(3).assert_stderr(&["did not confirm", "moved 5 of"]);
     client.assert_has(&refusing, next..next + 5);
     client.assert_has(&source, next + 5..300);
 }
@@ -217,7 +217,7 @@ fn consumers_keep_their_messages(world: &World, client: &Client, kind: Kind) {
     client.assert_has(&spare, 1..16);
 }
 
-/// Also shows that the commands need no profile, and that the alarm of any broker stops a move.
+/// Also shows that the commands don't need a profile, and that an alarm on any broker stops a move.
 fn between_brokers(world: &mut World) {
     world.install();
     let near = Client::of(world, 0);
@@ -264,14 +264,14 @@ fn killed_move(world: &mut World) {
     let [quorum, classic] = Kind::BOTH.map(|kind| client.declare(kind, "many", &json!({})));
     let start = |from: &str, to: &str| {
         let before = client.ready(to);
-        // The limit leaves messages for all kills, however fast the computer is.
+        // The limit leaves enough messages for every kill, no matter how fast the machine is.
         let run =
             world.start(&["queues", "move", NAME, from, "--to", to, "--limit=20000", "--yes"]);
         assert!(becomes(BOOT, || client.ready(to) > before), "{}", run.stderr());
         run
     };
 
-    // If only mqctl is killed, each message arrives once and in its place.
+    // If only mqctl is killed, each message arrives exactly once and in order.
     fill(world, &client, &classic, COUNT);
     for (from, to) in [(&classic, &quorum), (&quorum, &classic)] {
         for _ in 0..4 {

@@ -1,4 +1,4 @@
-//! `--to-origin` delivers only to a queue that the message can have come from.
+//! `--to-origin` only delivers to a queue that the message could have come from.
 
 use lapin::types::{AMQPValue, FieldTable};
 use serde_json::json;
@@ -8,7 +8,7 @@ use super::{await_ready, dead_lettering_to, follow, queues};
 use crate::harness::amqp::Kind;
 use crate::harness::world::World;
 
-/// Publishes a message that claims to be a dead letter of `origin`.
+/// Publishes a message that claims to be dead-lettered from `origin`.
 fn forge(client: &Client, queue: &str, origin: &str) {
     let text = |text: &str| AMQPValue::LongString(text.into());
     let mut death = FieldTable::default();
@@ -38,7 +38,7 @@ pub(super) fn forged_origins_get_nothing(world: &mut World) {
         await_ready(world, &client, &dead, 1);
 
         let moved = queues(world, "move", &[&dead, "--to-origin"]).expect(0);
-        moved.assert_stderr(&[&format!("may deliver to `{orders}`")]);
+        moved.assert_stderr(&[&format!("Messages may go to `{orders}`")]);
         client.assert_has(&orders, 0..1);
 
         // The last one does dead-letter to the queue, but not through the publisher's exchange.
@@ -51,7 +51,7 @@ pub(super) fn forged_origins_get_nothing(world: &mut World) {
             forge(&client, &dead, &victim);
 
             let refused = queues(world, "move", &[&dead, "--to-origin"]).expect(1);
-            let refused = refused.assert_stderr(&["can't be a dead letter"]);
+            let refused = refused.assert_stderr(&["cannot have been dead-lettered"]);
             assert_eq!(client.ready(&victim), 0);
             follow(world, &refused.stderr.replace("QUEUE", &aside)).expect(0);
         }

@@ -1,5 +1,5 @@
-//! Parts of the migration tests: clients that work during a migration, and settings that must
-//! arrive.
+//! Migration test helpers: clients that keep working during a migration, and settings that must
+//! carry over.
 
 use std::sync::mpsc::{self, Receiver, TryRecvError};
 use std::time::Duration;
@@ -14,9 +14,9 @@ use crate::harness::amqp::{Broker, Kind};
 use crate::harness::world::World;
 
 const QUEUE: &str = "e2e.load";
-/// The time between two messages.
+/// The interval between messages.
 const PACE: Duration = Duration::from_millis(200);
-/// The number of messages in one connection.
+/// The number of messages per connection.
 const BATCH: usize = 20;
 /// A setting that `assert_configured` expects.
 pub(crate) const SETTING: &str = "consumer_timeout = 7654321";
@@ -115,8 +115,8 @@ async fn work(channel: &Channel, traffic: &mut Traffic) -> lapin::Result<()> {
     Ok(())
 }
 
-/// Creates the Secret `mq-tls` with a certificate for the Service of this release. Clients can use
-/// it too.
+/// Creates the Secret `mq-tls` with a certificate for this release's Service. Clients can use it
+/// too.
 pub(crate) fn create_certificate(world: &World, release: &str) {
     let script = "set -e; new='openssl req -x509 -newkey rsa:2048 -nodes -days 365'
         $new -keyout ca.key -out ca.crt -subj /CN=authority
@@ -127,8 +127,8 @@ pub(crate) fn create_certificate(world: &World, release: &str) {
     World::run(world.command("sh").args(["-c", script, &world.namespace.0, release])).expect(0);
 }
 
-/// Returns whether the Service of this release completes a TLS handshake with these options of
-/// `openssl s_client`.
+/// Returns whether this release's Service completes a TLS handshake with these `openssl s_client`
+/// options.
 pub(crate) fn accepts_tls(world: &World, release: &str, options: &str) -> bool {
     let service = world.namespace.object("service", release);
     let address = service["spec"]["clusterIP"].as_str().expect("an address");
@@ -137,7 +137,7 @@ pub(crate) fn accepts_tls(world: &World, release: &str, options: &str) -> bool {
     World::run(world.command("sh").args(["-c", script, address, options])).code == Some(0)
 }
 
-/// Checks that the broker runs with `SETTING` and with the Erlang arguments of the old release.
+/// Checks that the broker is running with `SETTING` and the old release's Erlang arguments.
 #[track_caller]
 pub(crate) fn assert_configured(world: &World, pod: &str) {
     let code = "{application:get_env(rabbit, consumer_timeout), erlang:system_info(schedulers)}.";

@@ -49,7 +49,7 @@ fn assert_settled(world: &World, name: &str) {
     assert!(made_of.starts_with("mqctl-rabbitmq-"), "{listed:#}");
 }
 
-/// Declares a queue in a virtual host that the user of the profile cannot access.
+/// Declares a queue in a virtual host that the profile's user can't access.
 fn foreign(world: &World, password: &str) {
     let vhost =
         "rabbitmqctl add_vhost shop && rabbitmqctl set_permissions -p shop user '.*' '.*' '.*'";
@@ -106,7 +106,7 @@ fn from_groundhog2k() {
     assert_eq!(broker.empty("e2e.foreign"), messages(Kind::Quorum, COUNT));
 }
 
-/// mqctl cannot count the remaining messages if no broker of the old cluster runs.
+/// mqctl can't count the remaining messages while the whole old cluster is down.
 fn uncounted(world: &World) {
     world.namespace.kubectl(&["scale", "statefulset", NAME, "--replicas", "0"]);
     world.namespace.until("the old nodes are gone", BOOT, |namespace| {
@@ -115,7 +115,7 @@ fn uncounted(world: &World) {
             .iter()
             .any(|pod| pod.starts_with("pod/mq-") && !pod.contains("next"))
     });
-    world.mqctl(&RETIRE).expect(78).assert_stderr(&["`mq` has zero replicas", "mqctl start mq"]);
+    world.mqctl(&RETIRE).expect(78).assert_stderr(&["`mq` is scaled to zero", "mqctl start mq"]);
     for args in [&["delete", NAME, "--yes"][..], &["delete", NAME, "--purge", "--confirm", NAME]] {
         world.mqctl(args).expect(78).assert_stderr(&[
             "its remaining messages cannot be counted",
@@ -148,7 +148,11 @@ fn volumes(world: &World) -> Vec<(Value, Value)> {
 fn follow_the_steps(world: &mut World) {
     let args = ["migrate", NAME, "--chart", "builtin", "--yes"];
     let fit = world.mqctl(&[&args[..], &["-o", "json"]].concat()).expect(0).json();
-    assert_eq!((&fit["kind"], &fit["inPlace"]), (&json!("Fit"), &json!(true)), "{fit:#}");
+    assert_eq!(
+        (&fit["kind"], &fit["inPlace"]),
+        (&json!("InPlaceMigration"), &json!(true)),
+        "{fit:#}"
+    );
     let page = world.mqctl(&args).expect(0);
     let page = page.stdout.lines().map(str::trim);
     let after = |head: &str| {

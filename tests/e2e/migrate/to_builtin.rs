@@ -1,5 +1,5 @@
-//! Moves a release of an old chart to the built-in chart with all messages, also after a kill at
-//! each step.
+//! Moves a release and all of its messages from an old chart to the built-in one, including after a
+//! kill at each step.
 
 use std::time::Duration;
 
@@ -20,31 +20,35 @@ pub(crate) const NEW: &str = "mq-next";
 /// The number of messages in each of two queues.
 const HALF: usize = 500;
 const MOVE: [&str; 6] = ["migrate", NAME, "--chart", "builtin", "--yes", "-v"];
-/// Continues the migration; mqctl knows the chart already.
+/// Resumes the migration. mqctl already knows the chart.
 const GO_ON: [&str; 4] = ["migrate", NAME, "--yes", "-v"];
 pub(crate) const RETIRE: [&str; 5] = ["migrate", NAME, "--retire", "--yes", "-v"];
-/// A broker removes closed connections at once, but the leaders of the queues count them for some
+/// A broker removes closed connections immediately, but queue leaders keep counting them for a few
 /// seconds.
 const FORGOTTEN: Duration = Duration::from_secs(30);
 
 const STEP: Duration = Duration::from_secs(300);
 
-/// The output at the end of each step.
+/// The output at the end of each step. Bookkeeping steps are only reported with `-v`.
 const STEPS: [&str; 11] = [
-    "profiles/.gitignore written",
-    "profiles/mq-next.yaml written",
-    "Secret mq-next-mqctl-credentials written",
-    "mq-next.secrets.yaml written",
-    "helm release installed",
-    "1 broker ready",
-    "mq marked",
-    "definitions imported and verified",
-    "2 shovels created",
+    "Wrote profiles/.gitignore",
+    "Created profiles/mq-next.yaml",
+    "Created Secret mq-next-mqctl-credentials",
+    "Wrote mq-next.secrets.yaml",
+    "Installed the Helm release",
+    "1 broker is ready",
+    "Marked mq",
+    "Imported and verified the definitions",
+    "Created 2 shovels",
     "mq has no messages left",
-    "shovels deleted",
+    "Deleted the shovels",
 ];
-const RETIRE_STEPS: [&str; 4] =
-    ["mq marked", "shutdown announced", "mq-0 stopped", "release uninstalled"];
+const RETIRE_STEPS: [&str; 4] = [
+    "Marked mq as retired",
+    "Announced the shutdown",
+    "Stopped mq-0",
+    "Uninstalled the Helm release",
+];
 
 pub(super) fn tests() -> Vec<Test> {
     vec![
@@ -80,7 +84,7 @@ pub(crate) fn drained(world: &World, pod: &str, password: &str, count: usize) {
     }
 }
 
-/// Checks that all queues of the old cluster are empty.
+/// Checks that every queue in the old cluster is empty.
 #[track_caller]
 pub(crate) fn assert_empty(world: &World) {
     let listed = world.namespace.shell(world.pod(0), "rabbitmqctl -q list_queues name messages");
@@ -180,8 +184,8 @@ fn moved() {
     assert_healthy(&world);
 }
 
-/// Checks that the user of the shovels can only read, and that its password is no secret of the
-/// release.
+/// Checks that the shovel user is read-only, and that its password isn't one of the release's
+/// secrets.
 #[track_caller]
 fn assert_harmless(world: &World, password: &str) {
     let shovels = shovels(world, "mq-next-0");
@@ -200,10 +204,10 @@ fn assert_harmless(world: &World, password: &str) {
     );
     assert_eq!(may.split_whitespace().collect::<Vec<_>>(), ["/", ".*"], "{may}");
     let users = world.namespace.shell("mq-next-0", "rabbitmqctl -q list_users");
-    assert!(!users.contains("mqctl-migrate"), "it is not moved: {users}");
+    assert!(!users.contains("mqctl-migrate"), "the shovel user was migrated: {users}");
 }
 
-/// While a client is connected to the old cluster, the shovels continue and transfer its messages.
+/// While a client is connected to the old cluster, the shovels keep transferring its messages.
 fn held_by_a_client(world: &World, password: &str) {
     let broker = Broker::of(&world.namespace, world.pod(0), password);
     broker.held_while(|| {
@@ -236,7 +240,7 @@ fn held_by_a_client(world: &World, password: &str) {
         .expect(78)
         .assert_stderr(&["mqctl migrate mq --retire"]);
     let again = world.mqctl(&GO_ON).expect(0);
-    assert!(again.stderr.contains("1 shovel created"), "{}", again.summary());
+    assert!(again.stderr.contains("Created 1 shovel"), "{}", again.summary());
     assert_nothing_of_a_move(world, "mq-next-0");
     assert_eq!(Broker::of(&world.namespace, "mq-next-0", password).empty("e2e.late").len(), 7);
     let done = world.mqctl(&MOVE).expect(0);
@@ -255,8 +259,8 @@ pub(crate) fn retired(world: &World) {
     assert!(again.stdout.contains("nothing to delete"), "{}", again.summary());
 }
 
-/// Kills mqctl at the first of these texts. A run may complete one more step before the signal
-/// arrives.
+/// Kills mqctl as soon as it prints one of these strings. A run may complete one more step before
+/// the signal arrives.
 #[track_caller]
 fn kill_after_next(world: &World, args: &[&str], words: &[&str]) {
     let mut run = world.start(args);
@@ -274,8 +278,8 @@ fn kill_after_next(world: &World, args: &[&str], words: &[&str]) {
     );
 }
 
-/// Turns mirrored queues of RabbitMQ 3.10 into quorum queues. Each run gets at least one step
-/// further than the previous one.
+/// Converts RabbitMQ 3.10 mirrored queues to quorum queues. Each run gets at least one step further
+/// than the previous one.
 fn killed() {
     let mut world = Setup::family(Family::Stable, Helm::Three, 1).world("migrate: killed");
     world.set_field("/values/rabbitmq/extraConfiguration", json!(SETTING));

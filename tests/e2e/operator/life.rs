@@ -68,7 +68,7 @@ fn life(world: &mut World) {
         "/values/resources",
         json!({"requests": {"cpu": 0.05}, "limits": {"memory": "0.5Gi"}}),
     );
-    kill_after(world, &["install", NAME, "--yes"], "helm release installed");
+    kill_after(world, &["install", NAME, "--yes"], "Installed the Helm release");
     let password = with_messages(world);
     let credentials = world.credentials().agree();
     assert_settled(world);
@@ -76,20 +76,20 @@ fn life(world: &mut World) {
         .mqctl(&["expose", NAME, "--type", "NodePort", "--yes", "-o", "json"])
         .expect(0)
         .json();
-    assert_eq!(exposed["exposed"]["answers"], true, "{exposed:#}");
+    assert_eq!(exposed["exposed"]["reachable"], true, "{exposed:#}");
     world.mqctl(&["expose", NAME, "--remove", "--yes"]).expect(0);
 
     refuses_a_misspelt_field(world, "upgrade", "skipPostDeployStep");
     world.set_field("/configuration", json!("consumer_timeout = 123456"));
-    world.mqctl(&UPGRADE).expect(0).assert_stderr(&["definitions saved"]);
+    world.mqctl(&UPGRADE).expect(0).assert_stderr(&["Saved the definitions"]);
     for pod in world.namespace.pods() {
         let timeout = world
             .namespace
             .shell(&pod.0, "rabbitmqctl eval 'application:get_env(rabbit, consumer_timeout).'");
-        assert_eq!(timeout.trim(), "{ok,123456}", "{} has restarted when the upgrade ends", pod.0);
+        assert_eq!(timeout.trim(), "{ok,123456}", "the upgrade did not restart {}", pod.0);
     }
 
-    refuse_with_builtin_chart(world, "delete", "which is not the profile's");
+    refuse_with_builtin_chart(world, "delete", "which does not match the profile");
     world.delete();
     assert_eq!(world.namespace.names("rabbitmqclusters,statefulsets,pods"), [""; 0]);
     refuse_with_builtin_chart(world, "install", "their data is in `persistence-mq-server-0`");
@@ -136,7 +136,7 @@ fn changed(world: &mut World) {
     world.set_field("/definitions", json!("d.json"));
     let password = with_messages(world);
     add_user(world);
-    world.mqctl(&UPGRADE).expect(0).assert_stderr(&["users written: app"]);
+    world.mqctl(&UPGRADE).expect(0).assert_stderr(&["Configured 1 user: app"]);
     world.mqctl(&["definitions", "export", NAME, "--file", "saved.json"]).expect(0);
     assert!(
         std::fs::read_to_string(world.work().join("saved.json"))
@@ -145,23 +145,22 @@ fn changed(world: &mut World) {
     );
 
     world.set_field("/storage/size", json!("2Gi"));
-    kill_after(world, &UPGRADE, "deleted without its pods");
+    kill_after(world, &UPGRADE, "but kept its pods");
     world.mqctl(&UPGRADE).expect(0);
     let claim = world.namespace.object("persistentvolumeclaim", &world.claim(0));
     assert_eq!(claim["spec"]["resources"]["requests"]["storage"], "2Gi");
     assert_settled(world);
 
     let upgrade = ["upgrade", NAME, "--to", "4.3", "--yes"];
-    kill_after(world, &upgrade, "helm release upgraded");
-    world.mqctl(&upgrade).expect(0).assert_stderr(&["feature flags of 4.2 enabled"]);
+    kill_after(world, &upgrade, "Upgraded the Helm release");
+    world.mqctl(&upgrade).expect(0).assert_stderr(&["Enabled the 4.2 feature flags"]);
     assert!(world.mqctl(&["status", NAME]).expect(0).stdout.contains("RabbitMQ 4.3.6 (Khepri)"));
     assert_settled(world);
     assert_eq!(same_findings(world)["verdict"], "healthy");
     drain(world, &password);
 }
 
-/// The operator has generated the user, the password and the cookie, and would delete them with the
-/// cluster.
+/// The operator generated the user, password and cookie, and would delete them with the cluster.
 fn adopted(world: &mut World) {
     let image = format!("{}:{KHEPRI}", crate::harness::environment::image());
     let spec = json!({
@@ -195,11 +194,12 @@ fn adopted(world: &mut World) {
     world.set_field("/storage/size", json!("500Mi"));
     world.mqctl(&adopt).expect(78).assert_stderr(&["volumes cannot shrink", "nothing was changed"]);
     world.set_field("/storage/size", json!("1Gi"));
-    kill_after(world, &adopt, "1 object adopted");
+    kill_after(world, &adopt, "Adopted 1 object");
     assert_in_charge(world);
     world.mqctl(&adopt).expect(0);
     assert_settled(world);
-    // Not by mqctl: the volumes and the credentials survive anyone's deletion.
+    // Bypass mqctl to show that the volumes and credentials survive no matter who deletes the
+    // release.
     world.helm(&["uninstall", NAME, "--wait"]).expect(0);
     world.namespace.until("the pod is gone", BOOT, |namespace| {
         namespace.names("pods,rabbitmqclusters").is_empty()
@@ -231,7 +231,7 @@ fn there_and_back(world: &mut World) {
     let timeout = world
         .namespace
         .shell("last-0", "rabbitmqctl eval 'application:get_env(rabbit, consumer_timeout).'");
-    assert_eq!(timeout.trim(), "{ok,123456}", "the setting has come along twice");
+    assert_eq!(timeout.trim(), "{ok,123456}", "the setting should survive both migrations");
     world.mqctl(&["migrate", NEW, "--retire", "--yes"]).expect(0);
     assert_eq!(world.namespace.names("rabbitmqclusters"), [""; 0]);
     assert!(

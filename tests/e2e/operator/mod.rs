@@ -1,4 +1,4 @@
-//! The RabbitMQ Cluster Operator. Tests of other subjects use it too, through `Setup::operator`.
+//! The RabbitMQ Cluster Operator. Other tests use it too, through `Setup::operator`.
 
 mod life;
 

@@ -35,11 +35,11 @@ fn run(world: &World, script: &str) -> String {
 fn plan_in_words_of_the_profile(world: &World) {
     run(world, "echo 'plugins: [rabbitmq_mqtt]' >>profiles/mq.yaml");
     let plan = world.mqctl(&PLAN).expect(2).stdout;
-    for words in ["+ plugins", "opens 1883", "must reconnect"] {
+    for words in ["+  plugins", "+ port 1883", "  Restarts ", "  Clients "] {
         assert!(plan.contains(words), "{plan}");
     }
     let plan = world.mqctl(&["plan", NAME, "--diff"]).expect(0).stdout;
-    assert!(plan.contains("+ plugins") && plan.contains("~ Service/mq"), "{plan}");
+    assert!(plan.contains("+  plugins") && plan.contains("~ Service/mq"), "{plan}");
     run(world, "sed -i /plugins/d profiles/mq.yaml");
 }
 

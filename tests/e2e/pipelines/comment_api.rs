@@ -1,5 +1,4 @@
-//! The comments of one pull request, served on a loopback address by the paths of GitHub's and
-//! GitLab's APIs.
+//! Serves one pull request's comments on a loopback address, using the GitHub and GitLab API paths.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -40,7 +39,7 @@ impl CommentApi {
         Self { url, comments }
     }
 
-    /// Returns the text of the pipeline's comment, and checks that it has written only one.
+    /// Returns the pipeline's comment, and checks that it only posted one.
     #[track_caller]
     pub(crate) fn only_comment(&self) -> String {
         let comments = self.comments.lock().expect("the comments");

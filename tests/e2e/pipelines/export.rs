@@ -28,7 +28,7 @@ pub(super) fn tests() -> Vec<Test> {
     ]
 }
 
-/// Writes an export to a file in the working folder, and returns it.
+/// Writes an export to a file in the working directory, and returns it.
 #[track_caller]
 fn export(world: &World, format: &str, flags: &[&str]) -> String {
     let text = world.mqctl(&[&["export", NAME, format], flags].concat()).expect(0).stdout;
@@ -52,14 +52,14 @@ fn manifests(world: &mut World) {
 
     world.mqctl(&WITHOUT_CHART).expect(0);
     assert_eq!(objects(world).len(), 0);
-    // The manifests name their namespace themselves.
+    // The manifests specify their own namespace.
     World::run(world.command("kubectl").args(["apply", "--filename", "manifests.yaml"])).expect(0);
     assert_eq!(objects(world), installed);
     add_user(world);
     world.mqctl(&WITHOUT_CHART).expect(0).assert_stderr(&[
-        "definitions imported",
-        "users written: app",
-        "over TLS",
+        "Imported and verified definitions",
+        "Configured 1 user: app",
+        "Logged in as user over TLS",
     ]);
     assert_eq!(world.releases(), []);
     world.mqctl(&["status", NAME]).expect(0);
@@ -82,8 +82,8 @@ pub(crate) fn add_user(world: &mut World) {
     );
 }
 
-/// Returns the objects of the release without what the API server assigns, and without the marks of
-/// Helm and kubectl.
+/// Returns the release's objects without server-assigned fields or the metadata that Helm and
+/// kubectl add.
 fn objects(world: &World) -> BTreeMap<String, Value> {
     let kinds =
         "statefulsets,services,configmaps,serviceaccounts,poddisruptionbudgets,networkpolicies";
@@ -128,8 +128,7 @@ fn assert_works(world: &World, export: &str) {
     assert_eq!(broker.drain(Kind::Quorum), messages(Kind::Quorum, 3));
 }
 
-/// Checks that `install` would change nothing in a release that another tool has installed with
-/// Helm.
+/// Checks that `install` wouldn't change a release that another tool installed with Helm.
 #[track_caller]
 fn assert_as_installed(world: &World, export: &str) {
     world.mqctl(&WITHOUT_CHART).expect(0);

@@ -1,5 +1,4 @@
-//! Runs the templates for GitHub Actions and GitLab CI with act and gitlab-ci-local, on this
-//! computer.
+//! Runs the GitHub Actions and GitLab CI templates locally with act and gitlab-ci-local.
 
 use std::process::Command;
 
@@ -44,16 +43,16 @@ pub(super) fn tests() -> Vec<Test> {
 
 fn whole_life(platform: Platform, helm: Helm) {
     let mut pipeline = Pipeline::new(platform, helm);
-    pipeline.plan(0, &["the merge changes the cluster", "helm install"]);
+    pipeline.plan(0, &["the merge changes the cluster", "Install the Helm release"]);
     pipeline.assert_skips(Event::Push("feature"));
     assert_eq!(pipeline.world.releases(), []);
-    pipeline.apply("helm release installed");
+    pipeline.apply("Installed the Helm release");
     pipeline.plan(0, &["no changes"]);
 
     pipeline.world.set_field("/values/podAnnotations", json!({"e2e/text": "a\n```\n/merge\n<b>"}));
     pipeline.plan(0, &["the merge changes the cluster", "e2e/text", "```"]);
     assert_eq!(pipeline.world.releases(), [("deployed".to_owned(), "1".to_owned())]);
-    pipeline.apply("helm release upgraded");
+    pipeline.apply("Upgraded the Helm release");
     pipeline.apply("nothing to change");
 
     let trace = pipeline.world.root().join("ran");
@@ -61,7 +60,7 @@ fn whole_life(platform: Platform, helm: Helm) {
     pipeline.assert_skips(Event::RequestFromFork);
     pipeline.plan(1, &["the plan failed with exit code 64", "--allow-commands"]);
     assert_ne!(pipeline.run(Event::Push("main")).code, Some(0));
-    assert!(!trace.exists(), "the command of the profile has run");
+    assert!(!trace.exists(), "the profile's command was run");
 }
 
 struct Pipeline {
@@ -88,7 +87,7 @@ impl Pipeline {
             "FLAGS: --enable-feature-flags",
             1,
         );
-        std::fs::create_dir_all(world.work().join(".github/workflows")).expect("a folder");
+        std::fs::create_dir_all(world.work().join(".github/workflows")).expect("a directory");
         std::fs::write(world.work().join(file), text).expect("the template");
         let git = "git init --initial-branch main && git remote add origin https://git.example/ops/brokers.git &&
             git add . && git -c user.name=e2e -c user.email=e2e@example.com commit --message first";
@@ -99,7 +98,7 @@ impl Pipeline {
         Self { platform, world, api: CommentApi::start("### mqctl plan mq: no changes") }
     }
 
-    /// Runs the pipeline of a pull request, and checks its comment.
+    /// Runs the pull request pipeline and checks its comment.
     #[track_caller]
     fn plan(&self, code: i32, words: &[&str]) {
         let ran = self.run(Event::Request).expect(code);

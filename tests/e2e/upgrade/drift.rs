@@ -23,11 +23,11 @@ pub(super) fn tests() -> Vec<Test> {
 /// Returns the reported differences and their kinds, in order.
 fn told(world: &World, verb: &str) -> (Vec<Value>, Vec<String>) {
     let ran = world.mqctl(&[verb, NAME, "-o", "json"]);
-    // Drift changes the verdict only if it keeps clients from the brokers, or if an upgrade was
-    // killed.
+    // Drift only changes the verdict if it keeps clients from reaching the brokers, or if an
+    // upgrade was killed.
     let problem = ran.json()["problems"][0]["code"].clone();
     let is_unhealthy = problem == "NO-ENDPOINTS" || problem == "UNFINISHED";
-    let report = ran.expect(i32::from(is_unhealthy)).json();
+    let report = ran.expect(if is_unhealthy { 4 } else { 0 }).json();
 
     let drift = report["drift"].as_array().expect("a list").clone();
     let kinds = drift.iter().map(|one| one["kind"].as_str().expect("a kind").to_owned()).collect();
@@ -79,7 +79,7 @@ fn brokers() {
     assert_eq!(by_plan, ["user", "guest"], "{drift:#?}");
     paste(&world, &drift);
     let upgrade = world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
-    assert!(upgrade.stderr.contains("definitions imported"), "{}", upgrade.summary());
+    assert!(upgrade.stderr.contains("Imported and verified definitions"), "{}", upgrade.summary());
     assert_told(&world, &[]);
     world.assert_healthy();
 }
@@ -95,12 +95,12 @@ fn objects(helm: Helm) {
     let (drift, kinds) = told(&world, "status");
     assert_eq!(kinds, ["publishedAddresses", "service"], "{drift:#?}");
     let plan = world.mqctl(&["plan", NAME]).expect(0);
-    for words in ["~ Service mq-headless publishes ready pods only", "~ Service mq is missing"] {
+    for words in ["~ Service mq-headless only publishes ready pods", "~ Service mq is missing"] {
         assert!(plan.stdout.contains(words), "`{words}`: {}", plan.summary());
     }
     world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
     assert_told(&world, &[]);
-    assert_eq!(world.namespace.pods(), pods, "no pod is made anew");
+    assert_eq!(world.namespace.pods(), pods, "no pod should be recreated");
     assert_eq!(
         world.namespace.object("service", "mq-headless")["spec"]["publishNotReadyAddresses"],
         json!(true)
@@ -114,8 +114,8 @@ fn objects(helm: Helm) {
     world.assert_healthy();
 }
 
-/// The chart restarts no pod for its ConfigMap. mqctl does, also after it was killed, and reads the
-/// result back.
+/// The chart doesn't restart pods when its ConfigMap changes. mqctl does, even after being killed,
+/// and reads back the result.
 fn settings() {
     let mut world = Setup::family(Family::Stable, Helm::Four, 1).world("drift: settings");
     world.install();
@@ -123,7 +123,7 @@ fn settings() {
     let eval = |world: &World, code: &str| {
         world.namespace.shell(POD, &format!("rabbitmqctl eval '{code}'"))
     };
-    // The number of missing plugins depends on those that the chart enables by itself.
+    // The number of missing plugins depends on which ones the chart enables by default.
     let kinds = |world: &World| {
         let mut kinds = told(world, "status").1;
         kinds.dedup();
@@ -136,18 +136,18 @@ fn settings() {
     assert_eq!(kinds(&world), ["setting", "plugin"]);
 
     let mut upgrade = world.start(&["upgrade", NAME, "--yes"]);
-    upgrade.wait_for_stderr("helm release upgraded", Duration::from_secs(120));
+    upgrade.wait_for_stderr("Upgraded the Helm release", Duration::from_secs(120));
     upgrade.kill_alone();
     assert_eq!(kinds(&world), ["setting", "plugin", "restart"]);
 
-    world.mqctl(&["upgrade", NAME, "--yes"]).expect(0).assert_stderr(&["mq-0 restarted"]);
+    world.mqctl(&["upgrade", NAME, "--yes"]).expect(0).assert_stderr(&["Restarted mq-0"]);
     assert!(eval(&world, channel_max).contains("{ok,777}"));
     assert_told(&world, &[]);
 
     // The chart has not changed since this broker started, so the upgrade does not restart it.
     eval(&world, "application:set_env(rabbit, channel_max, 5).");
     let pods = world.namespace.pods();
-    let difference = "`channel_max` is 5 on mq-0, the profile wants 777";
+    let difference = "`channel_max` is 5 on mq-0, but the profile specifies 777";
     world.mqctl(&["upgrade", NAME, "--yes"]).expect(78).assert_stderr(&[difference]);
     assert_eq!(world.namespace.pods(), pods);
 

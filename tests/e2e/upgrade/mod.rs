@@ -1,5 +1,4 @@
-//! New versions, differences between profile and cluster, and the obstacles that `upgrade` offers
-//! to repair.
+//! New versions, drift, and the blockers that `upgrade` offers to repair.
 
 mod drift;
 mod references;

@@ -1,4 +1,4 @@
-//! Pods that refer to objects which don't exist.
+//! Pods that refer to nonexistent objects.
 
 use serde_json::json;
 

@@ -1,5 +1,5 @@
-//! Problems that mqctl offers to repair: immutable fields, small volumes, existing objects,
-//! fields of other programs, a killed Helm, and a missing Secret.
+//! Problems that mqctl offers to repair: immutable fields, small volumes, existing objects, fields
+//! managed by other tools, a killed Helm and a missing Secret.
 
 use std::time::Duration;
 
@@ -17,9 +17,9 @@ use crate::harness::world::{NAME, World};
 
 const UPGRADE: [&str; 3] = ["upgrade", NAME, "--yes"];
 const RECREATE: [&str; 4] = ["upgrade", NAME, "--recreate-statefulset", "--yes"];
-/// A volume of the test cluster expands within a second.
+/// Volumes in the test cluster expand within a second.
 const GROWTH: Duration = Duration::from_secs(60);
-/// The time limit for plain Helm on a busy computer.
+/// The timeout for plain Helm on a busy machine.
 const BY_HAND: Duration = Duration::from_secs(120);
 
 pub(super) fn tests() -> Vec<Test> {
@@ -54,8 +54,8 @@ fn missing_secret(world: &mut World) {
     drain(world, &password);
 }
 
-/// mqctl needs the flag, and then restarts no pod. The first run is killed while the StatefulSet is
-/// deleted.
+/// mqctl requires the flag, and doesn't restart any pods. The first run is killed while the
+/// StatefulSet is deleted.
 fn policy(world: &mut World) {
     let pods = world.namespace.pods();
     world.set_field("/values/podManagementPolicy", json!("Parallel"));
@@ -67,12 +67,12 @@ fn policy(world: &mut World) {
         world.namespace.object("statefulset", NAME)["spec"]["podManagementPolicy"],
         "OrderedReady"
     );
-    kill_after(world, &RECREATE, "deleted without its pods");
+    kill_after(world, &RECREATE, "but kept its pods");
     world.mqctl(&RECREATE).expect(0);
     let set = world.namespace.object("statefulset", NAME);
     assert_eq!(set["spec"]["podManagementPolicy"], "Parallel", "{set:#}");
     assert_eq!(world.namespace.pods(), pods, "the same pods, and none was restarted");
-    assert!(world.journal()["savedStatefulSet"].is_null(), "nothing is kept any more");
+    assert!(world.journal()["savedStatefulSet"].is_null(), "the saved copy remains");
     world.assert_healthy();
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
 }
@@ -90,14 +90,14 @@ fn growth(world: &mut World) {
     world.set_field("/storage/size", json!("2Gi"));
     world.mqctl(&RECREATE).expect(78).assert_stderr(&[
         class.as_str(),
-        "lacks allowVolumeExpansion",
+        "does not set `allowVolumeExpansion`",
         "nothing was changed",
     ]);
     world.namespace.patch(&format!("storageclass/{class}"), &json!({"allowVolumeExpansion": true}));
 
     let plan = world.mqctl(&["plan", NAME]).expect(0).stdout;
-    assert!(plan.contains("~ storage.size   1Gi -> 2Gi"), "{plan}");
-    kill_after(world, &UPGRADE, "2Gi requested for");
+    assert!(plan.contains("~  storage.size   1Gi -> 2Gi"), "{plan}");
+    kill_after(world, &UPGRADE, "Requested 2Gi for");
     world.mqctl(&UPGRADE).expect(0);
     assert_eq!(sizes(world, "/spec/resources/requests/storage"), ["2Gi"]);
     world.namespace.until("the volumes have grown", GROWTH, |_| {
@@ -117,7 +117,7 @@ fn growth(world: &mut World) {
     drain(world, &password);
 }
 
-/// Creates a copy of the default storage class that permits no expansion. It is deleted with the
+/// Creates a copy of the default storage class that doesn't allow expansion. It's deleted with the
 /// namespace.
 fn create_fixed_class(world: &World) -> String {
     let namespace = &world.namespace;
@@ -145,16 +145,16 @@ fn plain_upgrade(world: &World, more: &[&str]) -> Running {
     Running::start(world.command(world.root().join("bin/helm")).args(args).args(place).args(more))
 }
 
-/// mqctl cannot know whether Helm still runs, so it asks the user to run `abandon`.
+/// mqctl can't tell whether Helm is still running, so it asks the user to run `abandon`.
 fn killed_helm(world: &World) {
     let run = plain_upgrade(world, &["--wait"]);
     world
         .namespace
-        .until("helm is at work", BY_HAND, |_| world.releases()[0].0 == "pending-upgrade");
+        .until("Helm is running", BY_HAND, |_| world.releases()[0].0 == "pending-upgrade");
     run.signal("KILL");
     assert_eq!(run.wait(BY_HAND).signal, Some(9));
     world.mqctl(&UPGRADE).expect(75).assert_stderr(&[
-        "`mq` is pending-upgrade since",
+        "`mq` has been pending-upgrade since",
         "mqctl abandon mq",
         "HELM-PENDING",
     ]);
@@ -187,7 +187,7 @@ fn killed_helm(world: &World) {
     world.assert_healthy();
 }
 
-/// The chart looks up the Secret of mqctl. If the Secret is missing, the error names it.
+/// The chart looks up mqctl's Secret. If it's missing, the error says which one.
 fn looks_for_its_secret(world: &mut World) {
     let blind = plain_upgrade(world, &["--dry-run=client"]).wait(BY_HAND);
     assert!(

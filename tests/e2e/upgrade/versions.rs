@@ -48,7 +48,7 @@ fn from_3_10() {
         "45s",
     ]);
     assert!(
-        stopped.code != Some(0) && !stopped.stderr.contains("flags of 3.11 enabled"),
+        stopped.code != Some(0) && !stopped.stderr.contains("Enabled the 3.11 feature flags"),
         "{}",
         stopped.summary()
     );
@@ -63,7 +63,7 @@ fn tag_in_profile(world: &World) -> Value {
     serde_json::from_str::<Value>(&text).expect("the profile is still JSON")["image"]["tag"].take()
 }
 
-/// An upgrade that was killed makes `status` exit with 1, although the brokers run.
+/// A killed upgrade makes `status` exit with 4, even though the brokers are running.
 #[track_caller]
 fn assert_status(world: &World, exit_code: i32, version_and_store: &str) {
     let status = world.mqctl(&["status", NAME]).expect(exit_code);
@@ -74,24 +74,24 @@ fn assert_status(world: &World, exit_code: i32, version_and_store: &str) {
     );
 }
 
-/// Each run is killed one step later than the previous one: also while the brokers run two
-/// versions.
+/// Each run is killed one step later than the previous one, including while the brokers are on
+/// mixed versions.
 fn four_versions() {
     add_images(&["3.12.13", "3.13.7"]);
     let mut world = World::new("upgrade: 3.12 to 4.3", Helm::Four, "3.12.13-management", 3);
-    // Beside other tests, each of these brokers takes 100 s to restart.
+    // With other tests running, each of these brokers takes 100 s to restart.
     world.set_field("/timeouts/boot", "10m".into());
     let password = with_messages(&world);
     let upgrade = ["upgrade", NAME, "--to", "4.3", "--yes", "--enable-feature-flags"];
-    kill_after(&world, &upgrade, "mq.yaml written");
+    kill_after(&world, &upgrade, "Updated profiles/mq.yaml");
     assert_eq!(tag_in_profile(&world), KHEPRI);
     world.mqctl(&["install", NAME, "--yes"]).expect(78).assert_stderr(&["nothing was changed"]);
-    kill_after(&world, &upgrade, "helm release upgraded");
-    kill_after(&world, &upgrade, "feature flags of 3.13 enabled");
-    assert_status(&world, 1, "3.13.7 (Mnesia)");
+    kill_after(&world, &upgrade, "Upgraded the Helm release");
+    kill_after(&world, &upgrade, "Enabled the 3.13 feature flags");
+    assert_status(&world, 4, "3.13.7 (Mnesia)");
     kill_in_rollout(&world, &upgrade, "4.2.5-management");
-    kill_after(&world, &upgrade, "feature flags of 4.2 enabled");
-    assert_status(&world, 1, "4.2.5 (Khepri)");
+    kill_after(&world, &upgrade, "Enabled the 4.2 feature flags");
+    assert_status(&world, 4, "4.2.5 (Khepri)");
     world.mqctl(&upgrade).expect(0);
     assert_status(&world, 0, "4.3.6 (Khepri)");
     let again = world.mqctl(&upgrade).expect(0);

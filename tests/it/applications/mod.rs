@@ -1,5 +1,5 @@
-//! `doctor`, `queues list`, `queues show` and `clients`, with the recorded answer of a broker whose
-//! clients were those of the drill.
+//! `doctor`, `queues list`, `queues show` and `clients`, using a broker response recorded with the
+//! drill's clients.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -62,7 +62,7 @@ fn with_disk_room(world: World, bytes: i64) -> World {
     world
 }
 
-/// The log of `emails` takes 188Mi, although its messages need about 3Mi.
+/// The log of `emails` uses 188Mi, although its messages need about 3Mi.
 fn pinned_log() -> World {
     changed(|sample| {
         sample["disk"] = json!([[["/", "emails"], 188 << 20]]);
@@ -104,6 +104,19 @@ fn notes_idle_channels_on_one_connection() {
     });
     let page = world.run(&["clients", "list"]).assert_exit(0).stdout;
     assert!(page.contains("50 idle channels"), "{page}");
+}
+
+#[test]
+fn queue_list_includes_idle_queues_in_json() {
+    let world = misbehaving();
+    // The brokers do the filtering, so check what they're asked for.
+    let requests_all = |args: &[&str]| {
+        let run = world.run(args).assert_exit(0);
+        run.calls.iter().any(|call| call.stdin.contains(r#""queues":"all""#))
+    };
+
+    assert!(requests_all(&["queues", "list", "-o", "json"]));
+    assert!(!requests_all(&["queues", "list"]));
 }
 
 #[test]
@@ -174,7 +187,7 @@ fn a_queue_whose_messages_expire_into_a_dead_end_is_no_delay() {
 fn a_consumer_is_only_watched_until_its_timeout_is_near() {
     let world = changed(|sample| sample["consumerTimeout"] = json!(1_800_000));
     let long_job = finding(&world, "UNACKED");
-    assert_eq!(long_job["severity"], "information");
+    assert_eq!(long_job["severity"], "info");
     assert!(!long_job.to_string().contains("clients close"), "{long_job}");
     let watch: Vec<&str> = long_job["steps"][0]["command"].as_str().unwrap().split(' ').collect();
     world.run(&watch[1..]).assert_exit(0).assert_unchanged();
@@ -191,7 +204,7 @@ fn the_timeout_of_a_queue_overrides_that_of_the_broker() {
         sample["consumerTimeout"] = json!(500_000);
         queue(sample, "emails")["settings"] = json!({"consumer-timeout": 86_400_000});
     });
-    assert_eq!(finding(&world, "UNACKED")["severity"], "information");
+    assert_eq!(finding(&world, "UNACKED")["severity"], "info");
 }
 
 #[test]
@@ -199,7 +212,7 @@ fn a_growing_queue_is_a_warning_only_near_an_alarm() {
     for code in ["NO-CONSUMER", "BACKLOG"] {
         // The disk would be full within a day, but the queue has hardly begun to fill it.
         let burst = finding(&with_disk_room(misbehaving(), 1 << 30), code);
-        assert_eq!(burst["severity"], "information");
+        assert_eq!(burst["severity"], "info");
         assert!(burst.to_string().contains("the disk alarm will block"), "{burst}");
 
         let near = finding(&with_disk_room(misbehaving(), 10 << 20), code);
@@ -213,7 +226,7 @@ fn makes_no_forecast_beyond_thirty_days() {
         let world = changed(|sample| queue(sample, "invoices")["growth"] = json!(growth));
         finding(&with_disk_room(world, 1 << 30), "NO-CONSUMER").to_string().contains("will block")
     };
-    // That is about 18 days, and 36.
+    // About 18 and 36 days, respectively.
     assert_eq!([2.0, 1.0].map(has_forecast), [true, false]);
 }
 
@@ -235,14 +248,14 @@ fn shows_what_a_queue_takes_on_disk() {
 fn a_disk_alarm_names_the_consumer_that_pins_a_log() {
     let alarm = finding(&with_disk_room(pinned_log(), -(50 << 20)), "DISK-ALARM");
     let text = alarm.to_string();
-    assert!(text.contains("`emails` takes 188Mi"), "{alarm}");
+    assert!(text.contains("`emails` uses 188Mi"), "{alarm}");
     assert!(text.contains(&format!("held for 7m 51s by pod shop/{MAILER}")), "{alarm}");
 
     let close = format!("mqctl clients close prodmq --pod shop/{MAILER} --user=user");
     assert_eq!(alarm["steps"], json!([{"command": close}]));
 
     let larger = finding(&with_disk_room(pinned_log(), -(500 << 20)), "DISK-ALARM");
-    assert!(larger["fix"].as_str().unwrap().contains("won't end the alarm"), "{larger}");
+    assert!(larger["fix"].as_str().unwrap().contains("won't clear the alarm"), "{larger}");
 }
 
 #[test]
@@ -272,7 +285,7 @@ fn answers_over_direct_reply_to_are_no_loss() {
         finding(&world, "UNROUTABLE")["severity"].take()
     };
 
-    assert_eq!(severity("4.0.5", "delivered", "emails"), "information");
+    assert_eq!(severity("4.0.5", "delivered", "emails"), "info");
     assert_eq!(severity("4.3.6", "delivered", "emails"), "warning");
     assert_eq!(severity("4.0.5", "published", "invoices"), "warning");
 }
@@ -283,15 +296,15 @@ fn says_what_it_knows_behind_a_mesh_a_node_and_a_nat() {
     let node = pods["items"][0]["status"]["hostIP"].as_str().unwrap();
 
     for (address, words) in
-        [("127.0.0.6", "a mesh"), (node, "through node"), ("203.0.113.7", "NAT")]
+        [("127.0.0.6", "a service mesh"), (node, "through node"), ("203.0.113.7", "NAT")]
     {
         let sample = with_short_timeout(&SAMPLE.replace(MAILER_ADDRESS, address));
         let world = with_sample(World::installed(), &sample);
         let finding = finding(&world, "UNACKED");
-        let proof = finding["proof"][0].as_str().unwrap();
+        let evidence = finding["evidence"][0].as_str().unwrap();
         assert!(
-            proof.contains(words) && proof.contains("user `user`, connection `Pika"),
-            "{proof}"
+            evidence.contains(words) && evidence.contains("user `user`, connection `Pika"),
+            "{evidence}"
         );
 
         let fix: Vec<&str> = finding["steps"][0]["command"].as_str().unwrap().split(' ').collect();
@@ -310,7 +323,7 @@ fn does_not_call_a_client_external_if_it_may_not_list_pods() {
     world.respond("kubectl *get *pods*", 1, "", "Error from server (Forbidden): pods is forbidden");
 
     let page = world.run(&["clients", "list"]).assert_exit(0).stdout;
-    assert!(page.contains("cannot list the pods") && !page.contains("outside"), "{page}");
+    assert!(page.contains("cannot list pods") && !page.contains("outside"), "{page}");
 }
 
 #[test]
@@ -338,11 +351,14 @@ fn closing_needs_the_name_and_announces_a_deleted_queue() {
 
     let refused = close(&["--pod", MAILER, "--yes"]).assert_exit(64);
     refused.assert_unchanged();
-    assert!(refused.stderr.contains("temporary queue `emails` with 3,000 messages"), "{refused}");
+    assert!(
+        refused.stderr.contains("temporary queue `emails` and its 3,000 messages"),
+        "{refused}"
+    );
     assert!(refused.stderr.contains("this deletes data"), "{refused}");
 
     let lossless = misbehaving().run(&["clients", "close", "prodmq", "--pod", MAILER, "--yes"]);
-    assert!(lossless.assert_exit(64).stderr.contains("this cuts off clients and needs"));
+    assert!(lossless.assert_exit(64).stderr.contains("this disconnects clients and needs"));
 
     close(&["--pod", MAILER, "--pod", "typo", "--dry-run"]).assert_exit(64);
     close(&["--confirm", "prodmq"]).assert_exit(64).assert_unchanged();
@@ -389,7 +405,7 @@ fn offers_a_policy_that_keeps_the_settings_of_a_delay_queue() {
     };
 
     let found = finding(&delay(0), "AT-MOST-ONCE");
-    assert_eq!(found["severity"], "information");
+    assert_eq!(found["severity"], "info");
     assert_snapshot!(found["fix"].as_str().unwrap(), @r#"mqctl ctl prodmq -- set_policy --vhost=shop --apply-to=queues --priority=5 at-least-once.retry.5s '^retry\.5s$' '{"dead-letter-exchange":"work","dead-letter-strategy":"at-least-once","message-ttl":5000,"overflow":"reject-publish"}'"#);
     assert_eq!(finding(&delay(1), "AT-MOST-ONCE"), Value::Null);
 }

@@ -1,4 +1,5 @@
-//! A backup has everything that its profile refers to, so a new computer and cluster need nothing.
+//! A backup includes everything its profile refers to, so it can be restored from a new machine
+//! into an empty cluster.
 
 use std::fs;
 
@@ -66,29 +67,29 @@ fn attachments_of(world: &World, create: &[&str]) -> String {
     String::from_utf8(file.unwrap_or_else(|| panic!("{run}")).1).unwrap()
 }
 
-/// An empty cluster, and a folder with nothing but a backup of this profile.
+/// An empty cluster, and a directory containing only a backup of this profile.
 fn after_disaster(settings: &str, attachments: &str) -> World {
     let world = World::new();
     fs::remove_dir_all(world.path("work/profiles")).unwrap();
     world.write("cluster/template", &stateful_set().to_string());
     world.allow_unforeseen_calls();
 
-    let folder = format!("work/backups/rabbitmq/prodmq/{ID}");
-    fs::create_dir_all(world.path(&folder)).unwrap();
+    let dir = format!("work/backups/rabbitmq/prodmq/{ID}");
+    fs::create_dir_all(world.path(&dir)).unwrap();
     for (path, bytes) in with_sound_archives().files_below("work/backups") {
         fs::write(world.path(&path), bytes).unwrap();
     }
 
-    let file = format!("{folder}/manifest.json");
+    let file = format!("{dir}/manifest.json");
     let mut manifest: Value = serde_json::from_str(&read(&world, &file)).unwrap();
     manifest["profile"] = format!("{PROFILE}{settings}").into();
     manifest["attachmentsSha256"] = format!("{:x}", Sha256::digest(attachments)).into();
     world.write(&file, &manifest.to_string());
-    world.write(&format!("{folder}/attachments.json"), attachments);
+    world.write(&format!("{dir}/attachments.json"), attachments);
     world
 }
 
-/// It gets as far as the volumes, which the stand-in can't fill.
+/// The restore gets as far as the volumes, which the stand-in can't fill.
 fn restore(world: &World, flags: &[&str]) -> Transcript {
     world.run(&[&RESTORE[..], &["--repository=backups", "--timeout=1s"], flags].concat())
 }
@@ -133,7 +134,8 @@ fn a_restore_replaces_no_object_and_creates_only_what_the_profile_refers_to() {
     world.object("secret.ldap", &objects::named("Secret", "ldap"));
     let plan = restore(&world, &["--dry-run"]).assert_exit(0).stdout;
 
-    assert!(plan.contains("+ ConfigMap tuning from the backup"), "{plan}");
+    let step = plan.lines().find(|line| line.contains("Create ConfigMap tuning"));
+    assert!(step.is_some_and(|line| line.ends_with("from the backup")), "{plan}");
     for name in ["ldap", "planted", "registry"] {
         assert!(!plan.contains(&format!("Secret {name}")), "{plan}");
     }
@@ -184,7 +186,7 @@ fn a_backup_says_what_it_lacks() {
     world.respond("kubectl * get *secret/ldap*", 1, "", "secrets \"ldap\" is forbidden");
 
     let plan = world.run(&[&CREATE[..], &["--dry-run"]].concat()).assert_exit(0).stdout;
-    for words in ["lacks secret/ldap", "lost.json", "also needs PriorityClass `high`"] {
+    for words in ["won't include secret/ldap", "lost.json", "also need PriorityClass `high`"] {
         assert!(plan.contains(words), "{words}\n{plan}");
     }
 }

@@ -17,7 +17,7 @@ fn queue(name: &str, kind: &str, ordinals: &[u32]) -> Value {
 }
 
 /// A classic delay queue on this broker, with these changes, in front of a quorum queue.
-fn census(ordinal: u32, changes: &Value) -> Value {
+fn counts(ordinal: u32, changes: &Value) -> Value {
     let mut delay = queue("delay", "classic", &[ordinal]);
     delay["route"] = "id".into();
     delay["isAtMostOnce"] = true.into();
@@ -35,10 +35,10 @@ fn plan(ordinal: u32, changes: &Value) -> String {
     world.profile("prodmq", &format!("{PROFILE}{SETTINGS}"));
     for pod in ["prodmq-0", "prodmq-1", "prodmq-2"] {
         let mut copy = data(pod, 0);
-        copy["vhostFolders"] = json!({"/": "628WB79CIFDYO9LJI6DKMI09L"});
+        copy["vhostDirs"] = json!({"/": "628WB79CIFDYO9LJI6DKMI09L"});
         world.answer(&format!("kubectl * exec *{pod}*mqctl_backup:describe*"), &copy);
     }
-    world.answer("kubectl * exec *mqctl_backup:count*", &census(ordinal, changes));
+    world.answer("kubectl * exec *mqctl_backup:count*", &counts(ordinal, changes));
 
     world.run(&[&CREATE[..], &["--dry-run"]].concat()).assert_exit(0).to_string()
 }
@@ -47,10 +47,10 @@ fn plan(ordinal: u32, changes: &Value) -> String {
 fn a_backup_is_cold_if_messages_expire_between_copies_of_different_moments() {
     let plan = plan(2, &json!({}));
     for words in [
-        "all stop together",
+        "stopping all brokers",
         "messages expire from `delay` into `due`",
-        "start the delay queues",
-        "dead-letter at most once: `delay`",
+        "Start the delay queues",
+        "if the target queue isn't running yet: `delay`",
     ] {
         assert!(plan.contains(words), "{words}: {plan}");
     }
@@ -65,19 +65,19 @@ fn other_dead_letter_routes_leave_it_rolling() {
         (2, json!({"consumers": 1})),
     ] {
         let plan = plan(ordinal, &changes);
-        assert!(plan.contains("1,200 messages · one stops at a time"), "{changes}: {plan}");
+        assert!(plan.contains("1,200 messages, one broker at a time"), "{changes}: {plan}");
     }
 }
 
-fn backup_with_delays(vhost_folders: &Value) -> World {
+fn backup_with_delays(vhost_dirs: &Value) -> World {
     let world = with_sound_archives();
     let file = format!("work/backups/rabbitmq/prodmq/{ID}/manifest.json");
     let mut manifest: Value =
         serde_json::from_str(&std::fs::read_to_string(world.path(&file)).unwrap()).unwrap();
 
-    manifest.as_object_mut().unwrap().extend(census(0, &json!({})).as_object().unwrap().clone());
+    manifest.as_object_mut().unwrap().extend(counts(0, &json!({})).as_object().unwrap().clone());
     for copy in manifest["copies"].as_array_mut().unwrap() {
-        copy["vhostFolders"] = vhost_folders.clone();
+        copy["vhostDirs"] = vhost_dirs.clone();
     }
     world.write(&file, &manifest.to_string());
     world
@@ -85,9 +85,9 @@ fn backup_with_delays(vhost_folders: &Value) -> World {
 
 #[test]
 fn the_plan_of_a_restore_says_whether_it_can_save_overdue_messages() {
-    let plan = |folders| {
+    let plan = |dirs| {
         let restore = [&RESTORE[..], &[ID, "--dry-run"]].concat();
-        backup_with_delays(&folders).run(&restore).assert_exit(0).to_string()
+        backup_with_delays(&dirs).run(&restore).assert_exit(0).to_string()
     };
 
     let held = plan(json!({"/": "628WB79CIFDYO9LJI6DKMI09L"}));
@@ -96,8 +96,36 @@ fn the_plan_of_a_restore_says_whether_it_can_save_overdue_messages() {
     assert!(unprotected.contains("mqctl can't prevent that"), "{unprotected}");
 }
 
+/// Unknown keys are ignored, so a missing alias could silently restore the wrong data.
+#[test]
+fn restores_a_manifest_with_the_former_key_names() {
+    const VHOST: &str = "628WB79CIFDYO9LJI6DKMI09L";
+    let world = backup_with_delays(&json!({"/": VHOST}));
+    let file = format!("work/backups/rabbitmq/prodmq/{ID}/manifest.json");
+    let mut manifest: Value =
+        serde_json::from_str(&std::fs::read_to_string(world.path(&file)).unwrap()).unwrap();
+
+    for copy in manifest["copies"].as_array_mut().unwrap() {
+        copy["staleFolders"] = json!([format!("{}/quorum/2F_OLD", copy["dir"].as_str().unwrap())]);
+        for (current, former) in [("dir", "folder"), ("vhostDirs", "vhostFolders")] {
+            let value = copy.as_object_mut().unwrap().remove(current).unwrap();
+            copy[former] = value;
+        }
+    }
+    world.write(&file, &manifest.to_string());
+
+    let restore = [&RESTORE[..], &[ID, "--dry-run", "-o", "json"]].concat();
+    let plan = world.run(&restore).assert_exit(0).json();
+    let steps = plan["steps"].as_array().unwrap();
+    let unpack = steps.iter().find(|step| step["title"] == "Restore prodmq-0's data").unwrap();
+
+    let calls = unpack["calls"].to_string();
+    let dir = "/var/lib/rabbitmq/mnesia/rabbit@prodmq-0.prodmq-headless";
+    assert!(calls.contains(&format!("{dir} false {VHOST} {dir}/quorum/2F_OLD")), "{calls}");
+}
+
 #[test]
 fn refuses_a_virtual_host_outside_the_message_store() {
     let world = backup_with_delays(&json!({"/": "../../.."}));
-    assert_refused(&world, &[&RESTORE[..], &[ID]].concat(), "`vhostFolders` is invalid");
+    assert_refused(&world, &[&RESTORE[..], &[ID]].concat(), "`vhostDirs` is invalid");
 }

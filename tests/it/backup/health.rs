@@ -1,4 +1,4 @@
-//! What the health of a release means for a backup.
+//! How a release's health affects a backup.
 
 use serde_json::json;
 
@@ -66,7 +66,7 @@ fn assert_recorded_as_complete(world: World) {
     assert!(journal["failedBackup"].is_null(), "{journal}");
 
     let page = probed(world).run(&["doctor", "prodmq"]).stdout;
-    assert!(!page.contains("has failed"), "{page}");
+    assert!(!page.contains("backup failed"), "{page}");
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn a_journal_that_cannot_take_the_note_is_only_a_warning() {
 
     let run = world.run(&COLD).assert_exit(0);
     assert!(run.stdout.contains("is complete"), "{run}");
-    assert!(run.stderr.contains("`status` and `doctor` won't know of it"), "{run}");
+    assert!(run.stderr.contains("`status` and `doctor` won't know about it"), "{run}");
 }
 
 #[test]
@@ -110,6 +110,6 @@ fn the_backup_survives_a_broker_that_does_not_start_again() {
     let_brokers_be_copied(&world);
 
     let run = world.run(&COLD);
-    assert!(run.code != Some(0) && run.stderr.contains("Z written"), "{run}");
+    assert!(run.code != Some(0) && run.stderr.contains("Wrote backup"), "{run}");
     assert_recorded_as_complete(world);
 }

@@ -1,4 +1,4 @@
-//! The plans and the refusals of `backup`. The end-to-end tests copy and restore real data.
+//! What `backup` plans and what it refuses. The end-to-end tests copy and restore real data.
 
 mod delays;
 
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::harness::objects;
 use crate::harness::world::{PROFILE, World};
-use crate::plan::overview;
+use crate::plan::layout;
 
 mod attachments;
 mod health;
@@ -25,10 +25,10 @@ const RESTORE: [&str; 6] = ["backup", "restore", "prodmq", "--yes", "--confirm",
 
 fn data(pod: &str, bytes: u64) -> Value {
     let node = format!("rabbit@{pod}.prodmq-headless");
-    let folder = format!("/var/lib/rabbitmq/mnesia/{node}");
+    let dir = format!("/var/lib/rabbitmq/mnesia/{node}");
     json!({
         "pod": pod, "node": node, "version": "4.3.6", "khepri": true, "bytes": bytes,
-        "folder": folder, "flagsFile": format!("{folder}-feature_flags"),
+        "dir": dir, "flagsFile": format!("{dir}-feature_flags"),
     })
 }
 
@@ -46,7 +46,7 @@ fn answer_with_queues(world: &World, queues: &[Value]) {
     world.respond_first("kubectl * exec *mqctl_backup:count*", &answer);
 }
 
-/// Each broker has this many bytes.
+/// Each broker reports this many bytes of data.
 fn answer_with_data(world: &World, bytes: u64) {
     world.answer("kubectl * exec *mqctl_backup:describe*", &data("prodmq-0", bytes));
     answer_with_queues(world, &[queue(500, 120)]);
@@ -73,7 +73,7 @@ fn let_brokers_be_copied(world: &World) {
     world.respond("kubectl * exec * tar *-C *", 0, &"\0".repeat(1024), "");
 }
 
-/// A running release of which a backup succeeds.
+/// A running release that can be backed up.
 fn copyable() -> World {
     let world = running(1 << 20);
     let_brokers_be_copied(&world);
@@ -100,11 +100,11 @@ pub fn with_manifest(pointer: &str, value: Value) -> World {
 
     let world = running(0);
     world.write("cluster/template", "kind: StatefulSet\nspec: {podManagementPolicy: Parallel}\n");
-    let folder = format!("work/backups/rabbitmq/prodmq/{ID}");
-    std::fs::create_dir_all(world.path(&folder)).unwrap();
-    world.write(&format!("{folder}/manifest.json"), &manifest.to_string());
+    let dir = format!("work/backups/rabbitmq/prodmq/{ID}");
+    std::fs::create_dir_all(world.path(&dir)).unwrap();
+    world.write(&format!("{dir}/manifest.json"), &manifest.to_string());
     for ordinal in 0..3 {
-        world.write(&format!("{folder}/prodmq-{ordinal}.tar"), "");
+        world.write(&format!("{dir}/prodmq-{ordinal}.tar"), "");
     }
     world
 }
@@ -153,11 +153,11 @@ fn the_plan_says_what_is_away_and_what_is_not_copied() {
 
 #[test]
 fn stops_no_broker_without_a_usable_repository() {
-    assert_refused(&running(1 << 60), &CREATE, "free, and the backup needs");
+    assert_refused(&running(1 << 60), &CREATE, "free, but the backup needs");
 
     let world = World::installed();
     let with = |repository| [&CREATE[..], &["--repository", repository]].concat();
-    assert_refused(&world, &CREATE, "no repository");
+    assert_refused(&world, &CREATE, "no backup repository");
     assert_refused(&world, &with("s3:example.test/bucket"), "install restic");
 
     let run = world.run(&with("rest:https://me:canary@example.test")).assert_exit(64);
@@ -168,10 +168,10 @@ fn stops_no_broker_without_a_usable_repository() {
 fn refuses_a_restore_that_cannot_work() {
     let full_name = "rabbit@prodmq-0.prodmq-headless.shop.svc.cluster.local";
     for (pointer, value, words) in [
-        ("/format", json!(1), "is cut off"),
-        ("/format", json!(2), "needs a newer mqctl"),
-        ("/copies/0/folder", json!("/var/lib/rabbitmq/../../../etc"), "damaged"),
-        ("/copies/0/node", json!(full_name), "only in namespace `shop`"),
+        ("/format", json!(1), "is truncated"),
+        ("/format", json!(2), "requires a newer version of mqctl"),
+        ("/copies/0/dir", json!("/var/lib/rabbitmq/../../../etc"), "damaged"),
+        ("/copies/0/node", json!(full_name), "only run in namespace `shop`"),
         ("/copies/0/version", json!("4.3.99"), "is from RabbitMQ 4.3.99"),
         ("/copies/1/bytes", json!(8_u64 << 30), "storage: {size: 10Gi}"),
         ("/copies", json!([data("prodmq-0", 1)]), "replicas: 1"),
@@ -206,11 +206,11 @@ fn keeps_the_backups_of_another_installation() {
 fn a_damaged_backup_does_not_count_as_kept() {
     const NEWER: &str = "2026-01-02T02-00-00Z";
     let world = restorable();
-    let folder = "work/backups/rabbitmq/prodmq";
-    world.write(&format!("{folder}/{ID}/origin-"), "");
-    std::fs::create_dir(world.path(&format!("{folder}/{NEWER}"))).unwrap();
+    let dir = "work/backups/rabbitmq/prodmq";
+    world.write(&format!("{dir}/{ID}/origin-"), "");
+    std::fs::create_dir(world.path(&format!("{dir}/{NEWER}"))).unwrap();
     for name in ["manifest.json", "origin-"] {
-        let [from, to] = [ID, NEWER].map(|id| world.path(&format!("{folder}/{id}/{name}")));
+        let [from, to] = [ID, NEWER].map(|id| world.path(&format!("{dir}/{id}/{name}")));
         std::fs::copy(from, to).unwrap();
     }
 
@@ -221,19 +221,33 @@ fn a_damaged_backup_does_not_count_as_kept() {
 
 #[test]
 fn a_move_of_volumes_shows_the_change_of_the_profile() {
-    let world = overview::applied("");
+    let world = layout::applied("");
     answer_with_data(&world, 1 << 20);
     world.object("storageclass.fast", &objects::named("StorageClass", "fast"));
     world.profile("prodmq", &format!("{PROFILE}storage: {{class: fast}}\n"));
 
     assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout, @"
-    test / rabbitmq / prodmq     upgrade: move 3 volumes to 8Gi of fast; a second plan then updates the release
+    test / rabbitmq / prodmq     Move 3 volumes to 8Gi on fast
 
-      + storage.class   fast
+      +  storage.class   fast
 
-    -v shows the 11 steps
-    warning: for each broker, its classic queues are away for about 1m 0s; transient messages are lost
-    warning: the old volumes stay until you delete them: kubectl --context test --namespace rabbitmq delete pvc --selector=mqctl/old-volume-of=prodmq
+      ~  Stop prodmq-2       temporarily removes the StatefulSet
+      ~  Copy data-prodmq-2  1Mi, to a new volume
+      ~  Start prodmq-2      on the new volume
+      ~  Stop prodmq-1       temporarily removes the StatefulSet
+      ~  Copy data-prodmq-1  1Mi, to a new volume
+      ~  Start prodmq-1      on the new volume
+      ~  Stop prodmq-0       temporarily removes the StatefulSet
+      ~  Copy data-prodmq-0  1Mi, to a new volume
+      ~  Start prodmq-0      on the new volume
+
+      Clients    None are connected
+      Messages   Transient messages will be lost: 120 messages in `thumbs`
+
+    warning: as each broker moves, its classic queues will be unavailable for about 1m 0s, and transient messages will be lost
+    warning: the old volumes are kept until you delete them: kubectl --context test --namespace rabbitmq delete pvc --selector=mqctl/old-volume-of=prodmq
+
+    Use -v to see all 11 steps.
     ");
 }
 
@@ -241,7 +255,7 @@ pub fn backup_note() -> Value {
     json!({"id": ID, "repository": "/backups", "time": "2020-01-01T02:00:00Z", "messages": 7})
 }
 
-/// The operation of a restore that was interrupted at this stage.
+/// The operation record for a restore that was interrupted at this stage.
 pub fn restore_at(stage: &str) -> Value {
     json!({"restore": {"backup": backup_note(), "stage": stage, "startsLinks": false}})
 }
@@ -251,7 +265,7 @@ fn abandoning_a_restore_keeps_only_volumes_on_which_a_broker_has_started() {
     let deletes_volumes = |world: &World, stage: &str| {
         world.record("operation", &restore_at(stage));
         let abandon = ["abandon", "prodmq", "--dry-run"];
-        world.run(&abandon).assert_exit(0).stdout.contains("DESTROYS")
+        world.run(&abandon).assert_exit(0).stdout.contains("DESTRUCTIVE")
     };
     assert!(!deletes_volumes(&World::installed(), "filled"));
     assert!(!deletes_volumes(&World::installed(), "filling"), "the journal is forged");
@@ -277,5 +291,5 @@ fn an_old_backup_is_shown_and_warned_of() {
     let page = world.run(&["status", "prodmq"]).stdout;
     assert!(page.contains("ago (7 messages, in /backups)"), "{page}");
     let page = world.run(&["doctor", "prodmq"]).stdout;
-    assert!(page.contains("BACKUP  no backup for"), "{page}");
+    assert!(page.contains("BACKUP  no backup in"), "{page}");
 }

@@ -1,4 +1,4 @@
-//! What a restore and its reversal do with the volumes that exist already.
+//! What happens to existing volumes when a restore is run or undone.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -27,28 +27,28 @@ fn with_bound_volumes() -> World {
 /// The steps that do something to volumes or to the Helm release, with their impact.
 fn outline(world: &World, args: &[&str]) -> String {
     let plan = world.run(&[args, &["--dry-run", "-o", "json"]].concat()).assert_exit(0).json();
-    let line = |step: &Value| format!("{} {}\n", step["danger"], step["title"]).replace('"', "");
+    let line = |step: &Value| format!("{} {}\n", step["impact"], step["title"]).replace('"', "");
 
     let lines = plan["steps"].as_array().unwrap().iter().map(line);
-    let words = ["trial", "volume", "helm", "count", "stop prodmq-0", "brokers"];
+    let words = ["trial", "volume", "Helm", "'s data", "Count", "Stop prodmq-0", "brokers"];
     lines.filter(|line| words.iter().any(|word| line.contains(word))).collect()
 }
 
 #[test]
 fn a_restore_deletes_the_old_volumes_only_after_the_count() {
-    assert_snapshot!(outline(&with_bound_volumes(), &RESTORE), @r"
-    changes start a trial pod
-    changes stop prodmq-0
-    changes set 3 volumes aside
-    changes helm uninstall
-    changes helm install
-    changes create the volumes
-    changes fill the volume of prodmq-0
-    changes fill the volume of prodmq-1
-    changes fill the volume of prodmq-2
-    reads count the messages
-    destroys delete 3 old volumes
-    waits 3 brokers booted
+    assert_snapshot!(outline(&with_bound_volumes(), &RESTORE), @"
+    changes Start a trial pod
+    changes Stop prodmq-0
+    changes Set aside 3 volumes
+    changes Uninstall the Helm release
+    changes Install the Helm release
+    changes Create the volumes
+    changes Restore prodmq-0's data
+    changes Restore prodmq-1's data
+    changes Restore prodmq-2's data
+    reads Count the messages
+    destroys Delete 3 old volumes
+    waits Wait for 3 brokers to start
     ");
 }
 
@@ -58,7 +58,7 @@ fn a_claim_whose_volume_is_gone_does_not_stop_a_restore() {
     world.remove("cluster/persistentvolume.pv-1");
 
     let steps = outline(&world, &RESTORE);
-    assert!(steps.contains("set 2 volumes aside") && steps.contains("1 volume (8Gi)"), "{steps}");
+    assert!(steps.contains("Set aside 2 volumes") && steps.contains("1 volume (8Gi)"), "{steps}");
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn refuses_if_the_old_volumes_cannot_be_kept() {
     let hint = run.stderr.lines().find_map(|line| line.strip_prefix("hint: mqctl ")).unwrap();
     let purge: Vec<&str> = hint.split_whitespace().take_while(|word| *word != "#").collect();
     world.run(&[&purge[..], &["--confirm", "prodmq"]].concat()).assert_exit(0);
-    assert!(outline(&world, &RESTORE).contains("fill the volume"));
+    assert!(outline(&world, &RESTORE).contains("Restore prodmq-0's data"));
 }
 
 #[test]
@@ -83,9 +83,9 @@ fn a_forged_record_cannot_make_abandon_or_a_restore_delete_volumes_early() {
     world.record("replaced", &json!({"backup": backup_note(), "volumes": ["pv-0"], "revision": 7}));
 
     let abandon = outline(&world, &["abandon", "prodmq"]);
-    assert!(abandon.contains("set 3 volumes aside") && !abandon.contains("Gi)"), "{abandon}");
+    assert!(abandon.contains("Set aside 3 volumes") && !abandon.contains("Gi)"), "{abandon}");
     let restore = outline(&world, &RESTORE);
-    assert!(restore.contains("set 3 volumes aside") && !restore.contains("Gi)"), "{restore}");
+    assert!(restore.contains("Set aside 3 volumes") && !restore.contains("Gi)"), "{restore}");
 }
 
 #[test]
@@ -112,6 +112,6 @@ fn a_second_attempt_keeps_the_way_back_to_the_original_volumes() {
         outline(&world, &RESTORE)
     };
 
-    assert!(deleted_at_the_end("2100-01-01T00:00:00Z").contains("delete 4 old volumes"));
-    assert!(deleted_at_the_end("2020-01-01T00:00:00Z").contains("delete 3 old volumes"));
+    assert!(deleted_at_the_end("2100-01-01T00:00:00Z").contains("Delete 4 old volumes"));
+    assert!(deleted_at_the_end("2020-01-01T00:00:00Z").contains("Delete 3 old volumes"));
 }

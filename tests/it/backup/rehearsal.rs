@@ -80,7 +80,7 @@ fn a_rehearsal_leaves_production_alone_with_either_profile() {
 
         let plan = rehearse(&world, &["--dry-run"]).assert_exit(0).stdout;
         assert!(plan.contains("a rehearsal of the release in `rabbitmq`"), "{plan}");
-        for words in ["Secret shop/orders-mq", "CronJob", "prodmq-external", "links start"] {
+        for words in ["Secret shop/orders-mq", "CronJob", "prodmq-external", "links will start"] {
             assert!(!plan.contains(words), "{words}\n{plan}");
         }
 
@@ -116,10 +116,10 @@ fn later_commands_keep_the_rehearsal_isolated_until_it_is_promoted() {
     let expose = run(&["expose", "--dry-run"]).assert_exit(0);
     assert!(!expose.stdout.contains("192.0.2.1"), "{expose}");
 
-    // Even then, no hint takes the binding from production.
+    // Even then, no hint suggests taking the binding from production.
     mark("".into());
     let refusal = run(&["upgrade"]).assert_exit(78);
-    assert!(refusal.stderr.contains("a binding of release `rabbitmq/prodmq`"), "{refusal}");
+    assert!(refusal.stderr.contains("belongs to release `rabbitmq/prodmq`"), "{refusal}");
     assert!(!refusal.stderr.contains("annotate"), "{refusal}");
 }
 

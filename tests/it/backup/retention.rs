@@ -1,4 +1,4 @@
-//! Which backups stay, and which one mqctl recommends, after a loss of data.
+//! Which backups are kept after data loss, and which one mqctl recommends.
 
 use std::fs;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::harness::transcript::Transcript;
 use crate::harness::world::{JOURNAL, World};
 use crate::status::failed_reads::now_as_rfc3339;
 
-const FOLDER: &str = "work/backups/rabbitmq/prodmq";
+const DIR: &str = "work/backups/rabbitmq/prodmq";
 
 fn list(world: &World) -> Vec<Value> {
     let list = world.run(&["backup", "list", "prodmq", "-o", "json"]).assert_exit(0).json();
@@ -24,7 +24,7 @@ fn ids(world: &World) -> Vec<String> {
     list(world).iter().map(|backup| backup["id"].as_str().unwrap().to_owned()).collect()
 }
 
-/// Backup IDs and the history count in seconds.
+/// Backup IDs and the history have one-second resolution.
 fn next_second() {
     std::thread::sleep(Duration::from_secs(1));
 }
@@ -92,7 +92,7 @@ fn keeps_and_recommends_the_last_backup_before_a_loss() {
 
     let first = create(&world);
     let reason = "the last backup before the brokers started over with empty volumes";
-    assert!(first.stderr.contains(&format!("also keeps {good}, {reason}")), "{first}");
+    assert!(first.stderr.contains(&format!("Will also keep {good}, {reason}")), "{first}");
 
     let empty = back_up(&world);
     assert_eq!(ids(&world), [empty.as_str(), &good]);
@@ -192,7 +192,7 @@ fn ordinary_changes_are_not_losses() {
 fn protects_a_backup_of_an_earlier_version_when_all_volumes_are_newer() {
     let world = super::restorable();
     super::let_brokers_be_copied(&world);
-    world.write(&format!("{FOLDER}/{}/origin-", super::ID), "");
+    world.write(&format!("{DIR}/{}/origin-", super::ID), "");
     create_claims_now(&world);
 
     create(&world);
@@ -241,7 +241,7 @@ fn an_old_loss_is_no_longer_mentioned_but_its_backup_stays() {
     lose_everything(&world);
     let empty = back_up(&world);
 
-    let file = format!("{FOLDER}/{empty}/manifest.json");
+    let file = format!("{DIR}/{empty}/manifest.json");
     let mut manifest: Value =
         serde_json::from_slice(&fs::read(world.path(&file)).unwrap()).unwrap();
     let mut note = world.journal()["lastBackup"].clone();
@@ -260,7 +260,7 @@ fn an_old_loss_is_no_longer_mentioned_but_its_backup_stays() {
 #[test]
 fn keeps_the_last_verified_backup() {
     let world = copyable();
-    let verify = |id: &str| world.write(&format!("{FOLDER}/{id}/verified-1700000000"), "");
+    let verify = |id: &str| world.write(&format!("{DIR}/{id}/verified-1700000000"), "");
 
     let first = back_up(&world);
     verify(&first);

@@ -10,7 +10,7 @@ fn set_backup(world: &World, lines: &[&str]) {
     world.profile("prodmq", &format!("{PROFILE}backup:\n  {}\n", lines.join("\n  ")));
 }
 
-/// Follows the examples in the error for a schedule that has nothing else.
+/// Starts with a bare schedule and completes it using the examples in the error message.
 fn scheduled() -> World {
     const SCHEDULE: &str = "schedule: \"0 2 * * *\"";
     let world = World::installed();
@@ -29,7 +29,7 @@ fn scheduled() -> World {
 #[test]
 fn the_examples_of_one_error_complete_a_schedule() {
     let plan = scheduled().run(&PLAN).assert_exit(0).stdout;
-    assert!(plan.contains("stops each broker for about 15 s plus 34 s per GiB"), "{plan}");
+    assert!(plan.contains("stop each broker for about 15 s plus 34 s per GiB"), "{plan}");
 }
 
 #[test]
@@ -38,7 +38,9 @@ fn reports_a_folder_and_an_impossible_time_together_with_the_missing_fields() {
     set_backup(&world, &["schedule: \"0 24 * * *\"", "repository: ../backups"]);
 
     let run = world.run(&["check", "prodmq", "--offline"]);
-    for words in ["hour 0-23", "can't reach a folder", "`backup.secret`", "`backup.image`"] {
+    for words in
+        ["hour 0-23", "cannot reach a local directory", "`backup.secret`", "`backup.image`"]
+    {
         assert!(run.output().contains(words), "{words}: {run}");
     }
 }

@@ -30,7 +30,7 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
     gzip.finish().unwrap()
 }
 
-/// Returns an archive with these files, after entries that attack a program which unpacks it.
+/// Returns an archive of these files, preceded by malicious entries aimed at whatever unpacks it.
 fn pack(files: &Files) -> Vec<u8> {
     let attacks = [
         ("../../home/.profile", EntryType::Regular),
@@ -91,9 +91,9 @@ fn rejects_damaged_archives() {
     error: cannot read bundle `b.tar.gz`: it is not a valid tar archive
     error: cannot read bundle `b.tar.gz`: it does not contain `bundle.json`
     error: cannot read bundle `b.tar.gz`: bundle.json: invalid type: sequence, expected u32 at line 1 column 1
-    error: cannot read bundle `b.tar.gz`: this mqctl supports format 1, not 2
+    error: cannot read bundle `b.tar.gz`: this version of mqctl supports format 1, not 2
     error: cannot read bundle `b.tar.gz`: it does not contain `/etc/passwd`
-    error: cannot read bundle `b.tar.gz`: namespace: expected 1 to 63 of a-z, 0-9 and `-`, a letter or digit at both ends
+    error: cannot read bundle `b.tar.gz`: namespace: expected 1 to 63 characters (a-z, 0-9, `-`), not starting or ending with `-`
     ");
 }
 
@@ -110,7 +110,7 @@ fn rejects_huge_archives() {
     });
     assert_snapshot!([error(&zeros.stdout), error(&pack(&repeated))].join("\n"), @"
     error: cannot read bundle `b.tar.gz`: its contents are larger than 128 MiB
-    error: cannot read bundle `b.tar.gz`: its answers need more than 256 MiB of memory
+    error: cannot read bundle `b.tar.gz`: parsing it would take more than 256 MiB of memory
     ");
 }
 
@@ -123,7 +123,10 @@ fn does_not_unpack_a_helm_record() {
     *files.iter_mut().find(|(name, _)| name.ends_with("get-secrets.json")).unwrap().1 =
         json!({"items": [record]}).to_string();
     let run = diagnose(&pack(&files), &[]);
-    assert!(run.stdout.contains("3 of 3 brokers run") && !run.stdout.contains("pending"), "{run}");
+    assert!(
+        run.stdout.contains("3 of 3 brokers running") && !run.stdout.contains("pending"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -137,10 +140,7 @@ fn runs_no_command_of_the_profile_or_the_index() {
         index["doctor"][0]["command"] = "helm uninstall prodmq".into();
     });
     let run = diagnose(&pack(&files), &["--allow-commands", "--only", "SPLIT"]).assert_exit(69);
-    assert!(
-        run.stdout.contains("not read: helm list: the bundle does not contain the answer"),
-        "{run}"
-    );
+    assert!(run.stdout.contains("read failed: helm list: not recorded in the bundle"), "{run}");
 }
 
 #[test]
@@ -176,14 +176,13 @@ fn rejects_names_that_would_add_a_command_to_a_fix() {
 
     for name in ["pv-1;touch PWN;", "--kubeconfig=evil"] {
         assert!(
-            error(&pack(&replaced(&files, "pv-1", name)))
-                .contains("is no name of a Kubernetes object")
+            error(&pack(&replaced(&files, "pv-1", name))).contains("is not a valid object name")
         );
     }
     let named = with_index(&files, |index| {
         index["release"]["profilePath"] = "profiles/shop;touch PWN;.yaml".into();
     });
-    assert!(error(&pack(&named)).contains("is no valid name of a profile"));
+    assert!(error(&pack(&named)).contains("is not a valid profile name"));
 }
 
 #[test]
@@ -197,7 +196,7 @@ fn keeps_each_text_on_its_line() {
     assert_no_forged_line(&diagnose(&pack(&replaced(&genuine(&world), "no-room", forged)), &[]));
 }
 
-/// The name of a context may look like a command of mqctl.
+/// A context name can look like an mqctl command.
 #[test]
 fn the_flags_of_a_bundle_stay_inside_their_quotes() {
     let world = probed(World::installed());

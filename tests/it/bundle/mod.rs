@@ -1,5 +1,5 @@
-//! `mqctl bundle` writes one archive, and `mqctl doctor --from-bundle` finds in it what the doctor
-//! finds in the cluster.
+//! `mqctl bundle` writes one archive, from which `mqctl doctor --from-bundle` gets the same
+//! findings as from the live cluster.
 
 mod hostile;
 mod secrets;
@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::canaries;
 use crate::credentials::bindings;
-use crate::doctor::scenarios::{FOLDER, recorded};
+use crate::doctor::scenarios::{DIR, recorded};
 use crate::doctor::{probed, without_image};
 use crate::harness::objects::{self, PASSWORD};
 use crate::harness::transcript::Transcript;
@@ -25,8 +25,7 @@ fn files(world: &World) -> BTreeMap<String, String> {
     canaries::unpack(&world.path(FILE))
 }
 
-/// Diagnoses an archive on another computer, and checks that no program ran and no file was
-/// written.
+/// Diagnoses an archive on another machine, and checks that no program ran and no file was written.
 #[track_caller]
 fn diagnose(archive: &[u8], flags: &[&str]) -> Transcript {
     let other = World::new();
@@ -44,7 +43,7 @@ fn assert_same_findings(world: &World, target: &[&str]) -> String {
     let live = world.run(&[&["doctor"], target].concat());
     let saved = world.run(&[&["bundle", "--file", "b.tar.gz"], target].concat()).assert_exit(0);
     assert!(
-        saved.changes().is_empty() && !saved.stderr.contains("findings in the bundle differ"),
+        saved.changes().is_empty() && !saved.stderr.contains("the bundle's findings differ"),
         "{saved}"
     );
     let replayed = diagnose(&std::fs::read(world.path(FILE)).unwrap(), &[]);
@@ -77,7 +76,7 @@ fn writes_one_private_archive_of_readable_files() {
     let files = files(&world);
     assert_snapshot!(run.output() + &files.keys().cloned().collect::<Vec<_>>().join("\n"), @"
     $ mqctl bundle prodmq --file b.tar.gz   [exit 0]
-    saved b.tar.gz: 19 files; the verdict of the doctor is unhealthy
+    Saved b.tar.gz (19 files). Verdict: unhealthy
     bundle.json
     definitions.json
     doctor/01-helm-list.json
@@ -118,7 +117,7 @@ fn names_the_file_after_the_release_and_prints_json() {
 
 #[test]
 fn gives_the_same_findings_for_each_recorded_problem() {
-    for entry in std::fs::read_dir(FOLDER).unwrap() {
+    for entry in std::fs::read_dir(DIR).unwrap() {
         assert_same_findings(
             &recorded(entry.unwrap().file_name().to_str().unwrap()).world(),
             &["rmq"],
@@ -149,9 +148,9 @@ fn keeps_flags_failed_reads_and_differing_secrets() {
     );
     let page = assert_same_findings(&world, &["prodmq", "--context", "other", "--namespace", "mq"]);
     for text in [
-        "than the one in the profile:",
+        "differs from the one in the profile, so",
         "mqctl --context other --namespace mq credentials rotate",
-        "not read:",
+        "read failed:",
     ] {
         assert!(page.contains(text), "{page}");
     }
@@ -165,7 +164,7 @@ fn keeps_an_error_far_before_the_end_of_a_log() {
     let line = |level: &str, text: &str| {
         format!("[pod/prodmq-1/rabbitmq] 2026-03-02 08:00:01.2+00:00 [{level}] <0.1.0> {text}\n")
     };
-    // The list becomes one line, so that the bundle has fewer last lines than the doctor asks for.
+    // The list collapses into one line, so the bundle's log tail is shorter than `doctor` asks for.
     let end = line("info", "[67,97,110,") + &line("info", "110,111,116]");
     world.write(
         "cluster/log.prodmq-1",
@@ -193,7 +192,7 @@ fn does_not_replace_other_files() {
     run.assert_unchanged();
     assert_snapshot!(run.stderr, @"
     error: `--file`: `profiles/prodmq.secrets.yaml` is neither a new file nor an earlier bundle; nothing was changed
-    hint: name a new file, such as --file bundle.tar.gz
+    hint: choose a new file name, such as --file bundle.tar.gz
     ");
     for _ in 0..2 {
         world.run(&BUNDLE).assert_exit(0);
@@ -221,8 +220,8 @@ fn reports_what_it_could_not_read() {
     world.respond("kubectl * json secret/prodmq-mqctl-credentials", 1, "", refusal);
     let run = world.run(&BUNDLE).assert_exit(0);
     assert!(
-        run.stderr.contains("not read: used-secrets.json")
-            && run.stderr.contains("may not have recognized"),
+        run.stderr.contains("read failed: used-secrets.json")
+            && run.stderr.contains("may appear unmasked"),
         "{run}"
     );
     assert!(files(&world)["bundle.json"].contains("cannot get resource"));

@@ -1,4 +1,4 @@
-//! Canary secrets are in every place that `mqctl bundle` reads, and none is in the archive.
+//! Plants canary secrets everywhere `mqctl bundle` reads, and checks that none reaches the archive.
 
 use std::io::Write as _;
 use std::process::{Command, Stdio};
@@ -14,7 +14,7 @@ use crate::upgrade::helm_records::packed;
 
 const KEY: &str = "-----BEGIN PRIVATE KEY-----\nCanaryKeyLine0123456789abcdef\nCanary==\n-----END PRIVATE KEY-----";
 
-/// Secrets that the logs also contain without a hint. Each has its own source.
+/// Secrets that also appear unlabeled in the logs. Each comes from a different source.
 const KNOWN: [&str; 10] = [
     COOKIE,
     PASSWORD,

@@ -1,4 +1,4 @@
-//! What mqctl does for the defaults and the optional objects of the built-in chart.
+//! How mqctl handles the built-in chart's defaults and optional objects.
 
 use serde_json::json;
 
@@ -6,7 +6,7 @@ use crate::harness::objects::{claim, pod};
 use crate::harness::world::{PROFILE, World};
 use crate::upgrade::{DEPLOYED, changed, more_memory};
 
-/// Returns `initialQueueType` in the values with which mqctl renders the chart.
+/// Returns the `initialQueueType` that mqctl renders the chart with.
 fn initial_queue_type(world: &World) -> Option<String> {
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     let render = run.calls.iter().find(|call| call.stdin.contains("existingSecret")).unwrap();
@@ -61,7 +61,7 @@ fn mqtt_keeps_the_default_queue_type_and_gets_a_warning() {
         run.calls.iter().any(|call| call.stdin.contains(r#""defaultQueueType":"quorum""#)),
         "{run}"
     );
-    assert!(run.stdout.contains("the brokers refuse MQTT subscriptions with QoS 1"), "{run}");
+    assert!(run.stdout.contains("the brokers reject MQTT subscriptions that use QoS 1"), "{run}");
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn rejects_a_default_queue_type_that_the_configuration_overrides() {
     world.profile("prodmq", &format!("{PROFILE}{fields}"));
 
     let run = world.run(&["check", "--offline", "prodmq"]).assert_exit(65);
-    assert!(run.stderr.contains("sets another `default_queue_type`"), "{run}");
+    assert!(run.stderr.contains("conflicts with `default_queue_type`"), "{run}");
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn another_default_queue_type_needs_the_name_of_the_release() {
 
     let plan = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(
-        plan.stdout.contains("the default queue type changes from classic to quorum"),
+        plan.stdout.contains("The default queue type will change from classic to quorum"),
         "{plan}"
     );
     assert!(plan.stdout.contains("drop a message after 20 redeliveries"), "{plan}");
@@ -144,7 +144,7 @@ fn default_policy_does_not_cancel_an_existing_one() {
             changed(&format!("{DEPLOYED}---\nkind: NetworkPolicy\nmetadata: {{name: prodmq}}\n"));
         world.respond("kubectl * get networkpolicies *", code, &policies, "");
         let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(exit);
-        assert_eq!(run.stderr.contains("would admit all clients"), exit == 78, "{run}");
+        assert_eq!(run.stderr.contains("would allow all clients"), exit == 78, "{run}");
         for (policy, exit) in
             [("extraPorts: [1884]", exit), ("enabled: true", 0), ("clients: [podSelector: {}]", 0)]
         {
@@ -196,7 +196,7 @@ fn first_install_warns_if_it_cannot_read_the_network_policies() {
     world.respond("kubectl * get networkpolicies *", 1, "", "Error from server (Forbidden)");
     let run = world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0);
     assert!(
-        run.stdout.contains("warning: mqctl cannot read whether a NetworkPolicy restricts access"),
+        run.stdout.contains("warning: mqctl cannot check whether a NetworkPolicy restricts access"),
         "{run}"
     );
 }
@@ -210,7 +210,7 @@ fn upgrade_replaces_a_pod_whose_init_container_fails() {
         let status = json!({"initContainerStatuses": [{"name": "own", "state": state}]});
         world.object("pod.prodmq-2", &pod("prodmq-2", &status));
         let run = world.run(&["plan", "prodmq"]).assert_exit(0);
-        assert!(run.stdout.contains("recreate stuck pods"), "{run}");
+        assert!(run.stdout.contains("stuck pod"), "{run}");
     }
 }
 
@@ -245,5 +245,5 @@ fn plan_says_that_the_users_are_unknown() {
     let world = World::installed();
     world.respond("kubectl * exec *", 124, "", "");
     let run = world.run(&["plan", "prodmq"]);
-    assert!(run.output().contains("may lack changes of users"), "{run}");
+    assert!(run.output().contains("may be missing user changes"), "{run}");
 }

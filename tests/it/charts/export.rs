@@ -7,14 +7,14 @@ use insta::assert_snapshot;
 use crate::harness::world::{PROFILE, World};
 use crate::program;
 
-/// Returns the chart files of the repository.
+/// Returns the chart files in the repository.
 fn originals() -> Vec<(PathBuf, Vec<u8>)> {
     let root = Path::new(program::REPOSITORY).join("src/chart/builtin");
-    let (mut files, mut folders) = (Vec::new(), vec![root.clone()]);
-    while let Some(folder) = folders.pop() {
-        for path in std::fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path()) {
+    let (mut files, mut dirs) = (Vec::new(), vec![root.clone()]);
+    while let Some(dir) = dirs.pop() {
+        for path in std::fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().path()) {
             if path.is_dir() {
-                folders.push(path);
+                dirs.push(path);
             } else {
                 let name = path.strip_prefix(&root).unwrap().to_owned();
                 files.push((name, std::fs::read(&path).unwrap()));
@@ -61,14 +61,14 @@ fn never_overwrites_files() {
     assert_snapshot!(again.output(), @"
     $ mqctl chart export mq   [exit 64]
     error: `mq` is not empty; nothing was written
-    hint: name a new folder
+    hint: specify a new directory
     ");
-    for (folder, why) in [
-        ("profiles/prodmq.yaml", "is not a folder"),
+    for (dir, why) in [
+        ("profiles/prodmq.yaml", "is not a directory"),
         (".", "is not empty"),
-        ("new/..", "has no name"),
+        ("new/..", "does not end in a directory name"),
     ] {
-        let run = world.run(&["chart", "export", folder]).assert_exit(64);
+        let run = world.run(&["chart", "export", dir]).assert_exit(64);
         run.assert_unchanged();
         assert!(run.stderr.contains(why), "{run}");
     }
@@ -78,7 +78,7 @@ fn never_overwrites_files() {
 fn dry_run_writes_nothing() {
     let run = World::new().run(&["chart", "export", "mq", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
-    assert!(run.stdout.starts_with("chart 1.1.0 would be written to mq: "), "{run}");
+    assert!(run.stdout.starts_with("Would write chart 1.1.0 to mq ("), "{run}");
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn prints_the_report_as_json() {
 fn rejects_a_parent_that_is_not_a_folder() {
     let run = World::new().run(&["chart", "export", "profiles/prodmq.yaml/mq"]).assert_exit(64);
     run.assert_unchanged();
-    assert!(run.stderr.contains("profiles/prodmq.yaml/mq` is not a folder"), "{run}");
+    assert!(run.stderr.contains("profiles/prodmq.yaml/mq` is not a directory"), "{run}");
 }
 
 #[test]

@@ -11,7 +11,7 @@ use crate::recover::{AUTO, deadlock, khepri, stateful_set, story};
 
 pub const CHARTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/charts");
 
-/// Returns a profile for a chart with the object names of the fake cluster.
+/// Returns a profile for a chart whose object names match the fake cluster's.
 fn profile(chart: &str, more: &str) -> String {
     format!(
         "format: 1\nnamespace: rabbitmq\nchart: {{ref: ../charts/{chart}-like}}\n\
@@ -35,7 +35,7 @@ fn headless() -> Value {
     json!({"kind": "Service", "metadata": {"name": "prodmq-headless"}, "spec": {"clusterIP": "None"}})
 }
 
-/// A deadlock of ordered pods with this chart. `stable` publishes the names of ready pods only.
+/// Ordered pods deadlocked on this chart. `stable` only publishes DNS names for ready pods.
 pub fn locked(chart: &str, more: &str) -> World {
     let world = deadlock();
     speak(&world, chart, more);
@@ -106,69 +106,69 @@ fn shows_how_a_profile_maps_to_another_chart() {
     $ mqctl inspect prodmq   [exit 65]
     stdout | test / rabbitmq / prodmq
     stdout | 
-    stdout | field                                      value                              from                        passed as
-    stdout | release                                    prodmq                             derived: file's name        release
-    stdout | namespace                                  rabbitmq                           line 2                      --namespace
-    stdout | context                                    test                               derived: kubeconfig         --kube-context
-    stdout | protected                                  false                              default                     not passed
-    stdout | chart.ref                                  profiles/../charts/bitnami-like    line 3                      chart
-    stdout | chart.version                              16.0.16                            derived: chart              not passed
-    stdout | chart.dialect                              bitnami                            derived: chart              not passed
-    stdout | image.repository                           rabbitmq                           line 4                      values
-    stdout | image.tag                                  4.3.6-management                   line 4                      values
-    stdout | replicas                                   3                                  default                     values
-    stdout | storage.class                              (the cluster's default)            default                     values
-    stdout | storage.size                               8Gi                                default                     values
-    stdout | credentials.username                       user                               default                     values
-    stdout | credentials.password                       -                                  Secret, or generated        not passed: Secret
-    stdout | credentials.erlangCookie                   -                                  Secret, or generated        not passed: Secret
-    stdout | timeouts.install                           10m                                default                     --timeout
-    stdout | timeouts.boot                              10m                                default                     not passed
-    stdout | expose                                     -                                  default                     not passed
-    stdout | definitions                                -                                  default                     not passed: broker
-    stdout | values.fullnameOverride                    prodmq                             line 5                      values
-    stdout | image.registry                             docker.io                          derived: image.repository   values
-    stdout | auth.existingPasswordSecret                prodmq-mqctl-credentials           derived: release            values
-    stdout | auth.existingErlangSecret                  prodmq-mqctl-credentials           derived: release            values
-    stdout | global.security.allowInsecureImages        true                               derived: image.repository   values
-    stdout | podManagementPolicy                        Parallel                           mqctl, see below            values
-    stdout | customLivenessProbe.exec.command           ["rabbitmq-diagnostics","-q","p…   mqctl, see below            values
-    stdout | customLivenessProbe.failureThreshold       6                                  mqctl, see below            values
-    stdout | customLivenessProbe.initialDelaySeconds    120                                mqctl, see below            values
-    stdout | customLivenessProbe.periodSeconds          30                                 mqctl, see below            values
-    stdout | customLivenessProbe.timeoutSeconds         20                                 mqctl, see below            values
-    stdout | customReadinessProbe.exec.command          ["sh","-c","rabbitmq-diagnostic…   mqctl, see below            values
-    stdout | customReadinessProbe.initialDelaySeconds   10                                 mqctl, see below            values
-    stdout | customReadinessProbe.periodSeconds         30                                 mqctl, see below            values
-    stdout | customReadinessProbe.timeoutSeconds        20                                 mqctl, see below            values
-    stdout | resources.limits.ephemeral-storage         2Gi                                mqctl, see below            values
-    stdout | resources.limits.memory                    1Gi                                mqctl, see below            values
-    stdout | resources.requests.cpu                     250m                               mqctl, see below            values
-    stdout | resources.requests.ephemeral-storage       50Mi                               mqctl, see below            values
-    stdout | resources.requests.memory                  512Mi                              mqctl, see below            values
+    stdout | field                                      value                              from                            passed as
+    stdout | release                                    prodmq                             derived from file name          release
+    stdout | namespace                                  rabbitmq                           line 2                          --namespace
+    stdout | context                                    test                               derived from kubeconfig         --kube-context
+    stdout | protected                                  false                              default                         not passed
+    stdout | chart.ref                                  profiles/../charts/bitnami-like    line 3                          chart
+    stdout | chart.version                              16.0.16                            derived from chart              not passed
+    stdout | chart.dialect                              bitnami                            derived from chart              not passed
+    stdout | image.repository                           rabbitmq                           line 4                          values
+    stdout | image.tag                                  4.3.6-management                   line 4                          values
+    stdout | replicas                                   3                                  default                         values
+    stdout | storage.class                              (cluster default)                  default                         values
+    stdout | storage.size                               8Gi                                default                         values
+    stdout | credentials.username                       user                               default                         values
+    stdout | credentials.password                       -                                  Secret, or generated            not passed: Secret
+    stdout | credentials.erlangCookie                   -                                  Secret, or generated            not passed: Secret
+    stdout | timeouts.install                           10m                                default                         --timeout
+    stdout | timeouts.boot                              10m                                default                         not passed
+    stdout | expose                                     -                                  default                         not passed
+    stdout | definitions                                -                                  default                         not passed: broker
+    stdout | values.fullnameOverride                    prodmq                             line 5                          values
+    stdout | image.registry                             docker.io                          derived from image.repository   values
+    stdout | auth.existingPasswordSecret                prodmq-mqctl-credentials           derived from release            values
+    stdout | auth.existingErlangSecret                  prodmq-mqctl-credentials           derived from release            values
+    stdout | global.security.allowInsecureImages        true                               derived from image.repository   values
+    stdout | podManagementPolicy                        Parallel                           mqctl (see below)               values
+    stdout | customLivenessProbe.exec.command           ["rabbitmq-diagnostics","-q","p…   mqctl (see below)               values
+    stdout | customLivenessProbe.failureThreshold       6                                  mqctl (see below)               values
+    stdout | customLivenessProbe.initialDelaySeconds    120                                mqctl (see below)               values
+    stdout | customLivenessProbe.periodSeconds          30                                 mqctl (see below)               values
+    stdout | customLivenessProbe.timeoutSeconds         20                                 mqctl (see below)               values
+    stdout | customReadinessProbe.exec.command          ["sh","-c","rabbitmq-diagnostic…   mqctl (see below)               values
+    stdout | customReadinessProbe.initialDelaySeconds   10                                 mqctl (see below)               values
+    stdout | customReadinessProbe.periodSeconds         30                                 mqctl (see below)               values
+    stdout | customReadinessProbe.timeoutSeconds        20                                 mqctl (see below)               values
+    stdout | resources.limits.ephemeral-storage         2Gi                                mqctl (see below)               values
+    stdout | resources.limits.memory                    1Gi                                mqctl (see below)               values
+    stdout | resources.requests.cpu                     250m                               mqctl (see below)               values
+    stdout | resources.requests.ephemeral-storage       50Mi                               mqctl (see below)               values
+    stdout | resources.requests.memory                  512Mi                              mqctl (see below)               values
     stdout | 
     stdout | profile   profiles/prodmq.yaml
     stdout | chart     bitnami rabbitmq-16.0.16
     stdout | image     rabbitmq:4.3.6-management
     stdout | 
-    stdout | chart defaults that mqctl overrides, unless `values:` sets them
-    stdout | podManagementPolicy: Parallel                pods that start in order wait for each other for ever after a full shutdown
+    stdout | Chart defaults that mqctl overrides, unless you set them in `values:`
+    stdout | podManagementPolicy: Parallel                pods that start in order wait for each other forever after a full shutdown
     stdout | customLivenessProbe                          the default probe logs in, so it kills the brokers after a password change
-    stdout | customReadinessProbe                         the default probe logs in, so no pod is ready after a password change
-    stdout | resources.limits.ephemeral-storage: 2Gi      the default preset limits a broker to 384Mi of memory, and throttles its CPU
+    stdout | customReadinessProbe                         the default probe logs in, so all pods become unready after a password change
+    stdout | resources.limits.ephemeral-storage: 2Gi      the default preset limits a broker to 384Mi of memory and throttles its CPU
     stdout | resources.limits.memory: 1Gi
     stdout | resources.requests.cpu: 250m
     stdout | resources.requests.ephemeral-storage: 50Mi
     stdout | resources.requests.memory: 512Mi
     stdout | 
-    stdout | objects, from mqctl's own list of names: helm template refused the values
+    stdout | Objects from mqctl's built-in list (`helm template` rejected the values)
     stdout | Service                 by helm         prodmq, prodmq-headless
     stdout | StatefulSet             by helm         prodmq
     stdout | Secret                  by mqctl        prodmq-mqctl-credentials
     stdout | Pod                     by Kubernetes   prodmq-0, prodmq-1, prodmq-2
     stdout | PersistentVolumeClaim   by Kubernetes   data-prodmq-0, data-prodmq-1, data-prodmq-2
-    stderr | error: profiles/prodmq.yaml: the chart rejects these settings: `helm template`: not here
-    stderr | hint: helm show values profiles/../charts/bitnami-like   # lists the possible `values`
+    stderr | error: profiles/prodmq.yaml: the chart rejected these settings: `helm template`: not here
+    stderr | hint: helm show values profiles/../charts/bitnami-like   # lists the available `values`
     1. reads helm template prodmq profiles/../charts/bitnami-like --values - HELM_TARGET
       < {
       <   "auth": {
@@ -246,23 +246,30 @@ fn skips_an_upgrade_without_changes() {
 fn resolves_a_deadlock_of_stable_and_names_the_setting() {
     let world = locked("stable", "");
     assert_snapshot!(abbreviate(&story(&world.run(&AUTO).assert_exit(0))), @r#"
-    prodmq is back.   mqctl status prodmq
-    the StatefulSet is Parallel now; commit the change of profiles/prodmq.yaml
-    recovery strategies
-      1   start all together   loses nothing   about 30 s   recommended
-      -   newest-first        refused: on Khepri the order does not matter
-      -   forget              refused: no volume is lost
-      -   replace             refused: name the broker whose data is given up with --broker
-      -   force-boot          refused: on Khepri a force boot has no effect: use `together`
-      -   khepri-standalone   refused: a majority of volumes is left and boots by itself: use `together`
-      -   repair              refused: no broker runs without its metadata
+    prodmq is back up.
+    The StatefulSet now starts pods in parallel. Commit the change to profiles/prodmq.yaml.
+    Recovery strategies
+      1   start all brokers together   loses nothing   about 30 s   recommended
+      -   newest-first        refused: the start order doesn't matter on Khepri
+      -   forget              refused: no volume was lost
+      -   replace             refused: use --broker to choose whose data to discard
+      -   force-boot          refused: a force boot has no effect on Khepri; use `together`
+      -   khepri-standalone   refused: a majority of the volumes survived and can boot normally; use `together`
+      -   repair              refused: no broker is running without its metadata
 
-       0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
-    test/rabbitmq/prodmq: recover: 5 to change, 0 to destroy
-       0.0s profiles/prodmq.yaml written
-       0.0s Service prodmq-headless publishes pods that are not ready
-       0.0s progress saved in the journal
-       0.0s StatefulSet prodmq is Parallel
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+    test / rabbitmq / prodmq     Recovery: start all brokers together
+
+      ~  Update profiles/prodmq.yaml     values: {podManagementPolicy: Parallel}
+      ~  Update Service prodmq-headless  publishes unready pods so that waiting brokers can find each other
+      ~  Recreate StatefulSet prodmq     as Parallel, so that all pods start together
+      ·  Wait for 3 brokers              up to 10m
+
+    Use -v to see all 8 steps.
+
+       0.0s Updated profiles/prodmq.yaml
+       0.0s Service prodmq-headless now publishes unready pods
+       0.0s Recreated StatefulSet prodmq
        0.0s (3 brokers become ready, pass all checks, and the recovery ends)
     kubectl TARGET create '--validate=false' --filename - --output json (2 pods that read volumes)
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
@@ -278,19 +285,19 @@ fn resolves_a_deadlock_of_stable_and_names_the_setting() {
 fn suggests_only_settings_that_mqctl_does_not_set_itself() {
     let run = locked("bitnami", "").run(&AUTO).assert_exit(0);
     assert!(!story(&run).contains("publishNotReadyAddresses"), "{run}");
-    assert!(!run.stdout.contains("Parallel now"), "{run}");
+    assert!(!run.stdout.contains("now starts pods in parallel"), "{run}");
     let other_tag = locked("bitnami", "");
     let latest = profile("bitnami", "").replace("4.3.6-management", "latest");
     other_tag.profile("prodmq", &latest);
     let run = other_tag.run(&AUTO).assert_exit(0);
-    let line = "commit the change of profiles/prodmq.yaml";
+    let line = "Commit the change to profiles/prodmq.yaml";
     assert!(run.stdout.contains(line), "nobody knows which broker that is: {run}");
 }
 
 #[test]
 fn suggests_no_setting_that_the_profile_has() {
     let run = locked("stable", ", podManagementPolicy: Parallel").run(&AUTO).assert_exit(0);
-    assert!(!run.stdout.contains("Parallel now"), "{run}");
+    assert!(!run.stdout.contains("now starts pods in parallel"), "{run}");
 }
 
 /// The StatefulSet after a recovery.
@@ -311,15 +318,17 @@ fn rejects_an_upgrade_with_another_pod_management_policy() {
         run.assert_unchanged();
         assert_eq!(
             run.stderr,
-            "error: the StatefulSet is Parallel, the profile wants OrderedReady; nothing was changed\n\
-             hint: values: {podManagementPolicy: Parallel}   # in the profile\nsee: mqctl explain IMMUTABLE\n"
+            "error: the StatefulSet is Parallel, but the profile specifies OrderedReady; \
+             nothing was changed\nhint: values: {podManagementPolicy: Parallel}   # in the \
+             profile\nsee: mqctl explain IMMUTABLE\n"
         );
     }
 }
 
 #[test]
 fn reports_the_difference_until_the_profile_has_the_setting() {
-    let drift = "the StatefulSet is Parallel, the profile wants OrderedReady: values: {podManagementPolicy: Parallel}   # in the profile";
+    let drift = "the StatefulSet is Parallel, but the profile specifies OrderedReady: values: \
+         {podManagementPolicy: Parallel}   # in the profile";
     let status = |more: &str| drifted(more).run(&["status", "prodmq"]).stdout;
     assert!(status("").contains(drift), "{}", status(""));
     assert!(!status(", podManagementPolicy: Parallel").contains("OrderedReady"));
@@ -329,7 +338,7 @@ fn reports_the_difference_until_the_profile_has_the_setting() {
         listed.as_array().unwrap().iter().find(|one| one["kind"] == "podManagementPolicy").cloned()
     };
     let there = policy(&listed("")).unwrap();
-    assert_eq!((&there["desired"], &there["found"]), (&json!("OrderedReady"), &json!("Parallel")));
+    assert_eq!((&there["desired"], &there["actual"]), (&json!("OrderedReady"), &json!("Parallel")));
     assert_eq!(there["fix"], "values: {podManagementPolicy: Parallel}");
     assert_eq!(policy(&listed(", podManagementPolicy: Parallel")), None);
     let doctor = |more: &str| drifted(more).run(&["doctor", "prodmq"]).stdout;

@@ -1,5 +1,5 @@
-//! Corrected defaults of external charts in `plan` and `inspect`, and other differences between the
-//! families: names, claims, and support for a force boot.
+//! How `plan` and `inspect` correct external charts' defaults, and other differences between chart
+//! families: names, claims and force boot support.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -25,44 +25,41 @@ fn plan(chart: &str, tag: &str, more: &str) -> Transcript {
 #[test]
 fn plan_names_corrected_chart_defaults() {
     assert_snapshot!(plan("cloudpirates", "4.0.5-management", "").stdout, @"
-    test / rabbitmq / prodmq     cloudpirates rabbitmq-0.21.18 · RabbitMQ 4.0.5-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     Install: cloudpirates rabbitmq-0.21.18 · RabbitMQ 4.0.5-management · 3 brokers · 8Gi default class
 
-      1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password: generated, 32 characters; also creates namespace rabbitmq
-      2  changes   prodmq.secrets.yaml              Erlang cookie and password: same as in the Secret, mode 0600
-      3  changes   helm install                     1 StatefulSet, 2 Services, and the other objects of the chart
-                   peerDiscoveryK8sPlugin.enabled: true                without it, the brokers form no cluster
-                   serviceAccount.automountServiceAccountToken: true   brokers before 4.1 need the token to ask the API server for their peers
-                   livenessProbe.initialDelaySeconds: 600              a broker may wait 300 s for its peers, but the default probe kills it after 180 s
-      4  waits     3 brokers booted                 up to 10m
-      5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
-      6  reads     compare with profile             version, settings, plugins, volume size and address
+      +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
+      ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
+      +  Install the Helm release                1 StatefulSet, 2 Services, and the chart's other objects
+           peerDiscoveryK8sPlugin.enabled: true                without it, the brokers won't form a cluster
+           serviceAccount.automountServiceAccountToken: true   before 4.1, brokers need the token to discover peers through the API server
+           livenessProbe.initialDelaySeconds: 600              a broker may wait 300 s for its peers, but the default probe kills it after 180 s
+
+    Use -v to see all 6 steps.
     ");
     assert_snapshot!(plan("groundhog2k", "4.3.6-management", "").stdout, @"
-    test / rabbitmq / prodmq     groundhog2k rabbitmq-2.3.6 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     Install: groundhog2k rabbitmq-2.3.6 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
-      1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password: generated, 32 characters; also creates namespace rabbitmq
-      2  changes   prodmq.secrets.yaml              Erlang cookie and password: same as in the Secret, mode 0600
-      3  changes   helm install                     1 StatefulSet, 2 Services, and the other objects of the chart
-                   podManagementPolicy: Parallel          pods that start in order wait for each other for ever after a full shutdown
-                   k8sPeerDiscoveryPlugin.enabled: true   without it, the brokers form no cluster
-                   startupProbe.failureThreshold: 75      a broker may wait 300 s for its peers, but the default probe kills it after that time
-                   terminationGracePeriodSeconds: 120     a stopping broker waits until other brokers have copies of its queues; the default is 50 s
-      4  waits     3 brokers booted                 up to 10m
-      5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
-      6  reads     compare with profile             version, settings, plugins, volume size and address
+      +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
+      ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
+      +  Install the Helm release                1 StatefulSet, 2 Services, and the chart's other objects
+           podManagementPolicy: Parallel          pods that start in order wait for each other forever after a full shutdown
+           k8sPeerDiscoveryPlugin.enabled: true   without it, the brokers won't form a cluster
+           startupProbe.failureThreshold: 75      a broker may wait 300 s for its peers, which is all the default probe allows
+           terminationGracePeriodSeconds: 120     a stopping broker waits for its queues to be replicated, and the default is only 50 s
+
+    Use -v to see all 6 steps.
     ");
-    assert_snapshot!(plan("bitnami", "4.1.3", ", resources: {limits: {memory: 1Gi}}").stdout, @r"
-    test / rabbitmq / prodmq     bitnami rabbitmq-16.0.16 · RabbitMQ 4.1.3 · 3 brokers · 8Gi default class
+    assert_snapshot!(plan("bitnami", "4.1.3", ", resources: {limits: {memory: 1Gi}}").stdout, @"
+    test / rabbitmq / prodmq     Install: bitnami rabbitmq-16.0.16 · RabbitMQ 4.1.3 · 3 brokers · 8Gi default class
 
-      1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password: generated, 32 characters; also creates namespace rabbitmq
-      2  changes   prodmq.secrets.yaml              Erlang cookie and password: same as in the Secret, mode 0600
-      3  changes   helm install                     1 StatefulSet, 2 Services, and the other objects of the chart
-                   podManagementPolicy: Parallel   pods that start in order wait for each other for ever after a full shutdown
-                   customLivenessProbe             the default probe logs in, so it kills the brokers after a password change
-                   customReadinessProbe            the default probe logs in, so no pod is ready after a password change
-      4  waits     3 brokers booted                 up to 10m
-      5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
-      6  reads     compare with profile             version, settings, plugins, volume size and address
+      +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
+      ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
+      +  Install the Helm release                1 StatefulSet, 2 Services, and the chart's other objects
+           podManagementPolicy: Parallel   pods that start in order wait for each other forever after a full shutdown
+           customLivenessProbe             the default probe logs in, so it kills the brokers after a password change
+           customReadinessProbe            the default probe logs in, so all pods become unready after a password change
+
+    Use -v to see all 6 steps.
     ");
 }
 
@@ -86,27 +83,27 @@ fn inspect_names_corrected_chart_defaults() {
     speak(&world, "groundhog2k", "");
     let run = world.run(&["inspect", "prodmq"]).assert_exit(0);
     let told = run.stdout.lines().skip_while(|line| !line.starts_with("image.registry"));
-    let told: Vec<&str> = told.take_while(|line| !line.starts_with("objects")).collect();
+    let told: Vec<&str> = told.take_while(|line| !line.starts_with("Objects")).collect();
     assert_snapshot!(told.join("\n"), @"
-    image.registry                          docker.io                          derived: image.repository   values
-    authentication.existingSecret           prodmq-mqctl-credentials           derived: release            values
-    authentication.user.secretKey           username                           derived: mqctl's Secret     values
-    authentication.password.secretKey       password                           derived: mqctl's Secret     values
-    authentication.erlangCookie.secretKey   erlang-cookie                      derived: mqctl's Secret     values
-    podManagementPolicy                     Parallel                           mqctl, see below            values
-    k8sPeerDiscoveryPlugin.enabled          true                               mqctl, see below            values
-    startupProbe.failureThreshold           75                                 mqctl, see below            values
-    terminationGracePeriodSeconds           120                                mqctl, see below            values
+    image.registry                          docker.io                          derived from image.repository   values
+    authentication.existingSecret           prodmq-mqctl-credentials           derived from release            values
+    authentication.user.secretKey           username                           derived from mqctl's Secret     values
+    authentication.password.secretKey       password                           derived from mqctl's Secret     values
+    authentication.erlangCookie.secretKey   erlang-cookie                      derived from mqctl's Secret     values
+    podManagementPolicy                     Parallel                           mqctl (see below)               values
+    k8sPeerDiscoveryPlugin.enabled          true                               mqctl (see below)               values
+    startupProbe.failureThreshold           75                                 mqctl (see below)               values
+    terminationGracePeriodSeconds           120                                mqctl (see below)               values
 
     profile   profiles/prodmq.yaml
     chart     groundhog2k rabbitmq-2.3.6
     image     rabbitmq:4.3.6-management
 
-    chart defaults that mqctl overrides, unless `values:` sets them
-    podManagementPolicy: Parallel          pods that start in order wait for each other for ever after a full shutdown
-    k8sPeerDiscoveryPlugin.enabled: true   without it, the brokers form no cluster
-    startupProbe.failureThreshold: 75      a broker may wait 300 s for its peers, but the default probe kills it after that time
-    terminationGracePeriodSeconds: 120     a stopping broker waits until other brokers have copies of its queues; the default is 50 s
+    Chart defaults that mqctl overrides, unless you set them in `values:`
+    podManagementPolicy: Parallel          pods that start in order wait for each other forever after a full shutdown
+    k8sPeerDiscoveryPlugin.enabled: true   without it, the brokers won't form a cluster
+    startupProbe.failureThreshold: 75      a broker may wait 300 s for its peers, which is all the default probe allows
+    terminationGracePeriodSeconds: 120     a stopping broker waits for its queues to be replicated, and the default is only 50 s
     ");
     let fields = world.run(&["inspect", "prodmq", "-o", "json"]).json()["fields"].clone();
     let field = |path: &str| {
@@ -118,7 +115,7 @@ fn inspect_names_corrected_chart_defaults() {
     assert_eq!(field("credentials.username")["passedAs"], json!({"kind": "secret"}));
 }
 
-/// Installed with a chart of this family and ordered pods, like plain Helm would do it.
+/// Installed the way plain Helm would, with a chart from this family and ordered pods.
 fn in_order(chart: &str) -> World {
     let world = World::installed();
     speak(&world, chart, "");
@@ -153,28 +150,33 @@ fn stops_a_broker_without_a_hook_despite_critical_queues() {
     for (chart, order) in [
         (
             "cloudpirates",
-            "prodmq-2, prodmq-1, prodmq-0: one by one, even if a quorum needs it; about 1m30s",
+            "prodmq-2, prodmq-1, prodmq-0: one at a time, even if a queue loses quorum",
         ),
         (
             "groundhog2k",
-            "prodmq-2, prodmq-1, prodmq-0: one by one, each once no quorum needs it; about 1m30s",
+            "prodmq-2, prodmq-1, prodmq-0: one at a time, as each becomes safe to stop",
         ),
     ] {
         let world = in_order(chart);
         world.write("cluster/manifest", DEPLOYED);
         world.object("next", &json!({"manifest": DEPLOYED.replace("512Mi", "1Gi")}));
+        let verbose = world.run(&["upgrade", "prodmq", "--dry-run", "-v"]).assert_exit(0);
+        assert!(verbose.stdout.contains(order), "{verbose}");
+
+        // The risk to a quorum must show without -v.
         let run = world.run(&["upgrade", "prodmq", "--dry-run"]).assert_exit(0);
-        assert!(run.stdout.contains(order), "{run}");
+        assert_eq!(run.stdout.contains(order), order.contains("loses quorum"), "{run}");
     }
 }
 
 #[test]
 fn rejects_a_force_boot_by_chart_that_cannot_work() {
     for (chart, why) in [
-        ("cloudpirates", "a chart of `cloudpirates` has no value for a force boot"),
+        ("cloudpirates", "the `cloudpirates` chart has no force boot setting"),
         (
             "groundhog2k",
-            "a chart of `groundhog2k` forces a boot by a postStart hook, which runs too late and kills the pod if it fails",
+            "the `groundhog2k` chart force-boots from a postStart hook, which runs too late \
+             and kills the pod if it fails",
         ),
     ] {
         let world = deadlock();
@@ -209,7 +211,7 @@ fn rejects_a_cookie_rotation_that_reaches_no_broker() {
     assert!(run.calls.is_empty(), "{run}");
     assert_eq!(
         run.stderr,
-        "error: charts of `groundhog2k` write the Erlang cookie to a volume only once, so no broker would get a new one; nothing was changed\n\
+        "error: `groundhog2k` charts only write the Erlang cookie to a volume once, so the brokers would never get a new one; nothing was changed\n\
          hint: mqctl credentials rotate prodmq   # changes the password instead\n"
     );
 }
@@ -238,5 +240,5 @@ fn resolves_a_deadlock_of_groundhog2k() {
     let story = story(&run);
     assert!(story.contains("kubectl TARGET patch service prodmq-internal"), "{story}");
     assert!(story.contains("(StatefulSet: \"Parallel\", 3 replicas"), "{story}");
-    assert!(!run.stdout.contains("to keep it so"), "{run}");
+    assert!(!run.stdout.contains("Add this to"), "{run}");
 }

@@ -62,19 +62,19 @@ fn says_what_the_export_lacks() {
     );
     let run = world.run(&arguments("values", &[])).assert_exit(0);
     assert_snapshot!(run.stderr, @"
-    not included: Secret prodmq-mqctl-credentials with the keys erlang-cookie, password, username
+    Not included: Secret prodmq-mqctl-credentials with the keys erlang-cookie, password, username
       mqctl install prodmq --without-chart   # before you deploy; also creates the namespace
-    not included: Secret prodmq-mqctl-tls with the generated certificate
+    Not included: Secret prodmq-mqctl-tls with the generated certificate
       mqctl install prodmq --without-chart   # before you deploy, and to renew it
-    not included: the built-in chart; use the copy of this version of mqctl
+    Not included: the built-in chart; export it with this version of mqctl
       mqctl chart export charts/rabbitmq
-    not included: Service prodmq-external for clients outside the cluster
+    Not included: Service prodmq-external for clients outside the cluster
       mqctl install prodmq --without-chart   # after you deploy
-    not included: the definitions in profiles/./d.json
+    Not included: the definitions in profiles/./d.json
       mqctl install prodmq --without-chart   # after you deploy
-    not included: the `users` of the profile
+    Not included: the profile's `users`
       mqctl install prodmq --without-chart   # after you deploy
-    included: `initialQueueType: classic`, because the volumes keep this default queue type
+    Included: `initialQueueType: classic`, because the default queue type is stored on the volumes
     ");
     let json =
         world.run(&arguments("flux", &[&OCI[..], &["-o", "json"]].concat())).assert_exit(0).json();
@@ -132,7 +132,7 @@ fn warns_about_a_version_step() {
     assert!(!world.run(&arguments("values", &[])).assert_exit(0).stderr.contains("warning"));
     world.profile("prodmq", &format!("{PROFILE}image: {{tag: 4.0.5}}\n"));
     let run = world.run(&arguments("values", &[])).assert_exit(0);
-    assert!(run.stderr.contains("warning: the volumes belong to RabbitMQ 4.3.6"), "{run}");
+    assert!(run.stderr.contains("warning: the volumes were written by RabbitMQ 4.3.6"), "{run}");
 }
 
 #[test]
@@ -193,8 +193,8 @@ fn refuses_to_export_a_chart_that_generates_secrets() {
     );
     assert_snapshot!(world.run(&arguments("values", &[])).assert_exit(65).output(), @"
     $ mqctl export prodmq values   [exit 65]
-    error: the chart generates new content for `Secret/tls` at each rendering, so each deployment would replace it
-    hint: put the generated content into a Secret of your own, and name it under `values`
+    error: the chart generates new content for `Secret/tls` every time it is rendered, so each deployment would overwrite it
+    hint: move the generated content to your own Secret, and refer to it under `values`
     see: mqctl explain GENERATED
     ");
 }

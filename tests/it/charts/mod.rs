@@ -1,4 +1,4 @@
-//! The built-in chart and the families of external charts.
+//! The built-in chart and the external chart families.
 
 mod builtin;
 mod export;

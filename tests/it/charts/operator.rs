@@ -1,4 +1,4 @@
-//! `chart: operator`: the steps that plans get for the operator, refusals, and findings.
+//! `chart: operator`: operator-specific plan steps, refusals and findings.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -10,7 +10,7 @@ use crate::migrate::leaving;
 const CLUSTER: &str = "rabbitmqclusters.rabbitmq.com.prodmq";
 const CLAIM: &str = "persistence-prodmq-server-1";
 
-/// Returns an empty cluster that does not know the kind RabbitmqCluster.
+/// Returns an empty cluster without the RabbitmqCluster CRD.
 pub fn without_operator() -> World {
     let world = World::new();
     world.profile("prodmq", &format!("{PROFILE}chart: operator\n"));
@@ -19,7 +19,7 @@ pub fn without_operator() -> World {
     world
 }
 
-/// Returns a healthy release whose objects have the names that the operator gives them.
+/// Returns a healthy release whose objects follow the operator's naming.
 pub fn running() -> World {
     let world = World::with_secrets();
     world.profile("prodmq", &format!("{PROFILE}chart: operator\n"));
@@ -80,7 +80,7 @@ fn with_owned_claim() -> World {
     world
 }
 
-/// Returns the titles of the steps of a plan.
+/// Returns the plan's step titles.
 #[track_caller]
 fn steps(world: &World, args: &[&str]) -> String {
     let plan =
@@ -95,7 +95,7 @@ fn findings(world: &World) -> String {
     let page = world.run(&["doctor", "prodmq", "-o", "json"]).json();
     let is_own = |finding: &&Value| finding["code"] == "OPERATOR" || finding["code"] == "RETENTION";
     let line = |finding: &Value| {
-        format!("{} {} {}\n", finding["message"], finding["proof"], finding["fix"])
+        format!("{} {} {}\n", finding["message"], finding["evidence"], finding["fix"])
     };
     page["findings"].as_array().unwrap().iter().filter(is_own).map(line).collect()
 }
@@ -111,17 +111,18 @@ fn installs_the_operator_only_with_its_own_flag() {
     hint: mqctl install prodmq --install-operator   # installs it for all namespaces
     see: mqctl explain OPERATOR
     ");
-    assert_snapshot!(world.run(&["install", "prodmq", "--install-operator", "--dry-run"]).output(), @r"
+    assert_snapshot!(world.run(&["install", "prodmq", "--install-operator", "--dry-run"]).output(), @"
     $ mqctl install prodmq --install-operator --dry-run   [exit 0]
-    test / rabbitmq / prodmq     install the RabbitMQ Cluster Operator
+    test / rabbitmq / prodmq     Install the RabbitMQ Cluster Operator
 
-      1  changes   kubectl apply        https://github.com/rabbitmq/cluster-operator/releases/download/v2.20.0/cluster-operator.yml
-                   + ClusterRoleBinding/operator, grants operator-role
-                   + Deployment/operator, runs operator:2
-                   to accept only these objects, append #sha256=56217e794340cbf2ca7db805d3d75743a65a80e164c49479430805339a311cba to the manifest
-      2  reads     the operator starts  up to 10m
+      +  Install the operator  https://github.com/rabbitmq/cluster-operator/releases/download/v2.20.0/cluster-operator.yml
+           + ClusterRoleBinding/operator, grants operator-role
+           + Deployment/operator, runs operator:2
+           To accept only these objects, append #sha256=56217e794340cbf2ca7db805d3d75743a65a80e164c49479430805339a311cba to the manifest's path or URL
 
-    warning: the operator works in all namespaces, may read their Secrets, and stays after `delete`
+    warning: the operator watches all namespaces, can read their Secrets, and isn't removed by `mqctl delete`
+
+    Use -v to see both steps.
     ");
 }
 
@@ -157,7 +158,7 @@ fn completes_an_interrupted_installation_of_the_operator() {
     let world = running();
     assert_eq!(
         steps(&world, &["install", "--install-operator"]),
-        "kubectl apply; the operator starts"
+        "Install the operator; Wait for the operator"
     );
     world.object("deployment.operator", &objects::named("Deployment", "operator"));
     assert_eq!(steps(&world, &["install", "--install-operator"]), "");
@@ -165,18 +166,18 @@ fn completes_an_interrupted_installation_of_the_operator() {
 
 #[test]
 fn keeps_the_operator_paused_while_brokers_are_stopped() {
-    assert_snapshot!(steps(&running(), &["stop"]), @"record the stop; announce the shutdown; pause the operator; stop prodmq-server-2; stop prodmq-server-1; stop prodmq-server-0");
+    assert_snapshot!(steps(&running(), &["stop"]), @"Record the stop; Announce the shutdown; Pause the operator; Stop prodmq-server-2; Stop prodmq-server-1; Stop prodmq-server-0");
 }
 
 #[test]
 fn resumes_the_operator_after_a_full_shutdown() {
-    assert_snapshot!(steps(&running(), &["credentials", "rotate", "--cookie"]), @"Secret prodmq-mqctl-retired; Secret prodmq-mqctl-credentials; announce the shutdown; pause the operator; stop prodmq-server-2; stop prodmq-server-1; stop prodmq-server-0; prodmq.secrets.yaml; Secret prodmq-mqctl-credentials; start all brokers; login as user; resume the operator");
+    assert_snapshot!(steps(&running(), &["credentials", "rotate", "--cookie"]), @"Mark the old Erlang cookie as retired; Write Secret prodmq-mqctl-credentials; Announce the shutdown; Pause the operator; Stop prodmq-server-2; Stop prodmq-server-1; Stop prodmq-server-0; Update prodmq.secrets.yaml; Write Secret prodmq-mqctl-credentials; Start 3 brokers; Test the login; Resume the operator");
 }
 
 #[test]
 fn resumes_an_operator_that_a_killed_command_has_paused() {
-    assert_snapshot!(steps(&paused(), &["start"]), @"3 brokers booted; login as user; resume the operator");
-    assert_snapshot!(steps(&paused(), &["upgrade"]), @"helm upgrade; resume the operator; 3 brokers booted; login as user; compare with profile");
+    assert_snapshot!(steps(&paused(), &["start"]), @"Wait for 3 brokers to start; Test the login; Resume the operator");
+    assert_snapshot!(steps(&paused(), &["upgrade"]), @"Upgrade the Helm release; Resume the operator; Wait for 3 brokers to start; Test the login; Verify the release");
 }
 
 #[test]
@@ -215,8 +216,8 @@ fn refuses_to_install_over_a_cluster_that_is_being_deleted() {
     refused.assert_unchanged();
     assert_snapshot!(refused.output(), @"
     $ mqctl install prodmq --yes   [exit 75]
-    error: RabbitmqCluster `prodmq` is being deleted, and waits for the operator; nothing was changed
-    hint: kubectl --context test --namespace rabbitmq get pods --all-namespaces --selector app.kubernetes.io/name=rabbitmq-cluster-operator   # then the same command again
+    error: RabbitmqCluster `prodmq` is waiting for the operator to finish deleting it; nothing was changed
+    hint: kubectl --context test --namespace rabbitmq get pods --all-namespaces --selector app.kubernetes.io/name=rabbitmq-cluster-operator   # then try again
     see: mqctl explain OPERATOR
     ");
 }
@@ -229,9 +230,9 @@ fn refuses_to_turn_a_release_of_the_built_in_chart_into_a_rabbitmq_cluster() {
     refused.assert_unchanged();
     assert_snapshot!(refused.output(), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
-    error: the release `prodmq` already exists with chart `mqctl-rabbitmq-1.1.0`; nothing was changed
+    error: release `prodmq` already exists with chart `mqctl-rabbitmq-1.1.0`; nothing was changed
     hint: chart: builtin   # in the profile
-    hint: mqctl migrate prodmq --chart operator   # after that, to change the chart
+    hint: mqctl migrate prodmq --chart operator   # then run this to switch charts
     see: mqctl explain RELEASE-TAKEN
     ");
 }
@@ -249,7 +250,7 @@ fn deletes_no_release_of_another_chart() {
     let world = with_owned_claim();
     world.profile("prodmq", PROFILE);
     assert_snapshot!(refused(&world, "delete"), @"
-    error: the release `prodmq` has chart `mqctl-rabbitmqcluster-1.1.0`, which is not the profile's; nothing was changed
+    error: release `prodmq` uses chart `mqctl-rabbitmqcluster-1.1.0`, which does not match the profile; nothing was changed
     hint: chart: operator   # in the profile
     see: mqctl explain RELEASE-TAKEN
     ");
@@ -265,9 +266,9 @@ fn refuses_to_start_empty_beside_the_volumes_of_another_chart() {
     world.object("persistentvolumeclaim.data-prodmq-0", &claim);
     world.profile("prodmq", &format!("{PROFILE}chart: operator\n"));
     assert_snapshot!(refused(&world, "install"), @"
-    error: the brokers would start empty: their data is in `data-prodmq-0`, and this chart uses other volumes; nothing was changed
-    hint: restore `chart` and `values` in the profile, then: mqctl install prodmq
-    hint: after that, `mqctl migrate prodmq` moves the data, and `mqctl delete prodmq --purge` deletes it
+    error: the brokers would start empty: their data is in `data-prodmq-0`, but this chart uses different volumes; nothing was changed
+    hint: restore `chart` and `values` in the profile, then run mqctl install prodmq
+    hint: after that, use `mqctl migrate prodmq` to move the data, or `mqctl delete prodmq --purge` to delete it
     see: mqctl explain VOLUMES
     ");
 }
@@ -290,7 +291,7 @@ fn refuses_a_cluster_whose_service_exists() {
     world.object("service.prodmq", &objects::named("Service", "prodmq"));
     assert_snapshot!(refused(&world, "install"), @"
     error: `Service/prodmq` already exists, and the operator needs that name; nothing was changed
-    hint: set another `release` in the profile
+    hint: set a different `release` in the profile
     see: mqctl explain OWNERSHIP
     ");
 }
@@ -300,7 +301,7 @@ fn does_not_start_a_cluster_with_zero_replicas() {
     let world = changed(|cluster| cluster["spec"]["replicas"] = 0.into());
     assert_snapshot!(refused(&world, "start"), @"
     error: the RabbitmqCluster `prodmq` has zero replicas; nothing was changed
-    hint: mqctl upgrade prodmq   # restores the replicas of the profile
+    hint: mqctl upgrade prodmq   # restores the replica count from the profile
     see: mqctl explain OPERATOR
     ");
 }
@@ -325,11 +326,11 @@ fn names_the_line_that_the_profile_has_lost() {
     let world = running();
     world.profile("prodmq", PROFILE);
     assert_snapshot!(world.run(&["status", "prodmq"]).output(), @"
-    $ mqctl status prodmq   [exit 1]
+    $ mqctl status prodmq   [exit 4]
     test / rabbitmq / prodmq     unhealthy: other chart     builtin 1.1.0 · RabbitMQ 4.3.6-management · revision 1, deployed
-      the release has chart `mqctl-rabbitmqcluster-1.1.0`, which is not the profile's
+      The release uses chart `mqctl-rabbitmqcluster-1.1.0`, which doesn't match the profile
       hint: chart: operator   # in the profile
-      next: mqctl doctor prodmq
+      Next: mqctl doctor prodmq
     ");
     for command in ["doctor", "plan", "check"] {
         let said = world.run(&[command, "prodmq"]).output();
@@ -352,7 +353,7 @@ fn check_names_the_missing_operator() {
     storage       failed    `storage.class`: the cluster has no default StorageClass; available: standard
       hint: storage: {class: NAME}   # in the profile
 
-    failed · fix before you install: operator, storage
+    Fix before you install: operator, storage
     ");
 }
 
@@ -378,7 +379,7 @@ fn migrate_installs_the_operator_first() {
     let stderr = "error: the server doesn't have a resource type \"rabbitmqclusters\"";
     world.respond("kubectl * get *rabbitmqclusters*", 1, "", stderr);
     let migrate = ["migrate", "--chart", "operator", "--install-operator"];
-    assert_eq!(steps(&world, &migrate), "kubectl apply; the operator starts");
+    assert_eq!(steps(&world, &migrate), "Install the operator; Wait for the operator");
 }
 
 #[test]
@@ -403,8 +404,8 @@ fn doctor_says_why_the_stateful_set_does_not_follow() {
     assert_snapshot!(worlds.each_ref().map(findings).concat(), @r#"
     "the operator is paused" ["label rabbitmq.com/pauseReconciliation=true"] "mqctl upgrade prodmq"
     "the operator cannot apply the RabbitmqCluster" ["Cluster Scale down not supported; tried to scale cluster from 3 nodes to 1 nodes"] "mqctl plan prodmq"
-    "the operator has not applied the RabbitmqCluster" ["the StatefulSet is missing, or has other replicas or values"] "kubectl --context test --namespace rabbitmq get pods --all-namespaces --selector app.kubernetes.io/name=rabbitmq-cluster-operator"
-    "the deletion of the RabbitmqCluster waits for the operator" ["it was deleted at 2026-11-22T09:00:00Z"] "kubectl --context test --namespace rabbitmq get pods --all-namespaces --selector app.kubernetes.io/name=rabbitmq-cluster-operator"
+    "the operator has not applied the RabbitmqCluster" ["the StatefulSet is missing, or its replicas or values don't match"] "kubectl --context test --namespace rabbitmq get pods --all-namespaces --selector app.kubernetes.io/name=rabbitmq-cluster-operator"
+    "the RabbitmqCluster is waiting for the operator to finish deleting it" ["it was deleted at 2026-11-22T09:00:00Z"] "kubectl --context test --namespace rabbitmq get pods --all-namespaces --selector app.kubernetes.io/name=rabbitmq-cluster-operator"
     "deleting the RabbitmqCluster would delete volumes" ["it owns persistence-prodmq-server-1"] "mqctl upgrade prodmq"
     "#);
 }

@@ -1,5 +1,5 @@
-//! Known pitfalls of charts that mqctl avoids, rejects or reports. `tests/charts/TRAPS.md` lists all
-//! of them with their tests, and the comments here contain its numbers.
+//! Known chart pitfalls that mqctl avoids, rejects or reports. The numbers in the comments refer to
+//! `tests/charts/TRAPS.md`, which lists each pitfall with its tests.
 
 use serde_json::{Value, json};
 
@@ -63,10 +63,10 @@ fn rejects_pods_with_secrets_from_elsewhere() {
         world.object("next", &json!({"manifest": other}));
         let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
         run.assert_unchanged();
-        let said = "error: `StatefulSet/prodmq`: the pods read cookie and password from Secret prodmq, so the credentials \
-                    of the profile will not work; nothing was changed\n\
-                    hint: the value of this chart that names the Secret prodmq-mqctl-credentials\n\
-                    see: mqctl explain CRED-MISMATCH\n";
+        let said = "error: `StatefulSet/prodmq`: the pods read the Erlang cookie and password from \
+             Secret prodmq, so the profile's credentials won't work; nothing was \
+             changed\nhint: set the chart's value for an existing Secret to \
+             `prodmq-mqctl-credentials`\nsee: mqctl explain CRED-MISMATCH\n";
         assert_eq!(run.stderr, said, "{family}");
         world.object("next", &rendered(family));
         world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
@@ -94,8 +94,10 @@ fn keeps_digits_as_text() {
 /// 3: the chart puts the password into a URL, a sed script, or a shell command without quotes.
 #[test]
 fn rejects_a_password_that_the_chart_would_change() {
-    let url = "the chart puts it into a URL and a sed script without escaping; use letters, digits and -._~";
-    let unquoted = "the chart's probes pass it to a shell without quotes; it must not contain blanks or any of * ? [ ] \\";
+    let url =
+        "the chart puts it unescaped in a URL and a sed script; use only letters, digits and -._~";
+    let unquoted = "the chart's probes pass it to a shell unquoted; it cannot contain whitespace or any \
+         of * ? [ ] \\";
     for (family, password, why) in [
         ("stable", "p@ss/word", url),
         ("bitnami", "two words", unquoted),
@@ -105,7 +107,8 @@ fn rejects_a_password_that_the_chart_would_change() {
         world.secrets_file(COOKIE, password);
         let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(65);
         run.assert_unchanged();
-        let hint = "hint: remove it from the source and from the secrets file, and mqctl generates a password\n";
+        let hint = "hint: remove it from its source and from the secrets file, and mqctl will \
+             generate one\n";
         let said = format!("error: `credentials.password`: {why}; nothing was changed\n{hint}");
         assert_eq!(run.stderr, said, "{family}");
     }
@@ -128,11 +131,14 @@ fn warns_about_an_installed_password_and_generates_a_safe_one() {
     world.secrets_file(COOKIE, "p@ss/word");
     let run = world.run(&["credentials", "rotate", "prodmq", "--yes"]).assert_exit(65);
     run.assert_unchanged();
-    assert!(run.stderr.contains("`credentials.password`: the chart puts it into a URL"), "{run}");
+    assert!(
+        run.stderr.contains("`credentials.password`: the chart puts it unescaped in a URL"),
+        "{run}"
+    );
     world.object("secret.prodmq-mqctl-credentials", &objects::secret(COOKIE, "p@ss/word"));
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(
-        run.to_string().contains("`credentials.password`: the chart puts it into a URL"),
+        run.to_string().contains("`credentials.password`: the chart puts it unescaped in a URL"),
         "{run}"
     );
 }
@@ -186,7 +192,7 @@ fn rotates_without_helm() {
     }
 }
 
-/// 11: the other families have the user in values that Helm returns.
+/// 11: for the other families, the user is in the values that Helm returns.
 #[test]
 fn finds_the_default_user_of_groundhog2k() {
     let init = [
@@ -221,7 +227,7 @@ fn removes_and_reports_values_that_the_chart_ignores() {
     let world = plain_helm::plain(&family);
     let run = world.run(&plain_helm::STABLE).assert_exit(0);
     for path in ["replicaCount", "service.managerNodePort"] {
-        let said = format!("warning: `values.{path}` was left out: this chart ignores it\n");
+        let said = format!("warning: `values.{path}` was left out because this chart ignores it\n");
         assert!(run.stderr.contains(&said), "{path}: {run}");
     }
     let profile = text(&world, FILE);
@@ -306,7 +312,7 @@ fn rejects_a_disruption_budget_with_a_removed_api() {
     );
 }
 
-/// 21, 22: the image of the profile replaces the default of the chart version.
+/// 21, 22: the profile's image overrides the chart's default.
 #[test]
 fn sets_the_complete_image() {
     let digest = format!("4.3.6-management@sha256:{}", "0a".repeat(32));
@@ -342,7 +348,7 @@ fn rejects_an_upgrade_that_does_not_replace_pods() {
     let set = told.replace("{type: RollingUpdate}", "{type: OnDelete}");
     world.write("cluster/manifest", &set);
     world.object("next", &json!({"manifest": set}));
-    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
+    let run = world.run(&["plan", "prodmq", "-v"]).assert_exit(0);
     assert!(section(&run).contains("CONF-NOT-ROLLED  the update strategy is OnDelete"), "{run}");
     world.object(
         "next",

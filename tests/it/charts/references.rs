@@ -1,5 +1,4 @@
-//! Charts from repositories, registries and archives: the commands of Helm, errors, and unclear
-//! families.
+//! Charts from repositories, registries and archives: Helm commands, errors and ambiguous families.
 
 use insta::assert_snapshot;
 use serde_json::Value;
@@ -9,7 +8,7 @@ use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 use crate::init::questions::Talk;
 
-/// Returns a profile with the object names of the fake cluster.
+/// Returns a profile whose object names match the fake cluster's.
 fn profile(chart: &str) -> String {
     format!(
         "format: 1\nnamespace: rabbitmq\nchart: {{{chart}}}\n\
@@ -38,7 +37,7 @@ fn shows(run: &Transcript) -> Vec<String> {
     run.calls.iter().filter(|call| call.verb() == "show").map(|call| call.args.join(" ")).collect()
 }
 
-/// Returns the chart arguments of Helm for an install.
+/// Returns the chart arguments that an install passes to Helm.
 fn installed(chart: &str, version: &str, values: &str) -> (Vec<String>, Vec<String>) {
     let world = with(chart, World::new());
     has(&world, version, values);
@@ -131,7 +130,7 @@ fn reads_a_packed_chart_through_helm() {
     );
 }
 
-/// The profile contains enough, so an unreachable repository does not matter.
+/// The profile has all that's needed, so an unreachable repository doesn't matter.
 #[test]
 fn commands_that_need_only_names_do_not_read_the_chart() {
     let world = with("ref: bitnami/rabbitmq, version: 16.0.16", World::installed());
@@ -158,15 +157,15 @@ fn refused(chart: &str, words: &str) -> Transcript {
 fn quotes_helm_if_the_chart_is_not_found() {
     let run = refused("ref: acme/rabbitmq, version: 1.0.0", "Error: repo acme not found");
     assert_snapshot!(run.stderr, @"
-    error: no chart `acme/rabbitmq` 1.0.0: helm: repo acme not found; nothing was changed
-    hint: helm repo add acme URL   # the URL is in the chart's documentation
+    error: could not fetch chart `acme/rabbitmq` 1.0.0: helm: repo acme not found; nothing was changed
+    hint: helm repo add acme URL   # see the chart's documentation for the URL
     ");
     let run = refused(
         "ref: bitnami/rabbitmq, version: 16.0.17",
         "Error: chart \"rabbitmq\" matching 16.0.17 not found in bitnami index. (try 'helm repo update'): no chart version found for rabbitmq-16.0.17",
     );
     assert_snapshot!(run.stderr, @"
-    error: no chart `bitnami/rabbitmq` 16.0.17: helm: chart \"rabbitmq\" matching 16.0.17 not found in bitnami index. (try 'helm repo update'): no chart version found for rabbitmq-16.0.17; nothing was changed
+    error: could not fetch chart `bitnami/rabbitmq` 16.0.17: helm: chart \"rabbitmq\" matching 16.0.17 not found in bitnami index. (try 'helm repo update'): no chart version found for rabbitmq-16.0.17; nothing was changed
     hint: helm repo update bitnami && helm search repo bitnami/rabbitmq --versions
     ");
     let run = refused(
@@ -174,7 +173,7 @@ fn quotes_helm_if_the_chart_is_not_found() {
         "Error: failed to perform \"FetchReference\" on source: unauthorized",
     );
     assert_snapshot!(run.stderr, @r#"
-    error: no chart `oci://registry.example/charts/rabbitmq` 1.0.0: helm: failed to perform "FetchReference" on source: unauthorized; nothing was changed
+    error: could not fetch chart `oci://registry.example/charts/rabbitmq` 1.0.0: helm: failed to perform "FetchReference" on source: unauthorized; nothing was changed
     hint: helm registry login registry.example   # if the registry requires a login
     "#);
 }
@@ -188,23 +187,20 @@ fn rejects_invalid_references_and_versions() {
         ),
         (
             "ref: 'oci://hub.example/mq:1.0.0'",
-            "found `oci://hub.example/mq:1.0.0`; the version goes into `chart.version`",
+            "found `oci://hub.example/mq:1.0.0`; put the version in `chart.version`",
         ),
-        (
-            "ref: 'https://hub.example/mq.tgz'",
-            "; add the repository to Helm first: `helm repo add`",
-        ),
+        ("ref: 'https://hub.example/mq.tgz'", "; add the repository with `helm repo add` first"),
         ("ref: bitnami", "; did you mean `bitnami/rabbitmq`?"),
         (
             "ref: acme/rabbitmq",
-            "3:8   `chart.version`   missing: a chart that is not on this computer needs a version",
+            "3:8   `chart.version`   missing; a remote chart needs an exact version",
         ),
         (
             "ref: acme/rabbitmq, version: '^16.0.0'",
-            "`chart.version`   expected one version such as 16.0.16, not a range; found `^16.0.0`",
+            "`chart.version`   expected an exact version such as 16.0.16, found `^16.0.0`",
         ),
-        ("ref: acme/rabbitmq, version: 16.x", "not a range; found `16.x`"),
-        ("ref: acme/rabbitmq, version: latest", "not a range; found `latest`"),
+        ("ref: acme/rabbitmq, version: 16.x", "exact version such as 16.0.16, found `16.x`"),
+        ("ref: acme/rabbitmq, version: latest", "exact version such as 16.0.16, found `latest`"),
     ] {
         let run = with(chart, World::new()).run(&["install", "prodmq", "--yes"]).assert_exit(65);
         assert!(run.stderr.contains(mistake) && run.calls.is_empty(), "{chart}: {run}");
@@ -217,17 +213,17 @@ fn rejects_an_unclear_chart_family_in_a_pipeline() {
         (
             "ref: acme/rabbitmq, version: 16.0.16",
             OTHER,
-            "mqctl does not recognize the values of this chart: ",
+            "mqctl does not recognize this chart's values",
         ),
         (
             "ref: stable/rabbitmq, version: 16.0.16",
             BITNAMI,
-            "the chart has the name of a `stable` chart, but the values of `bitnami`: ",
+            "the chart is named like a `stable` chart, but its values match `bitnami`",
         ),
         (
             "ref: bitnami/rabbitmq, version: 16.0.16",
             OTHER,
-            "the chart has the name of a `bitnami` chart, but other values: ",
+            "the chart is named like a `bitnami` chart, but its values don't match",
         ),
     ] {
         let world = with(chart, World::new());
@@ -235,8 +231,9 @@ fn rejects_an_unclear_chart_family_in_a_pipeline() {
         let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(65);
         run.assert_unchanged();
         assert!(
-            run.stderr
-                .contains(&format!("3:8   `chart.dialect`   missing, and {doubt}stable, bitnami")),
+            run.stderr.contains(&format!(
+                "3:8   `chart.dialect`   missing, and {doubt}; expected stable, bitnami"
+            )),
             "{run}"
         );
         world.profile("prodmq", &profile(&format!("{chart}, dialect: bitnami")));
@@ -276,7 +273,7 @@ fn asks_for_an_unclear_chart_family_at_a_terminal() {
     let (heard, code) = ask("\x1b[B\r");
     assert_eq!(code, 0, "{heard}");
     for said in [
-        "mqctl does not recognize the values",
+        "mqctl does not recognize this chart's values",
         "chart: {dialect: bitnami}",
         "bitnami rabbitmq-16.0.16",
     ] {
@@ -299,13 +296,13 @@ fn inspect_marks_values_that_need_the_chart() {
     let page: Vec<&str> = run
         .stdout
         .lines()
-        .filter(|line| line.contains("chart.") || line.contains("objects,"))
+        .filter(|line| line.contains("chart.") || line.starts_with("Objects"))
         .collect();
-    assert_snapshot!(page.join("\n"), @r"
-    chart.ref                                  bitnami/rabbitmq                   line 3                      chart
-    chart.version                              16.0.16                            line 3                      --version
-    chart.dialect                              bitnami                            derived: chart              not passed
-    objects, from mqctl's own list of names: no chart `bitnami/rabbitmq` 16.0.16: helm: repo bitnami not found
+    assert_snapshot!(page.join("\n"), @"
+    chart.ref                                  bitnami/rabbitmq                   line 3                          chart
+    chart.version                              16.0.16                            line 3                          --version
+    chart.dialect                              bitnami                            derived from chart              not passed
+    Objects from mqctl's built-in list (could not fetch chart `bitnami/rabbitmq` 16.0.16: helm: repo bitnami not found)
     ");
     let world = with("ref: acme/rabbitmq, version: 16.0.16", World::new());
     let run = world.run(&["inspect", "prodmq"]).assert_exit(69);
@@ -324,7 +321,8 @@ fn check_names_a_missing_repository() {
     let world = with("ref: acme/rabbitmq, version: 16.0.16", World::new());
     let run = world.run(&["check", "--offline", "prodmq"]).assert_exit(69);
     assert!(
-        run.stderr.contains("no chart `acme/rabbitmq` 16.0.16: helm: repo acme not found"),
+        run.stderr
+            .contains("could not fetch chart `acme/rabbitmq` 16.0.16: helm: repo acme not found"),
         "{run}"
     );
     assert!(run.stderr.contains("hint: helm repo add acme URL"), "{run}");

@@ -1,5 +1,5 @@
-//! A StatefulSet with other names than the chart renders: mqctl does not look for volumes under a
-//! wrong name.
+//! When a StatefulSet's names differ from what the chart renders, mqctl must not look for volumes
+//! under the wrong name.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -18,7 +18,7 @@ fn set(change: impl Fn(&mut Value)) -> Value {
     set
 }
 
-/// A deadlocked cluster whose volumes have other names than the profile expects.
+/// A deadlocked cluster whose volume names aren't what the profile expects.
 fn deadlocked(change: impl Fn(&mut Value)) -> World {
     let world = deadlock();
     speak(&world, "stable", "");
@@ -35,8 +35,9 @@ fn rejects_a_wrong_volume_claim_template() {
     for verb in [&["recover", "prodmq", "--strategy", "auto", "--yes"][..], &["doctor", "prodmq"]] {
         let run = deadlocked(named_otherwise).run(verb).assert_exit(65);
         run.assert_unchanged();
-        let words = "profiles/prodmq.yaml: this chart has `data` as claimTemplate, but StatefulSet `prodmq` has logs or mq-data; nothing was changed\n\
-                     hint: name the chart and the version that created it: `chart.ref` and `chart.version`";
+        let words = "profiles/prodmq.yaml: this chart's claimTemplate is `data`, but StatefulSet \
+             `prodmq` uses logs or mq-data; nothing was changed\nhint: set `chart.ref` and \
+             `chart.version` to the chart that created it";
         assert!(run.stderr.contains(words), "{run}");
     }
     deadlocked(|_| ()).run(&["recover", "prodmq"]).assert_exit(64);
@@ -48,16 +49,16 @@ fn rejects_a_wrong_container_or_headless_service() {
         deadlocked(change).run(&["recover", "prodmq"]).assert_exit(65).stderr
     };
     assert_snapshot!(said(&|set| set["spec"]["template"]["spec"]["containers"][0]["name"] = "broker".into()), @"
-    error: profiles/prodmq.yaml: this chart has `rabbitmq` as container, but StatefulSet `prodmq` has broker; nothing was changed
-    hint: name the chart and the version that created it: `chart.ref` and `chart.version`
+    error: profiles/prodmq.yaml: this chart's container is `rabbitmq`, but StatefulSet `prodmq` uses broker; nothing was changed
+    hint: set `chart.ref` and `chart.version` to the chart that created it
     ");
     assert_snapshot!(said(&|set| set["spec"]["serviceName"] = "prodmq-nodes".into()), @"
-    error: profiles/prodmq.yaml: this chart has `prodmq-headless` as headlessService, but StatefulSet `prodmq` has prodmq-nodes; nothing was changed
-    hint: name the chart and the version that created it: `chart.ref` and `chart.version`
+    error: profiles/prodmq.yaml: this chart's headlessService is `prodmq-headless`, but StatefulSet `prodmq` uses prodmq-nodes; nothing was changed
+    hint: set `chart.ref` and `chart.version` to the chart that created it
     ");
 }
 
-/// mqctl finds all objects of the release by this label.
+/// mqctl uses this label to find the release's objects.
 #[test]
 fn rejects_a_wrong_release_label() {
     let labelled = |label: &str| {
@@ -67,7 +68,7 @@ fn rejects_a_wrong_release_label() {
     let said = labelled("helm").run(&["recover", "prodmq"]).assert_exit(65).stderr;
     assert!(
         said.contains(
-            "this chart has `release` as releaseLabel, but StatefulSet `prodmq` has helm;"
+            "this chart's releaseLabel is `release`, but StatefulSet `prodmq` uses helm;"
         ),
         "{said}"
     );
@@ -75,7 +76,7 @@ fn rejects_a_wrong_release_label() {
         set["spec"]["selector"] = json!({"matchLabels": {"app": "mq", "helm": "prodmq"}});
     });
     assert!(
-        run.run(&["recover", "prodmq"]).assert_exit(65).stderr.contains("has helm;"),
+        run.run(&["recover", "prodmq"]).assert_exit(65).stderr.contains("uses helm;"),
         "claims have those of the selector"
     );
     labelled("release").run(&["recover", "prodmq"]).assert_exit(64);
@@ -86,8 +87,8 @@ fn rejects_a_statefulset_of_another_chart_family() {
     let world = deadlock();
     world.object("statefulset.prodmq", &set(named_otherwise));
     assert_snapshot!(world.run(&["recover", "prodmq"]).assert_exit(65).stderr, @"
-    error: profiles/prodmq.yaml: this chart has `data` as claimTemplate, but StatefulSet `prodmq` has logs or mq-data; nothing was changed
-    hint: name the chart and the version that created it: `chart.ref` and `chart.version`
+    error: profiles/prodmq.yaml: this chart's claimTemplate is `data`, but StatefulSet `prodmq` uses logs or mq-data; nothing was changed
+    hint: set `chart.ref` and `chart.version` to the chart that created it
     ");
 }
 
@@ -104,13 +105,13 @@ fn checks_the_rendered_chart_before_the_first_install() {
     for verb in ["install", "plan"] {
         let run = world.run(&[verb, "prodmq"]).assert_exit(65);
         run.assert_unchanged();
-        assert!(run.stderr.contains("this chart has `data` as claimTemplate"), "{run}");
+        assert!(run.stderr.contains("this chart's claimTemplate is `data`"), "{run}");
     }
     render(|_| ());
     world.run(&["plan", "prodmq"]).assert_exit(0);
 }
 
-/// A chart may install a database, whose objects have the label of the release, too.
+/// A chart may install a database whose objects also carry the release label.
 #[test]
 fn leaves_a_bundled_database_unchanged() {
     let world = World::installed();

@@ -41,7 +41,7 @@ fn reports_a_secret_without_the_expected_passwords() {
     let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
     run.assert_unchanged();
     assert_snapshot!(run.stderr, @"
-    error: the chart did not find password and cookie in its Secret (PASSWORDS ERROR); nothing was changed
+    error: the chart could not find the password and Erlang cookie in its Secret (PASSWORDS ERROR); nothing was changed
     hint: mqctl credentials adopt prodmq   # restores the Secret from the brokers
     see: mqctl explain HELM-PASSWORDS
     ");
@@ -55,8 +55,8 @@ fn rejects_helm_versions_without_server_dry_run() {
     let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(69);
     run.assert_unchanged();
     assert_snapshot!(run.stderr, @"
-    error: this chart reads its Secret from the cluster, but a dry run of `helm` before 3.13 cannot; nothing was changed
-    hint: install helm 3.13 or later
+    error: this chart reads its Secret from the cluster, which Helm versions before 3.13 cannot do in a dry run; nothing was changed
+    hint: install Helm 3.13 or later
     ");
 }
 

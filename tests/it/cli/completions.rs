@@ -1,5 +1,4 @@
-//! Output that is generated from the command line definition: completions, manual pages, and the
-//! plugin name.
+//! Output generated from the CLI definition: completions, man pages and the plugin name.
 
 use std::os::unix::fs::symlink;
 
@@ -30,7 +29,7 @@ fn offered(words: &str, last: usize) -> String {
     offered_in(&world, words, last)
 }
 
-/// Returns the completions of bash for the word at this position.
+/// Returns the bash completions for the word at this position.
 fn offered_in(world: &World, words: &str, last: usize) -> String {
     symlink(program::mqctl(), world.path("bin/mqctl")).unwrap();
     world.write("work/mqctl.bash", &world.run(&["completions", "bash"]).assert_exit(0).stdout);
@@ -80,10 +79,10 @@ fn writes_all_manual_pages_to_a_folder() {
     let run = world.run(&["man", "share/man1", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
     let run = world.run(&["man", "share/man1"]).assert_exit(0);
-    assert!(run.stdout.starts_with(&format!(
-        "{} manual pages written to share/man1: mqctl.1, ",
-        run.wrote.len()
-    )));
+    assert!(
+        run.stdout
+            .starts_with(&format!("Wrote {} man pages to share/man1: mqctl.1, ", run.wrote.len()))
+    );
     for verb in mqctl::app::command().get_subcommands() {
         let page = std::fs::read_to_string(
             world.path(&format!("work/share/man1/mqctl-{}.1", verb.get_name())),
@@ -110,10 +109,10 @@ fn rejects_a_folder_that_cannot_be_written() {
     world.write("work/taken", "");
     let run = world.run(&["man", "taken"]).assert_exit(1);
     run.assert_unchanged();
-    assert!(run.stderr.starts_with("error: cannot write manual pages into `taken`: "), "{run}");
+    assert!(run.stderr.starts_with("error: could not write man pages to `taken`: "), "{run}");
 }
 
-/// Runs the program under the name of the kubectl plugin.
+/// Runs mqctl under its kubectl plugin name.
 fn plugin(args: &[&str]) -> Transcript {
     let world = World::new();
     symlink(program::mqctl(), world.path("bin/kubectl-mq")).unwrap();
@@ -124,15 +123,14 @@ fn plugin(args: &[&str]) -> Transcript {
 fn plugin_is_called_kubectl_mq() {
     let page = plugin(&["delete", "--help"]).assert_exit(0).stdout;
     let told = |line: &&str| line.contains("mqctl") || line.contains("kubectl mq");
-    assert_snapshot!(page.lines().filter(told).collect::<Vec<_>>().join("\n"), @r"
-    credentials, the Service for external clients and the profile are kept. `kubectl mq install` brings
-    release name, typed or as --confirm RELEASE. mqctl saves the definitions first. The profile and its
-    secrets file are kept. The Secrets that mqctl has written for applications are deleted.
+    assert_snapshot!(page.lines().filter(told).collect::<Vec<_>>().join("\n"), @"
+    external Service are kept, so `kubectl mq install` brings the cluster back with its data.
+    With --purge, mqctl saves the definitions, then deletes all of those too, along with the Secrets it
     Usage: kubectl mq delete [OPTIONS] [NAME]
-    Global flags: -n, --context, -o, --dry-run, --yes; all: kubectl mq help flags
+    Global flags: -n, --context, -o, --dry-run, --yes (see `kubectl mq help flags`)
       kubectl mq delete prodmq                              keep the data
       kubectl mq delete prodmq --purge                      delete the data too
-      kubectl mq delete prodmq --purge --confirm prodmq     the same without a prompt
+      kubectl mq delete prodmq --purge --confirm prodmq     purge without a prompt
     ");
     let wrong = plugin(&["install", "a", "b"]).assert_exit(64);
     assert!(wrong.stderr.contains("hint: kubectl mq help install"), "{wrong}");
@@ -153,12 +151,12 @@ fn plugin_hints_begin_with_kubectl_mq() {
     for (args, code, advice) in [
         (&["upgrade", "prodmq", "--yes"][..], 78, "hint: kubectl mq install prodmq\n"),
         (&["install", "prodmq"], 64, "see: kubectl mq explain CONSENT\n"),
-        (&["install", "prodmq", "--yes"], 0, "from this computer   kubectl mq connect prodmq\n"),
-        (&["status", "prodmq"], 1, "install it: kubectl mq install prodmq\n"),
+        (&["install", "prodmq", "--yes"], 0, "From this machine    kubectl mq connect prodmq\n"),
+        (&["status", "prodmq"], 4, "To install it: kubectl mq install prodmq\n"),
         (
             &["credentials", "show", "prodmq"],
             0,
-            "no Secret and no broker to compare with: kubectl mq install prodmq\n",
+            "There is no Secret or broker to compare with.\nNext: kubectl mq install prodmq\n",
         ),
         (&["explain", "VERSION-STEP"], 0, "\n    kubectl mq upgrade prodmq --to 4.3\n"),
     ] {

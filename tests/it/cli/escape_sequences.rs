@@ -36,7 +36,7 @@ fn evil() -> World {
     world
 }
 
-/// Returns the raw output at a terminal.
+/// Returns the raw terminal output.
 #[track_caller]
 fn at_terminal(world: &World, args: &[&str]) -> String {
     let (heard, _) = Talk::begin(world, args).end();

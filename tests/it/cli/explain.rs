@@ -21,105 +21,105 @@ fn lists_all_codes() {
     let run = World::new().run(&["explain"]).assert_exit(0);
     assert!(run.calls.is_empty() && run.stderr.is_empty(), "{run}");
     assert_snapshot!(run.stdout, @"
-    CRED-MISMATCH        profile, Secret and broker have different Erlang cookies or passwords
-    CRED-UNKNOWN         the password or Erlang cookie for existing volumes was not found
-    VERSION-STEP         the existing volumes do not allow this change of the RabbitMQ version
-    IMMUTABLE            the change affects an immutable field of the StatefulSet
-    NOT-WHOLE            a broker is missing or has an alarm, so mqctl does not restart others
-    UNFINISHED           an operation was interrupted and is half done
-    JOURNAL              mqctl cannot use the journal of the release
-    STORAGE-CLASS        the cluster has no StorageClass of this name
-    MISSING-OBJECT       a pod refers to a Secret, ConfigMap or other object that does not exist
-    VOLUMES              the existing volumes differ from the profile in size or class
-    RELEASE-TAKEN        a Helm release of this name exists, but uses another chart
-    FEWER-NODES          the profile and the StatefulSet have different numbers of brokers
-    USERNAME             the first user in the profile differs from the installed one
+    CRED-MISMATCH        the profile, Secret and brokers have different credentials
+    CRED-UNKNOWN         the credentials for existing volumes can't be found
+    VERSION-STEP         this version change isn't safe for the existing volumes
+    IMMUTABLE            the change affects an immutable StatefulSet field
+    NOT-WHOLE            a restart isn't safe while a broker is down or has an alarm
+    UNFINISHED           an operation was interrupted before it finished
+    JOURNAL              mqctl can't use the release's journal
+    STORAGE-CLASS        the StorageClass doesn't exist
+    MISSING-OBJECT       a pod refers to a missing Secret, ConfigMap or other object
+    VOLUMES              the volumes' size or class doesn't match the profile
+    RELEASE-TAKEN        a Helm release with this name uses a different chart
+    FEWER-NODES          the profile and StatefulSet disagree on the broker count
+    USERNAME             the profile's username doesn't match the installed one
     LOCKED               another mqctl process is changing this release
-    HELM-PENDING         another helm process works on this release, or was interrupted
+    HELM-PENDING         another Helm operation is in progress or was interrupted
     RECORD-API           the Helm release record uses a removed Kubernetes API
-    HELM-PASSWORDS       the chart does not find the existing password or Erlang cookie
-    OWNERSHIP            an object exists already, but does not belong to this release
-    OPERATOR             the RabbitMQ Cluster Operator is missing, paused, or does not apply a change
-    NOT-READY            the brokers were not ready in time
-    IMG                  the image cannot be pulled
-    UNSCHEDULABLE        the scheduler finds no node for a pod
-    ADMISSION            a quota or a policy of the cluster rejects an object
+    HELM-PASSWORDS       the chart can't find the existing password or Erlang cookie
+    OWNERSHIP            an object already exists but doesn't belong to this release
+    OPERATOR             the RabbitMQ Cluster Operator is missing, paused or stuck
+    NOT-READY            the brokers didn't become ready in time
+    IMG                  the image can't be pulled
+    UNSCHEDULABLE        a pod can't be scheduled on any node
+    ADMISSION            a cluster quota or policy rejected an object
     NAMESPACE            the namespace is being deleted
-    RIGHTS               you lack a permission in the cluster
-    UNREACHABLE          the API server of the cluster does not answer
-    CONTEXT              the kube context differs from the profile, or does not exist
-    CONSENT              a change needs confirmation, and mqctl runs non-interactively
-    BOOT-MNESIA          brokers wait for each other, or for a broker that does not start
-    KHEPRI-LEADER        too few members run to elect a leader
-    COOKIE               a broker has a different Erlang cookie, or cannot read it
-    CRED-PVC             the brokers reject the password of the profile
-    SPLIT                one Service leads to several clusters
-    PARTITION            the network separates the brokers of one cluster
-    NODE-LOST            the node of a broker does not answer, or is gone
-    NODE-WARNING         the node of a broker is in trouble
-    FROZEN               a broker that has booted does not answer
-    APP-STOPPED          RabbitMQ was stopped, and only its Erlang VM runs
+    RIGHTS               you're missing a Kubernetes permission
+    UNREACHABLE          the Kubernetes API server isn't responding
+    CONTEXT              the kube context is missing or doesn't match the profile
+    CONSENT              a change needs confirmation, but mqctl can't prompt for it
+    BOOT-MNESIA          brokers are waiting for each other or for a missing peer
+    KHEPRI-LEADER        too few members are running to elect a leader
+    COOKIE               a broker has the wrong Erlang cookie or can't read it
+    CRED-PVC             the brokers reject the profile's password
+    SPLIT                one Service routes to several separate clusters
+    PARTITION            a network partition is separating the brokers
+    NODE-LOST            a broker's node is unresponsive or gone
+    NODE-WARNING         a broker's node reported a problem
+    FROZEN               a broker booted but is no longer responding
+    APP-STOPPED          RabbitMQ was stopped, but its Erlang VM is still running
     MAINTENANCE          a broker is in maintenance mode
-    LISTENER             a broker runs, but a port for clients is closed
-    LOOPBACK             a broker listens only on localhost
-    VHOST-CLOSED         a virtual host admits no client
-    NO-ENDPOINTS         the Service leads clients to no broker
-    METADATA-STORE       the metadata store is incomplete, although the brokers run
-    STREAM-COORDINATOR   the stream coordinator lacks its leader or a member
-    VOLUME-REPLACED      a volume is younger than its cluster
-    OTHER-DATA           a volume has the data of another node name
-    BLANK-VOLUME         a member of the cluster has a blank volume, and must be forgotten first
-    EMPTY-BROKER         a broker with a blank volume accepts clients, but is not in the cluster
-    METADATA-LOST        a failed upgrade to 4.3 removed the metadata from running brokers
-    INCONSISTENT         a broker was reset or replaced, but another one still lists it as a member
-    FORCEBOOT-ON         a forced boot is enabled
-    PRE-STOP             a pod stays Terminating while its preStop hook waits
-    PROBE-KILL           a probe kills the broker before it has booted
-    UPGRADE-LOCK         the lock file of an interrupted schema upgrade prevents each start
-    DAMAGED-DATA         a broker cannot read a file on its volume
-    DATA-LOST            data is missing after a change, or after the start of a broker
-    DEPRECATED           the RabbitMQ version denies a feature that is in use
-    CLIENT-REFUSED       a running broker closes connections or channels of clients
-    NO-CONNECTION        a client cannot connect to a broker
-    DISCONNECTED         a client has lost its connection or its channel
-    NO-CONSUMER          a queue has many messages and no consumer
-    BACKLOG              a queue grows although it has consumers
-    UNACKED              a consumer holds messages and does not acknowledge them
-    REDELIVERY           a poison message loops between a queue and its consumer
-    DEAD-LETTERS         a dead-letter queue fills up
-    AT-MOST-ONCE         a queue can drop delayed or dead-lettered messages when a broker stops
-    DROPPED              a queue drops or refuses messages at a limit
-    UNROUTABLE           an exchange drops messages that reach no queue
-    LEAK                 an application does not close its connections or channels
-    CHURN                an application opens a connection or a channel for each message
-    LOGIN-REFUSED        an application cannot log in
-    LINK-DOWN            a shovel or a federation link does not run
-    BACKUP               the last backup is old, or has failed
-    BROKER-WARNING       a running broker has logged a known problem
-    PVC-PENDING          a claim gets no volume
-    DNS                  a broker cannot resolve the name of another broker
+    LISTENER             a broker is running, but a client port is closed
+    LOOPBACK             a broker is only listening on localhost
+    VHOST-CLOSED         a virtual host is refusing all connections
+    NO-ENDPOINTS         the Service doesn't route to any broker
+    METADATA-STORE       brokers are running, but the metadata store is incomplete
+    STREAM-COORDINATOR   the stream coordinator has no leader or is missing a member
+    VOLUME-REPLACED      a broker's volume was replaced with a blank one
+    OTHER-DATA           a volume contains data for a different node name
+    BLANK-VOLUME         a member with a blank volume must be removed to rejoin
+    EMPTY-BROKER         an empty broker is serving clients but isn't in the cluster
+    METADATA-LOST        a failed 4.3 upgrade left running brokers without metadata
+    INCONSISTENT         a reset or replaced broker is still listed as a member
+    FORCEBOOT-ON         force boot is enabled
+    PRE-STOP             a pod is stuck in Terminating while its preStop hook waits
+    PROBE-KILL           a probe is killing the broker before it finishes booting
+    UPGRADE-LOCK         a leftover schema upgrade lock file is blocking startup
+    DAMAGED-DATA         a broker can't read a file on its volume
+    DATA-LOST            data went missing after a change or a broker restart
+    DEPRECATED           this RabbitMQ version denies a feature that is in use
+    CLIENT-REFUSED       a broker is closing client connections or channels
+    NO-CONNECTION        a client can't connect to a broker
+    DISCONNECTED         a client lost its connection or channel
+    NO-CONSUMER          messages are piling up in a queue with no consumers
+    BACKLOG              a queue is growing even though it has consumers
+    UNACKED              a consumer is holding messages without acknowledging them
+    REDELIVERY           a poison message keeps being redelivered
+    DEAD-LETTERS         a dead-letter queue is filling up
+    AT-MOST-ONCE         a broker restart can lose delayed or dead-lettered messages
+    DROPPED              a queue hit a limit and is dropping or rejecting messages
+    UNROUTABLE           an exchange is dropping unroutable messages
+    LEAK                 an application is leaking connections or channels
+    CHURN                an application opens a connection or channel per message
+    LOGIN-REFUSED        an application can't log in
+    LINK-DOWN            a shovel or federation link is down
+    BACKUP               the last backup failed or is out of date
+    BROKER-WARNING       a running broker logged a known problem
+    PVC-PENDING          a volume claim is stuck waiting for a volume
+    DNS                  a broker can't resolve another broker's hostname
     QQ-LEADERLESS        quorum queues or streams have no leader
     QQ-MEMBERS           quorum queues or streams have too few running members
-    STOPPED-Q            classic queues or virtual hosts do not run
-    MEM                  too little memory: an alarm is active, or a broker was killed
-    CLI-HUNG             commands hang in the container of a broker and use its memory
-    DISK-ALARM           free disk space is low: publishers are blocked, or a broker cannot boot
-    EPHEMERAL            the data is lost when a pod is deleted
-    NODE-NAME            a broker gets another node name in each new pod
-    WEAK-PASSWORD        a broker with a well-known password is open to the outside
-    TWO-NODES            the number of brokers is even
-    RETENTION            Kubernetes deletes the volumes automatically
-    GRACE                a broker has too little time to stop
-    PDB-DRAIN            draining nodes stops several brokers at once, or never finishes
-    TERMINATING          a deletion does not finish, or will delete a volume
-    CONF-NOT-ROLLED      pods run without the latest change
-    DIST-OPEN            internal ports of the brokers are open to clients outside
-    CERTIFICATE          the TLS certificate is missing, expires, has the wrong names or no chain
-    GENERATED            the chart generates new certificates or passwords at each rendering
-    NOT-INSTALLED        the StatefulSet does not exist
+    STOPPED-Q            classic queues or virtual hosts are down
+    MEM                  a memory alarm is active, or a broker ran out of memory
+    CLI-HUNG             hung commands are using up a broker container's memory
+    DISK-ALARM           a disk alarm is blocking publishers, or a volume is full
+    EPHEMERAL            data is lost whenever a pod is deleted
+    NODE-NAME            a broker's node name changes with every new pod
+    WEAK-PASSWORD        a broker with a guessable password is exposed externally
+    TWO-NODES            the cluster has an even number of brokers
+    RETENTION            Kubernetes is set to delete the volumes automatically
+    GRACE                a broker doesn't get enough time to shut down
+    PDB-DRAIN            a node drain can hang or stop several brokers at once
+    TERMINATING          a deletion is stuck, or is about to remove a volume
+    CONF-NOT-ROLLED      pods haven't picked up the latest change
+    DIST-OPEN            the brokers' internal ports are exposed outside the cluster
+    CERTIFICATE          the TLS certificate is missing, expiring or invalid
+    GENERATED            the chart regenerates certificates or passwords every time
+    NOT-INSTALLED        the StatefulSet doesn't exist
     SCALED-TO-ZERO       the cluster was stopped on purpose
     RECOVERY             a recovery was interrupted
-    MIGRATION            the old release of a migration still has messages or clients
+    MIGRATION            the release being migrated still has messages or clients
     ");
 }
 
@@ -131,27 +131,27 @@ fn explains_one_code() {
     run.assert_unchanged();
     assert_snapshot!(run.output(), @r#"
     $ mqctl explain storage-class   [exit 0]
-    STORAGE-CLASS  the cluster has no StorageClass of this name
+    STORAGE-CLASS  the StorageClass doesn't exist
 
     What it means
-      `storage.class` of the profile is a StorageClass that does not exist. Kubernetes would not create
-      the volumes, and the pods would stay Pending.
+      The profile's `storage.class` refers to a StorageClass that doesn't exist. Kubernetes wouldn't
+      create the volumes, and the pods would stay Pending.
 
     How mqctl knows
-      It asks the API server for the StorageClass, if the release has no volumes yet. A class
-      without a StorageClass is accepted if an Available PersistentVolume has it for each broker, or if
-      you may not list the PersistentVolumes.
+      It looks up the StorageClass if the release has no volumes yet. A missing StorageClass is allowed
+      if there's an Available PersistentVolume of that class for each broker, or if you don't have
+      permission to list PersistentVolumes.
 
     Why it matters
-      Nothing is lost. But the class of a StatefulSet or claim is immutable. A claim with a wrong class
-      must be deleted and created again. This is harmless only while no volume is bound to it.
+      Nothing is lost, but you can't change the class of a StatefulSet or claim later. A claim with the
+      wrong class has to be deleted and recreated, which is only safe while no volume is bound to it.
 
     What to do
-      See which classes exist, and which one is the default:
+      See which classes exist and which is the default:
         kubectl get storageclasses
-      Put one of them into the profile, or remove `class` to use the default:
+      Set one of them in the profile, or remove `class` to use the default:
         storage: {class: standard, size: 8Gi}
-      Then:
+      Then run:
         mqctl install prodmq
 
     Source
@@ -168,13 +168,13 @@ fn prints_pages_as_json() {
       "code": "CONTEXT",
       "kind": "Explanation",
       "sections": {
-        "evidence": "It compares `context` of the profile with --context and MQCTL_CONTEXT before the first call.\nkubectl and helm report whether the context exists.",
-        "meaning": "A profile with a `context` is for that cluster only, and a flag or variable names another context.\nOr the kubeconfig has no context of this name.",
-        "remedy": "See which contexts exist, and which variables are set:\n  kubectl config get-contexts\n  env | grep MQCTL_\nRemove the flag and the variable, or correct the name in the profile:\n  context: prod-eu1\nThen check the plan:\n  mqctl plan prodmq",
-        "risk": "The check prevents changes to the wrong cluster, for example after another terminal has switched\nthe context. mqctl reads the context once, prints it first, and uses it for all calls.",
+        "evidence": "It compares the profile's `context` with --context and MQCTL_CONTEXT before contacting the\ncluster. kubectl and helm report whether the context exists.",
+        "meaning": "A profile that sets `context` is pinned to that cluster, but a flag or environment variable\nselects a different one. You also get this error if the context isn't in your kubeconfig.",
+        "remedy": "List your contexts and environment variables:\n  kubectl config get-contexts\n  env | grep MQCTL_\nDrop the flag and unset the variable, or correct the name in the profile:\n  context: prod-eu1\nThen check the plan:\n  mqctl plan prodmq",
+        "risk": "This keeps you from changing the wrong cluster, for example after switching contexts in another\nterminal. mqctl reads the context once, prints it up front, and uses it for every call.",
         "source": "Kubernetes documentation: Configure Access to Multiple Clusters"
       },
-      "title": "the kube context differs from the profile, or does not exist"
+      "title": "the kube context is missing or doesn't match the profile"
     }
     "#);
     let list = world.run(&["explain", "-o", "json"]).assert_exit(0).json();

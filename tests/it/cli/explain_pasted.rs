@@ -28,7 +28,7 @@ fn decodes_a_pasted_list() {
     ] {
         assert_eq!(
             world.run(&[&["explain"], words].concat()).assert_exit(0).stdout,
-            format!("as text: {text}\n")
+            format!("decoded: {text}\n")
         );
     }
 }
@@ -44,8 +44,8 @@ fn names_the_failure_within_a_list_of_several_lines() {
         codes("_not_formed")
     );
     assert_snapshot!(explain_piped(&log, &["explain"]).assert_exit(0).stdout, @r#"
-    as text: 2026-03-02 08:00:01.2+00:00 [error] <0.1.0> {error,"queue b1: cluster_not_formed"}
-    QQ-LEADERLESS  a new quorum queue does not reach a majority of its brokers
+    decoded: 2026-03-02 08:00:01.2+00:00 [error] <0.1.0> {error,"queue b1: cluster_not_formed"}
+    QQ-LEADERLESS  a new quorum queue cannot reach a majority of its brokers
       fix:   mqctl doctor NAME
       risk:  none
     see: mqctl explain QQ-LEADERLESS
@@ -100,7 +100,7 @@ fn explains_the_example_of_each_known_message() {
         let page: serde_json::Value = serde_json::from_str(&run.stdout).unwrap_or_default();
         let field = |name: &str| page["failures"][0][name].as_str().unwrap_or_default().to_owned();
 
-        // The same cause for two examples shows that an earlier pattern hides a later one.
+        // If two examples yield the same cause, an earlier pattern is shadowing a later one.
         let is_own = field("code") == message.code.as_str() && causes.insert(field("cause"));
         if !is_own || field("cause").contains('{') || field("fix").is_empty() {
             wrong.push(format!("{}: {}", message.example, page["failures"]));
@@ -148,7 +148,7 @@ fn failures_in(world: &World, text: &str) -> Vec<String> {
     page["failures"].as_array().into_iter().flatten().map(describe).collect()
 }
 
-/// `expected` is `[CODE]`, followed by a part of the cause.
+/// `expected` is `[CODE]` followed by part of the cause.
 fn is_only(failures: &[String], expected: &str) -> bool {
     let (code, words) = expected.split_once(' ').unwrap();
     matches!(failures, [failure] if failure.starts_with(code) && failure.contains(words))
@@ -180,7 +180,7 @@ fn finds_a_refusal_however_a_client_quotes_it() {
     for (text, expected) in [
         (
             r"(406, 'PRECONDITION_FAILED - inequivalent arg \'durable\' for queue \'q\'')",
-            "[CLIENT-REFUSED] another `durable`",
+            "[CLIENT-REFUSED] a different `durable`",
         ),
         (
             r#"{"Message":"NOT_FOUND - no exchange \u0027x\u0027 in vhost \u0027/\u0027"}"#,
@@ -188,11 +188,11 @@ fn finds_a_refusal_however_a_client_quotes_it() {
         ),
         (
             "reply-text=NOT_ALLOWED - access to vhost 'a' refused for user 'app', class-id=10",
-            "[CLIENT-REFUSED] no permissions in the virtual host",
+            "[CLIENT-REFUSED] no permissions in the requested virtual host",
         ),
         (
             r#"Exception (403) Reason: "username or password not allowed""#,
-            "[CLIENT-REFUSED] the user or the password",
+            "[CLIENT-REFUSED] client's username or password",
         ),
         (
             "(540) NOT_IMPLEMENTED - queue 'q' in vhost '/' does not support global qos",
@@ -212,12 +212,12 @@ fn reports_only_the_most_specific_part_of_a_failure() {
         (
             "Conf file attempted to set unknown variable: lazy\nBOOT FAILED\n\
              Error during startup: {error,failed_to_prepare_configuration}",
-            "[NOT-READY] no setting `lazy`",
+            "[NOT-READY] doesn't recognize the setting `lazy`",
         ),
         (
             "BrokerUnreachableException: None of the specified endpoints were reachable\n\
              ---> AuthenticationFailureException: ACCESS_REFUSED - Login was refused",
-            "[CLIENT-REFUSED] the user or the password",
+            "[CLIENT-REFUSED] client's username or password",
         ),
         (
             "BrokerUnreachableException: None of the specified endpoints were reachable\n\
@@ -226,7 +226,7 @@ fn reports_only_the_most_specific_part_of_a_failure() {
         ),
         (
             "IllegalOperationError: Channel closed\nPRECONDITION_FAILED - unknown delivery tag 7",
-            "[CLIENT-REFUSED] acknowledge a message twice",
+            "[CLIENT-REFUSED] acknowledging messages twice",
         ),
         ("Reason: CrashLoopBackOff\nReason: OOMKilled\nExit Code: 137", "[MEM] was killed"),
     ] {

@@ -1,4 +1,5 @@
-//! `-o json` and `-o yaml`. The harness checks the JSON of all tests against the published schema.
+//! `-o json` and `-o yaml`. The harness validates every test's JSON output against the published
+//! schema.
 
 use serde_json::{Value, json};
 

@@ -42,7 +42,7 @@ fn each_page_has_a_working_example() {
         assert!(!examples.is_empty(), "no example on the page of {path:?}");
         for example in examples {
             assert!(example.len() + "  ".len() <= 80, "a small terminal would break: {example}");
-            // A column of words stands beside some commands.
+            // Strip any trailing description, pipe or redirect.
             let command = ["     ", " | ", " > "]
                 .iter()
                 .fold(example, |line, end| line.split(end).next().unwrap());
@@ -53,7 +53,7 @@ fn each_page_has_a_working_example() {
     }
 }
 
-/// Lists of commands and flags print one line for each.
+/// Each command or flag gets a single line in a list.
 #[test]
 fn first_lines_have_no_full_stop() {
     fn check(command: &Command) {
@@ -87,6 +87,24 @@ fn help_fits_into_100_columns() {
 }
 
 #[test]
+fn overview_groups_commands_by_task() {
+    let overview = page(&[], "--help");
+    for (command, heading) in [
+        ("init", "Get started:"),
+        ("export", "Configure:"),
+        ("ctl", "Operate:"),
+        ("backup", "Back up and migrate:"),
+        ("recover", "Troubleshoot:"),
+    ] {
+        let row = format!("\n  {command} ");
+        let group = overview.split("\n\n").find(|group| group.contains(&row)).unwrap();
+        assert!(group.starts_with(heading), "{group}");
+    }
+    assert!(!overview.contains("\nMore"), "{overview}");
+    assert!(overview.lines().all(|line| line.len() <= 80), "{overview}");
+}
+
+#[test]
 fn prints_the_overview_without_a_command() {
     let world = World::new();
     let overview = page(&[], "--help");
@@ -98,7 +116,7 @@ fn prints_the_overview_without_a_command() {
 #[test]
 fn a_missing_command_is_a_failure_in_json() {
     let run = World::new().run(&["-o", "json", "queues"]).assert_exit(64);
-    assert!(run.json().to_string().contains("a command is missing"), "{run}");
+    assert!(run.json().to_string().contains("a command is required"), "{run}");
 }
 
 #[test]

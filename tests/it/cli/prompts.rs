@@ -1,4 +1,4 @@
-//! Prompts at a terminal: confirmation, typed names, and Ctrl-C.
+//! Terminal prompts: confirmation, typed names and Ctrl-C.
 
 use rexpect::process::WaitStatus;
 use rexpect::session::{PtySession, spawn_command};
@@ -7,7 +7,7 @@ use crate::harness::objects;
 use crate::harness::world::World;
 use stand_in::Call;
 
-/// The time limit for a prompt on a busy computer.
+/// How long to wait for a prompt on a busy machine.
 pub const PATIENCE_MS: u64 = 30_000;
 
 pub fn at_terminal(world: &World, args: &[&str]) -> PtySession {
@@ -27,16 +27,13 @@ fn changes(world: &World) -> usize {
     world.calls().iter().filter(|call: &&Call| !call.is_read() && !call.is_lease_call()).count()
 }
 
-/// Answers the confirmation of an install. Returns the output, the exit code, and the number of
+/// Answers an install's confirmation prompt. Returns the output, the exit code and the number of
 /// changes.
 fn answered(answer: &str) -> (String, i32, usize) {
     let world = World::with_secrets();
     let mut session = at_terminal(&world, &["install", "prodmq"]);
     let before = session.exp_string("Continue?").unwrap();
-    assert!(
-        before.contains("changes   helm install") || before.contains("helm install"),
-        "{before}"
-    );
+    assert!(before.contains("Install the Helm release"), "{before}");
     session.send(answer).unwrap();
     session.flush().unwrap();
     let (words, code) = to_the_end(session);
@@ -80,7 +77,7 @@ fn named(protected: bool, args: &[&str], name: &str) -> (String, i32, usize) {
     let world = World::installed();
     world.profile("prodmq", &format!("{}protected: {protected}\n", crate::harness::world::PROFILE));
     let mut session = at_terminal(&world, &[&["delete", "prodmq", "--purge"], args].concat());
-    session.exp_string("Type the name of the release to continue").unwrap();
+    session.exp_string("Type the release name to continue").unwrap();
     session.send_line(name).unwrap();
     let (words, code) = to_the_end(session);
     let changes = changes(&world);
@@ -99,7 +96,7 @@ fn purge_rejects_a_wrong_or_empty_name() {
         let (words, code, changes) = named(false, &["--yes"], name);
         assert_eq!((code, changes), (1, 0), "{name:?}: {words}");
         assert!(
-            words.contains("that is not the name of the release; nothing was changed"),
+            words.contains("that does not match the release name; nothing was changed"),
             "{words}"
         );
     }
@@ -115,7 +112,7 @@ fn protected_profile_asks_despite_yes() {
 fn ctrl_c_at_a_prompt_changes_nothing_and_restores_the_cursor() {
     for (args, prompt) in [
         (&["install", "prodmq"][..], "Continue?"),
-        (&["delete", "prodmq", "--purge"], "Type the name"),
+        (&["delete", "prodmq", "--purge"], "Type the release name"),
     ] {
         let world = if args[0] == "install" { World::with_secrets() } else { World::installed() };
         let mut session = at_terminal(&world, args);
@@ -136,7 +133,7 @@ fn ctrl_c_while_waiting_reports_completed_steps() {
     world.chart("statefulset.prodmq", &objects::stateful_set(2, "DIGEST"));
     world.chart("pod.prodmq-2", &objects::pod("prodmq-2", &objects::unscheduled()));
     let mut session = at_terminal(&world, &["install", "prodmq", "--yes"]);
-    session.exp_string("helm release installed").unwrap();
+    session.exp_string("Installed the Helm release").unwrap();
     session.exp_string("cannot be scheduled").unwrap();
     session.send_control('c').unwrap();
     let (words, code) = to_the_end(session);
@@ -144,9 +141,9 @@ fn ctrl_c_while_waiting_reports_completed_steps() {
     let status = world.run(&["status", "prodmq", "-o", "json"]).json();
     assert_eq!(status["unfinished"]["finish"], "mqctl install prodmq", "{words}");
     for said in [
-        "3 brokers booted: interrupted",
+        "interrupted while waiting for 3 brokers to start",
         "hint: run the same command again",
-        "steps not run: login as user",
+        "Steps not run: Test the login",
     ] {
         assert!(words.contains(said), "{said}: {words}");
     }
@@ -161,7 +158,7 @@ fn ci_and_no_input_disable_prompts() {
     for session in [ci, at_terminal(&world, &["install", "prodmq", "--no-input"])] {
         let (words, code) = to_the_end(session);
         assert_eq!(code, 64, "{words}");
-        assert!(words.contains("mqctl runs non-interactively"), "{words}");
+        assert!(words.contains("mqctl is not running interactively"), "{words}");
     }
     assert_eq!(changes(&world), 0);
 }

@@ -1,4 +1,4 @@
-//! Pages in a terminal emulator: wrapping, colours, the spinner, and `--watch`.
+//! Output in a terminal emulator: wrapping, colors, the spinner and `--watch`.
 
 use insta::assert_snapshot;
 use rexpect::session::{PtySession, spawn_command};
@@ -6,7 +6,7 @@ use vt100::{Color, Parser};
 
 use super::prompts::{PATIENCE_MS, to_the_end};
 use crate::harness::objects::{self, COOKIE};
-use crate::harness::world::{World, without_check_counts};
+use crate::harness::world::World;
 use crate::recover::trap;
 use crate::upgrade::{DEPLOYED, changed};
 
@@ -31,7 +31,7 @@ fn show(world: &World, columns: u16, args: &[&str]) -> Parser {
     emulate(&to_the_end(start(world, columns, "", args)).0, columns)
 }
 
-/// Returns the rows of the screen. `↩` marks a row that the terminal itself has broken.
+/// Returns the screen's rows. `↩` marks a row that the terminal itself wrapped.
 fn rows(terminal: &Parser) -> String {
     let screen = terminal.screen();
     let mark = |(n, row): (u16, String)| row + if screen.row_wrapped(n) { "↩\n" } else { "\n" };
@@ -88,7 +88,7 @@ fn status_and_doctor_fit() {
     let world = degraded();
     world.respond("kubectl * exec *", 1, "", "error: unable to upgrade connection");
     let doctor = at_three_widths(&world, &["doctor", "prodmq"]);
-    assert_snapshot!("doctor", without_check_counts(&doctor));
+    assert_snapshot!("doctor", doctor);
 }
 
 #[test]
@@ -98,13 +98,16 @@ fn plans_fit_and_end_with_the_next_command() {
 }
 
 #[test]
-fn keeps_a_long_command_on_one_line() {
-    let context = "the cluster  of the team, which has a very long name";
-    let terminal = show(&World::with_secrets(), 60, &["plan", "prodmq", "--context", context]);
-    let copied = terminal.screen().contents();
-    assert!(
-        copied.contains(&format!("next: mqctl --context '{context}' install prodmq")),
-        "{copied}"
+fn a_wrapped_next_command_can_be_pasted() {
+    let context = "the team's  cluster # with a long name";
+    let page = rows(&show(&World::with_secrets(), 60, &["plan", "prodmq", "--context", context]));
+    let (_, command) = page.rsplit_once("\nNext: ").unwrap_or_else(|| panic!("{page}"));
+    assert!(command.contains(" \\\n") && !command.contains('↩'), "{page}");
+
+    let pasted = World::new().shell(&format!("printf '<%s>' {command}"), &[]).output().unwrap();
+    assert_eq!(
+        String::from_utf8(pasted.stdout).unwrap(),
+        format!("<mqctl><--context><{context}><install><prodmq>")
     );
 }
 
@@ -116,7 +119,7 @@ fn keeps_the_command_of_a_plan_without_steps_on_one_line() {
 
     let page = rows(&show(&world, 40, &install));
     assert!(
-        page.contains("exist;") && page.contains("mqctl install prodmq --without-chart"),
+        page.contains("already exist.") && page.contains("mqctl install prodmq --without-chart"),
         "{page}"
     );
 }
@@ -131,10 +134,12 @@ fn recovery_folds_refused_strategies_until_asked() {
     let world = trap();
     let mut session = start(&world, 60, "", &["recover", "prodmq", "--yes"]);
     let page = rows(&emulate(&session.exp_string("Choose a recovery").unwrap(), 60));
+    // A leading count would look like another numbered option.
+    assert!(page.contains("\n  Choose `explain` to see why"), "{page}");
     assert!(!page.contains('↩'), "{page}");
-    // The lines of completed steps contain durations.
-    let (table, _) = page.split_once("✓ evidence saved").unwrap();
-    assert_snapshot!("strategies", table.split_once("recovery strategies").unwrap().1);
+    // Completed steps show their durations.
+    let (table, _) = page.split_once("✓ Saved the evidence").unwrap();
+    assert_snapshot!("strategies", table.split_once("Recovery strategies").unwrap().1);
     session.exp_string("quit").unwrap();
     session.send_line("j").unwrap();
     session.exp_string("refused:").unwrap();
@@ -147,7 +152,7 @@ fn colors_verdicts_dangers_and_diffs() {
     assert_eq!(color_of(&show(&world, 80, &STATUS), "healthy"), green);
     assert_eq!(color_of(&show(&world, 80, &["status", "other"]), "error:"), red);
     assert_eq!(
-        color_of(&show(&world, 80, &["delete", "prodmq", "--purge", "--dry-run"]), "DESTROYS"),
+        color_of(&show(&world, 80, &["delete", "prodmq", "--purge", "--dry-run"]), "DESTRUCTIVE"),
         red
     );
     let doctor = show(&degraded(), 80, &["doctor", "prodmq"]);
@@ -201,14 +206,14 @@ fn removes_escape_sequences_of_the_cluster_from_colored_pages() {
 #[test]
 fn shows_a_spinner_during_a_slow_read() {
     let world = World::installed();
-    // The stand-in answers when it has the lock.
+    // The stand-in doesn't respond until it gets the lock.
     let lock = std::fs::File::open(world.path("")).unwrap();
     let lock = nix::fcntl::Flock::lock(lock, nix::fcntl::FlockArg::LockExclusive).unwrap();
     let mut session = start(&world, 80, "true", &STATUS);
-    let waiting = session.exp_string("waiting for ").unwrap() + "waiting for ";
+    let waiting = session.exp_string("Waiting for ").unwrap() + "Waiting for ";
     drop(lock);
     let page = rows(&emulate(&(waiting + &to_the_end(session).0), 80));
-    assert!(page.starts_with("test / rabbitmq / prodmq") && !page.contains("waiting"), "{page}");
+    assert!(page.starts_with("test / rabbitmq / prodmq") && !page.contains("Waiting"), "{page}");
 }
 
 #[test]
@@ -217,14 +222,14 @@ fn status_shows_the_rest_of_the_page_while_a_broker_hangs() {
     world.write("hold", "kubectl * exec --stdin prodmq-1 *");
     let mut session = start(&world, 100, "true", &STATUS);
 
-    let footer = "still waiting for prodmq-1";
+    let footer = "Still waiting for prodmq-1";
     let meanwhile = session.exp_string(footer).unwrap() + footer;
     assert!(rows(&emulate(&meanwhile, 100)).contains("prodmq-2"), "{meanwhile}");
 
     std::fs::remove_file(world.path("hold")).unwrap();
     let page = rows(&emulate(&(meanwhile + &to_the_end(session).0), 100));
     assert!(page.starts_with("test / rabbitmq / prodmq     healthy"), "{page}");
-    assert!(!page.contains("waiting") && !page.contains("unknown"), "{page}");
+    assert!(!page.to_lowercase().contains("waiting") && !page.contains("unknown"), "{page}");
 }
 
 #[test]
@@ -232,9 +237,9 @@ fn watch_redraws_in_place_and_outlasts_a_failed_read() {
     let world = World::installed();
     world.fail_times("kubectl * get *", 1, "The connection to the server was refused");
     let mut session = start(&world, 80, "", &["status", "prodmq", "--watch"]);
-    let first = session.exp_string("Ctrl-C ends").unwrap();
+    let first = session.exp_string("Ctrl-C to quit.").unwrap();
     assert!(first.contains("is unknown"), "{first}");
-    let page = rows(&emulate(&(first + &session.exp_string("Ctrl-C ends").unwrap()), 80));
+    let page = rows(&emulate(&(first + &session.exp_string("Ctrl-C to quit.").unwrap()), 80));
     assert!(
         page.starts_with("test / rabbitmq / prodmq     healthy") && !page.contains("unknown"),
         "{page}"
@@ -247,6 +252,6 @@ fn watch_redraws_in_place_and_outlasts_a_failed_read() {
 fn status_names_a_command_while_a_broker_starts() {
     let world = World::installed();
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::running(false)));
-    let run = world.run(&STATUS).assert_exit(1);
-    assert!(run.stdout.ends_with("next: mqctl doctor prodmq\n"), "{run}");
+    let run = world.run(&STATUS).assert_exit(4);
+    assert!(run.stdout.ends_with("Next: mqctl doctor prodmq\n"), "{run}");
 }

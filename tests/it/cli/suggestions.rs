@@ -1,4 +1,4 @@
-//! Synonyms of commands, and commands without a profile name.
+//! Command synonyms, and commands run without a profile name.
 
 use clap::Parser as _;
 use mqctl::app::Cli;
@@ -49,7 +49,7 @@ fn all_commands_in_the_table_of_synonyms_parse() {
 fn uses_the_only_profile_and_says_so() {
     let run = World::with_secrets().run(&["install", "--dry-run", "-o", "json"]).assert_exit(0);
     assert_eq!(
-        run.stderr.matches("using the only profile, profiles/prodmq.yaml\n").count(),
+        run.stderr.matches("Using the only profile, profiles/prodmq.yaml\n").count(),
         1,
         "{run}"
     );
@@ -76,9 +76,12 @@ fn asks_for_a_name_unless_exactly_one_profile_exists() {
     let world = World::new();
     world.profile("shop", PROFILE);
     let run = world.run(&["install"]).assert_exit(64);
-    assert!(run.stderr.contains("several exist: prodmq, shop\nhint: mqctl install NAME"), "{run}");
+    assert!(
+        run.stderr.contains("there are several: prodmq, shop\nhint: mqctl install NAME"),
+        "{run}"
+    );
     world.remove("work/profiles/shop.yaml");
     world.remove("work/profiles/prodmq.yaml");
     let run = world.run(&["install"]).assert_exit(64);
-    assert!(run.stderr.contains("no profile exists\nhint: mqctl init prodmq"), "{run}");
+    assert!(run.stderr.contains("no profiles were found\nhint: mqctl init prodmq"), "{run}");
 }

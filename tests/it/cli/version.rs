@@ -1,10 +1,10 @@
-//! `mqctl version` shows all versions, also without a release.
+//! `mqctl version` shows all versions, and works without a release.
 
 use insta::assert_snapshot;
 
 use crate::harness::world::World;
 
-/// Replaces the version of the program.
+/// Masks mqctl's own version.
 fn steady(text: &str) -> String {
     text.replace(env!("CARGO_PKG_VERSION"), "VERSION")
 }

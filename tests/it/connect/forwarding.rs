@@ -1,5 +1,5 @@
-//! Real connections through `mqctl connect`. The fake `kubectl port-forward` names the port of a
-//! server in the test.
+//! Real connections through `mqctl connect`. The fake `kubectl port-forward` prints the port of a
+//! server that the test runs.
 
 use std::fs;
 use std::io::{Write as _, read_to_string};
@@ -34,7 +34,7 @@ fn connect(world: &World, timeout: &str) -> (Connection, u16) {
     (connection, page["endpoints"]["amqp"]["port"].as_u64().unwrap().try_into().unwrap())
 }
 
-/// Replaces the pod. Its server answers with the uid of the pod and the request.
+/// Replaces the pod. Its server responds with the pod's UID and the request.
 fn start_broker(world: &World, uid: &'static str) {
     let server = TcpListener::bind("127.0.0.1:0").unwrap();
     world.write("port", &server.local_addr().unwrap().port().to_string());
@@ -73,7 +73,7 @@ fn first_client_after_a_restart_reaches_the_new_pod() {
 
     world.remove("cluster/pod.prodmq-0");
     let waiting = send(port, "d");
-    wait_for_text(&world, "stderr", "amqp: no broker is ready; the client waits");
+    wait_for_text(&world, "stderr", "amqp: no broker is ready; the client is waiting");
     start_broker(&world, "third");
     assert_eq!(read_to_string(waiting).unwrap(), "third: d");
 }

@@ -33,7 +33,7 @@ fn wait_for_text(world: &World, file: &str, part: &str) -> String {
     until(part, || fs::read_to_string(world.path(file)).ok().filter(|text| text.contains(part)))
 }
 
-/// Replaces port numbers, which depend on the other programs of this computer.
+/// Masks port numbers, which depend on what else is running on this machine.
 fn without_ports(text: &str) -> String {
     let replace = |part: &str| match part.trim_start_matches(|c: char| c.is_ascii_digit()) {
         rest if rest == part => part.to_owned(),
@@ -42,7 +42,7 @@ fn without_ports(text: &str) -> String {
     text.split(':').map(replace).collect::<Vec<_>>().join(":")
 }
 
-/// A running `mqctl connect`, which writes to the files `stdout` and `stderr` of its world.
+/// A running `mqctl connect`, which writes to the `stdout` and `stderr` files in its world.
 struct Connection(Child);
 
 impl Connection {
@@ -164,7 +164,7 @@ fn ui_gives_the_password_to_the_clipboard_only() {
     let _connection = Connection::start(&world, &["--ui", "-o", "json"]);
     let printed =
         wait_for_text(&world, "stderr", "Ctrl-C") + &wait_for_text(&world, "stdout", "Connection");
-    assert!(printed.contains("in the clipboard") && !printed.contains(PASSWORD), "{printed}");
+    assert!(printed.contains("to the clipboard") && !printed.contains(PASSWORD), "{printed}");
     assert_eq!(
         wait_for_text(&world, "bin/xclip.call", "\n"),
         format!("-selection clipboard < {PASSWORD}\n")
@@ -183,7 +183,7 @@ fn says_why_it_cannot_connect() {
         assert!(run.stderr.contains(text), "{run}");
     };
     refuses(&World::new(), &[], 78, "hint: mqctl install prodmq");
-    refuses(&with_ports(&json!([])), &[], 78, "has no port for clients");
+    refuses(&with_ports(&json!([])), &[], 78, "has no client ports");
     let world = with_ports(&json!([{"name": "amqp", "port": 5672}]));
     refuses(&world, &["--ui"], 78, "has no management port");
     refuses(&world, &["--", "client"], 64, "`client`: command not found");

@@ -15,7 +15,7 @@ pub const DRY: [&str; 4] = ["credentials", "adopt", "prodmq", "--dry-run"];
 const SECRET: &str = "cluster/secret.prodmq-mqctl-credentials";
 const ASIDE: &str = "work/profiles/old-";
 
-/// The secrets file and the Secret are lost. The brokers run with the test secrets, and their pods
+/// The secrets file and the Secret are lost. The brokers are using the test secrets, and their pods
 /// were started with this password.
 pub fn forgotten(started_with: &str) -> World {
     let world = World::installed();
@@ -68,9 +68,9 @@ fn adopts_credentials_from_the_secret() {
     let before = fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
     assert_snapshot!(world.run(&DRY).assert_exit(0).output(), @"
     $ mqctl credentials adopt prodmq --dry-run   [exit 0]
-    test / rabbitmq / prodmq     store the credentials of the cluster in the secrets file and in the Secret
+    test / rabbitmq / prodmq     Adopt the cluster's credentials
 
-      1  changes   prodmq.secrets.yaml  Erlang cookie and password from the Secret; backup: old-eb8c8e7a7aea.prodmq.secrets.yaml
+      ~  Write prodmq.secrets.yaml  Erlang cookie and password from the Secret; backup: old-eb8c8e7a7aea.prodmq.secrets.yaml
     ");
     let run = world.run(&[&ADOPT[..], &["-vv"]].concat()).assert_exit(0);
     assert!(run.plan_changes().is_empty(), "the cluster is right: {run}");
@@ -90,10 +90,15 @@ fn restores_a_lost_secrets_file_without_running_brokers() {
     let run = world.run(&ADOPT).assert_exit(0);
     assert_snapshot!(run.output(), @"
     $ mqctl credentials adopt prodmq --yes   [exit 0]
-    adopted; no broker has booted yet.     mqctl install prodmq     starts the brokers
-    test/rabbitmq/prodmq: credentials adopt: 1 to change, 0 to destroy
+    Adopted the credentials.
+    Next: mqctl install prodmq   # starts the brokers
+    test / rabbitmq / prodmq     Adopt the cluster's credentials
+
+      ~  Write prodmq.secrets.yaml  Erlang cookie and password from the Secret
+
     warning: no broker has booted yet, so mqctl could not test the adopted credentials
-       0.0s prodmq.secrets.yaml written
+
+       0.0s Wrote prodmq.secrets.yaml
     ");
     assert_eq!((run.plan_changes().len(), set_aside(&world).len()), (0, 0), "{run}");
     world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
@@ -104,7 +109,7 @@ fn restores_a_lost_secrets_file_without_running_brokers() {
 fn install_suggests_adopt_for_missing_credentials() {
     assert_snapshot!(refused(&forgotten(PASSWORD), &["install", "prodmq", "--yes"]), @"
     $ mqctl install prodmq --yes   [exit 78]
-    error: the Erlang cookie and the password for the existing volumes of `prodmq` (data-prodmq-0, data-prodmq-1, data-prodmq-2) were not found; nothing was changed
+    error: could not find the Erlang cookie and password for the existing volumes of `prodmq` (data-prodmq-0, data-prodmq-1, data-prodmq-2); nothing was changed
     hint: read them from the brokers: mqctl credentials adopt prodmq
     hint: or restore profiles/prodmq.secrets.yaml (keys erlangCookie, password; chmod 600)
     see: mqctl explain CRED-UNKNOWN
@@ -117,8 +122,8 @@ fn install_suggests_adopt_for_missing_credentials() {
         .for_each(|pod| one_is_lost.remove(&format!("cluster/pod.{pod}")));
     assert_snapshot!(refused(&one_is_lost, &["install", "prodmq", "--yes"]), @"
     $ mqctl install prodmq --yes   [exit 78]
-    error: the Erlang cookie for the existing volumes of `prodmq` (data-prodmq-0, data-prodmq-1, data-prodmq-2) was not found; nothing was changed
-    hint: set a new Erlang cookie, and keep the data: mqctl credentials adopt prodmq, then mqctl install prodmq
+    error: could not find the Erlang cookie for the existing volumes of `prodmq` (data-prodmq-0, data-prodmq-1, data-prodmq-2); nothing was changed
+    hint: keep the data and set a new Erlang cookie: mqctl credentials adopt prodmq, then mqctl install prodmq
     hint: or restore profiles/prodmq.secrets.yaml (keys erlangCookie, password; chmod 600)
     see: mqctl explain CRED-UNKNOWN
     ");
@@ -130,10 +135,10 @@ fn adopts_credentials_from_running_brokers() {
     let world = forgotten(PASSWORD);
     assert_snapshot!(world.run(&DRY).assert_exit(0).output(), @"
     $ mqctl credentials adopt prodmq --dry-run   [exit 0]
-    test / rabbitmq / prodmq     store the credentials of the cluster in the secrets file and in the Secret
+    test / rabbitmq / prodmq     Adopt the cluster's credentials
 
-      1  changes   prodmq.secrets.yaml              Erlang cookie and password from prodmq-0
-      2  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password from prodmq-0
+      ~  Write prodmq.secrets.yaml              Erlang cookie and password from prodmq-0
+      ~  Write Secret prodmq-mqctl-credentials  Erlang cookie and password from prodmq-0
     ");
     let run = world.run(&[&ADOPT[..], &["-vv"]].concat()).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["apply", "annotate"], "{run}");
@@ -148,7 +153,7 @@ fn resumes_after_a_kill_at_any_change() {
         &ADOPT,
         |world| {
             let run = world.run(&ADOPT).assert_exit(0);
-            // What has booted is noted with the Secret, or by the next install.
+            // What has booted is recorded along with the Secret, or by the next install.
             world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
             assert_adopted(world, &run, COOKIE, PASSWORD);
         },
@@ -169,25 +174,25 @@ fn replaces_a_secret_that_differs_from_the_brokers() {
     );
     assert_snapshot!(refused(&world, &["install", "prodmq", "--yes"]), @"
     $ mqctl install prodmq --yes   [exit 78]
-    error: the Erlang cookie and the password are not what `prodmq` was installed with; nothing was changed
+    error: the Erlang cookie and password are not what `prodmq` was installed with; nothing was changed
                                     cookie      password
       prodmq.secrets.yaml           e79a…46     0cbf…e2
       Secret in the cluster         deb8…55     5b6c…9c     <- differs
-    hint: use the credentials of the cluster: mqctl credentials adopt prodmq
-    hint: change the cluster instead: mqctl credentials rotate prodmq --cookie
+    hint: use the cluster's credentials: mqctl credentials adopt prodmq
+    hint: or change the cluster to match: mqctl credentials rotate prodmq --cookie
     see: mqctl explain CRED-MISMATCH
     ");
     assert_snapshot!(world.run(&DRY).assert_exit(0).output(), @"
     $ mqctl credentials adopt prodmq --dry-run   [exit 0]
-    test / rabbitmq / prodmq     store the credentials of the cluster in the secrets file and in the Secret
+    test / rabbitmq / prodmq     Adopt the cluster's credentials
 
-      1  changes   Secret prodmq-mqctl-retired      records the old Erlang cookie and password as retired
-      2  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password from the profile
+      ~  Mark the old Erlang cookie and password as retired  in Secret prodmq-mqctl-retired
+      ~  Write Secret prodmq-mqctl-credentials  Erlang cookie and password from the profile
 
-    warning: replaces the Erlang cookie sha256:deb85f162a55 in the Secret
-    warning: replaces the password sha256:5b6cb866b79c in the Secret
+    warning: this replaces the Erlang cookie sha256:deb85f162a55 in the Secret
+    warning: this replaces the password sha256:5b6cb866b79c in the Secret
     ");
-    // What the Secret has already is not said to change.
+    // A value that's already in the Secret isn't reported as a change.
     world.object("secret.prodmq-mqctl-credentials", &objects::secret(COOKIE, "another-password"));
     let plan = world.run(&DRY).assert_exit(0);
     assert!(
@@ -205,18 +210,24 @@ fn names_the_value_for_a_source_that_mqctl_cannot_write() {
     let adopt = |args: &[&str]| world.run_with(("MQ_PASSWORD", "another-password"), args);
     assert_snapshot!(adopt(&ADOPT).assert_exit(0).output(), @"
     $ mqctl credentials adopt prodmq --yes   [exit 0]
-    adopted.     mqctl credentials show prodmq
-    test/rabbitmq/prodmq: credentials adopt: 2 to change, 0 to destroy
-    warning: mqctl cannot write to $MQ_PASSWORD: store the password sha256:0cbf130646e2 there yourself (mqctl credentials show prodmq --reveal)
-       0.0s prodmq.secrets.yaml written
-       0.0s Secret prodmq-mqctl-credentials written
+    Adopted the credentials.
+    Next: mqctl credentials show prodmq
+    test / rabbitmq / prodmq     Adopt the cluster's credentials
+
+      ~  Write prodmq.secrets.yaml              Erlang cookie from prodmq-0
+      ~  Write Secret prodmq-mqctl-credentials  Erlang cookie and password from prodmq-0
+
+    warning: mqctl cannot write to $MQ_PASSWORD, so store the password sha256:0cbf130646e2 there yourself (mqctl credentials show prodmq --reveal)
+
+       0.0s Wrote prodmq.secrets.yaml
+       0.0s Wrote Secret prodmq-mqctl-credentials
     ");
     let run = adopt(&ADOPT).assert_exit(78);
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl credentials adopt prodmq --yes   [exit 78]
-    error: the password from $MQ_PASSWORD is wrong, and mqctl cannot change it there: sha256:0cbf130646e2 is right; nothing was changed
-    hint: mqctl credentials show prodmq --reveal   # prints the right one from the Secret
+    error: the password from $MQ_PASSWORD is wrong, and mqctl cannot change it there (expected sha256:0cbf130646e2); nothing was changed
+    hint: mqctl credentials show prodmq --reveal   # prints the correct one from the Secret
     see: mqctl explain CRED-MISMATCH
     ");
     let file = fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
@@ -228,7 +239,7 @@ fn names_the_value_for_a_source_that_mqctl_cannot_write() {
 fn prints_plan_and_report_as_json() {
     let world = forgotten(PASSWORD);
     let plan = world.run(&[&DRY[..], &["-o", "json"]].concat()).assert_exit(0).json();
-    assert_eq!((&plan["kind"], &plan["verb"]), (&"Plan".into(), &"credentials adopt".into()));
+    assert_eq!((&plan["kind"], &plan["command"]), (&"Plan".into(), &"credentials adopt".into()));
     assert_eq!(plan["steps"].as_array().unwrap().len(), 2, "{plan:#}");
     let report = world.run(&[&ADOPT[..], &["-o", "json"]].concat()).assert_exit(0).json();
     assert_eq!((&report["kind"], &report["exitCode"]), (&"Report".into(), &0.into()), "{report:#}");
@@ -249,7 +260,7 @@ fn rejects_adoption_without_evidence() {
     assert_snapshot!(refused(&divided, &ADOPT), @"
     $ mqctl credentials adopt prodmq --yes   [exit 78]
     error: the brokers use different Erlang cookies: `prodmq-0` has e79a…46, `prodmq-1` has abab…ab; nothing was changed
-    hint: restart the broker with the wrong one: kubectl --context test --namespace rabbitmq delete pod prodmq-1
+    hint: restart the broker that has the wrong cookie: kubectl --context test --namespace rabbitmq delete pod prodmq-1
     see: mqctl explain CRED-MISMATCH
     ");
 
@@ -261,7 +272,7 @@ fn rejects_adoption_without_evidence() {
     }
     assert_snapshot!(refused(&booting, &[&ADOPT[..], &["--new-password"]].concat()), @"
     $ mqctl credentials adopt prodmq --yes --new-password   [exit 78]
-    error: the password was not found, and no broker is ready to check or change it; nothing was changed
+    error: could not find the password, and no broker is ready to check or change it; nothing was changed
     hint: mqctl status prodmq   # run the same command again when a broker is ready
     see: mqctl explain CRED-UNKNOWN
     ");
@@ -272,7 +283,7 @@ fn rejects_adoption_without_evidence() {
     cut_short.write(SECRET, &secret);
     assert_snapshot!(refused(&cut_short, &ADOPT), @"
     $ mqctl credentials adopt prodmq --yes   [exit 78]
-    error: the rotation of the Erlang cookie of `prodmq` was interrupted; nothing was changed
+    error: the Erlang cookie rotation for `prodmq` was interrupted; nothing was changed
     hint: mqctl credentials rotate prodmq --cookie   # finishes it
     hint: mqctl abandon prodmq   # abandons it
     see: mqctl explain UNFINISHED
@@ -288,7 +299,7 @@ fn rejects_adoption_if_a_running_broker_does_not_answer() {
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl credentials adopt prodmq --yes --new-password   [exit 69]
-    error: `prodmq-0` runs but did not answer: unable to perform an operation on node 'rabbit@prodmq-0'. Please see diagnostics information; nothing was changed
+    error: `prodmq-0` is running but did not respond: unable to perform an operation on node 'rabbit@prodmq-0'. Please see diagnostics information; nothing was changed
     hint: kubectl --context test --namespace rabbitmq logs prodmq-0 --container rabbitmq --tail 20
     ");
 }

@@ -1,5 +1,4 @@
-//! `mqctl credentials adopt` for a release of plain Helm. The Secret of the chart contains both
-//! secrets.
+//! `mqctl credentials adopt` for a plain Helm release, where the chart's Secret holds both secrets.
 
 use insta::assert_snapshot;
 
@@ -38,11 +37,11 @@ fn adopts_credentials_from_the_secret_of_the_chart() {
     }
 }
 
-/// Only the Secret is left, which some charts keep. No broker runs that could confirm it.
+/// Only the Secret is left, since some charts keep it. No broker is running to confirm it.
 #[test]
 fn adopts_the_secret_of_a_deleted_release() {
     let world = by_hand(&stable());
-    // Somebody's file of another life is no match for it.
+    // It takes precedence over a secrets file left from another installation.
     world.secrets_file("ANOTHERCOOKIE", "another-password");
     let gone = ["release", "statefulset.prodmq", "pod.prodmq-0", "pod.prodmq-1", "pod.prodmq-2"];
     gone.iter().for_each(|file| world.remove(&format!("cluster/{file}")));
@@ -54,11 +53,17 @@ fn adopts_the_secret_of_a_deleted_release() {
     );
     assert_snapshot!(run.output(), @"
     $ mqctl credentials adopt prodmq --yes   [exit 0]
-    adopted; no broker has booted yet.     mqctl install prodmq     starts the brokers
-    test/rabbitmq/prodmq: credentials adopt: 2 to change, 0 to destroy
+    Adopted the credentials.
+    Next: mqctl install prodmq   # starts the brokers
+    test / rabbitmq / prodmq     Adopt the cluster's credentials
+
+      ~  Write prodmq.secrets.yaml              Erlang cookie and password from Secret prodmq; backup: old-eb8c8e7a7aea.prodmq.secrets.yaml
+      ~  Write Secret prodmq-mqctl-credentials  Erlang cookie and password from Secret prodmq
+
     warning: no broker has booted yet, so mqctl could not test the adopted credentials
-    warning: mqctl does not know which RabbitMQ version wrote the volumes: make sure that it was `image.tag` 4.3.6-management
-       0.0s prodmq.secrets.yaml written
-       0.0s Secret prodmq-mqctl-credentials written
+    warning: mqctl can't tell which RabbitMQ version wrote the volumes; make sure it matches `image.tag` (4.3.6-management)
+
+       0.0s Wrote prodmq.secrets.yaml
+       0.0s Wrote Secret prodmq-mqctl-credentials
     ");
 }

@@ -1,4 +1,4 @@
-//! `mqctl credentials adopt --new-password`, if the password is lost.
+//! `mqctl credentials adopt --new-password`, for when the password is lost.
 
 use std::fs;
 
@@ -32,21 +32,22 @@ fn sets_a_new_password_in_running_brokers() {
     let world = forgotten(FORMER);
     assert_snapshot!(refused(&world, &ADOPT), @"
     $ mqctl credentials adopt prodmq --yes   [exit 78]
-    error: the brokers of `prodmq` accept none of the known passwords for `user`; nothing was changed
+    error: the brokers of `prodmq` rejected every known password for `user`; nothing was changed
     hint: set a new password and keep the data: mqctl credentials adopt prodmq --new-password
-    hint: or write the old password to prodmq.secrets.yaml (key password; chmod 600)
+    hint: or write the old password to prodmq.secrets.yaml (key `password`, mode 0600)
     see: mqctl explain CRED-UNKNOWN
     ");
     assert_snapshot!(world.run(&[&DRY[..], &["--new-password"]].concat()).assert_exit(0).output(), @"
     $ mqctl credentials adopt prodmq --dry-run --new-password   [exit 0]
-    test / rabbitmq / prodmq     store the credentials of the cluster in the secrets file and in the Secret
+    test / rabbitmq / prodmq     Adopt the cluster's credentials
 
-      1  changes   prodmq.secrets.yaml              Erlang cookie from prodmq-0
-      2  changes   Secret prodmq-mqctl-credentials  new password: generated, 32 characters; stored beside the old one until all brokers use it
-      3  changes   password of user                 changed through prodmq-0; open connections stay open
-      4  changes   prodmq.secrets.yaml              the new password replaces the old one
-      5  changes   Secret prodmq-mqctl-credentials  removes the old password
-      6  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+      ~  Write prodmq.secrets.yaml              Erlang cookie from prodmq-0
+      ~  Write Secret prodmq-mqctl-credentials  adds the new password (generated, 32 characters)
+      ~  Change the password for `user`         via prodmq-0; existing connections stay open
+      ~  Update prodmq.secrets.yaml             replaces the old password
+      ~  Write Secret prodmq-mqctl-credentials  removes the old password
+
+    Use -v to see all 6 steps.
     ");
     let run = world.run(&ANEW).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["apply", "exec", "apply", "annotate"], "{run}");
@@ -89,54 +90,59 @@ fn reinstalls_on_existing_volumes_with_new_secrets() {
     let world = volumes_only();
     assert_snapshot!(refused(&world, &INSTALL), @"
     $ mqctl install prodmq --yes   [exit 78]
-    error: the Erlang cookie and the password for the existing volumes of `prodmq` (data-prodmq-0, data-prodmq-1, data-prodmq-2) were not found; nothing was changed
-    hint: set a new Erlang cookie and password, and keep the data: mqctl credentials adopt prodmq --new-password, then mqctl install prodmq
+    error: could not find the Erlang cookie and password for the existing volumes of `prodmq` (data-prodmq-0, data-prodmq-1, data-prodmq-2); nothing was changed
+    hint: keep the data and set a new Erlang cookie and password: mqctl credentials adopt prodmq --new-password, then mqctl install prodmq
     hint: or restore profiles/prodmq.secrets.yaml (keys erlangCookie, password; chmod 600)
     see: mqctl explain CRED-UNKNOWN
     ");
     assert_snapshot!(refused(&world, &ADOPT), @"
     $ mqctl credentials adopt prodmq --yes   [exit 78]
-    error: the password of `user` for `prodmq` was not found; nothing was changed
+    error: could not find the password for `user` on `prodmq`; nothing was changed
     hint: set a new password and keep the data: mqctl credentials adopt prodmq --new-password, then mqctl install prodmq
-    hint: or write the old password to prodmq.secrets.yaml (key password; chmod 600)
+    hint: or write the old password to prodmq.secrets.yaml (key `password`, mode 0600)
     see: mqctl explain CRED-UNKNOWN
     ");
     assert_snapshot!(world.run(&[&DRY[..], &["--new-password"]].concat()).assert_exit(0).output(), @"
     $ mqctl credentials adopt prodmq --dry-run --new-password   [exit 0]
-    test / rabbitmq / prodmq     store the credentials of the cluster in the secrets file and in the Secret
+    test / rabbitmq / prodmq     Adopt the cluster's credentials
 
-      1  changes   prodmq.secrets.yaml              Erlang cookie generated
-      2  changes   Secret prodmq-mqctl-credentials  new password: generated, 32 characters; stored beside the old one until all brokers use it
-      3  changes   prodmq.secrets.yaml              the new password replaces the old one
+      ~  Write prodmq.secrets.yaml              Erlang cookie generated
+      ~  Write Secret prodmq-mqctl-credentials  adds the new password (generated, 32 characters)
+      ~  Update prodmq.secrets.yaml             replaces the old password
 
     warning: no broker has booted yet, so mqctl could not test the adopted credentials
-    warning: mqctl does not know which RabbitMQ version wrote the volumes: make sure that it was `image.tag` 4.3.6-management
+    warning: mqctl can't tell which RabbitMQ version wrote the volumes; make sure it matches `image.tag` (4.3.6-management)
     ");
     let run = world.run(&ANEW).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["apply"], "{run}");
     assert_snapshot!(run.output(), @"
     $ mqctl credentials adopt prodmq --new-password --yes   [exit 0]
-    adopted; no broker has booted yet.     mqctl install prodmq     starts the brokers and sets the new password
-    test/rabbitmq/prodmq: credentials adopt: 3 to change, 0 to destroy
+    Adopted the credentials.
+    Next: mqctl install prodmq   # starts the brokers and sets the new password
+    test / rabbitmq / prodmq     Adopt the cluster's credentials
+
+      ~  Write prodmq.secrets.yaml              Erlang cookie generated
+      ~  Write Secret prodmq-mqctl-credentials  adds the new password (generated, 32 characters)
+      ~  Update prodmq.secrets.yaml             replaces the old password
+
     warning: no broker has booted yet, so mqctl could not test the adopted credentials
-    warning: mqctl does not know which RabbitMQ version wrote the volumes: make sure that it was `image.tag` 4.3.6-management
-       0.0s prodmq.secrets.yaml written
-       0.0s new password stored in the Secret
-       0.0s prodmq.secrets.yaml rewritten
+    warning: mqctl can't tell which RabbitMQ version wrote the volumes; make sure it matches `image.tag` (4.3.6-management)
+
+       0.0s Wrote prodmq.secrets.yaml
+       0.0s Stored the new password in the Secret
+       0.0s Updated prodmq.secrets.yaml
     ");
     assert_snapshot!(world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0).output(), @"
     $ mqctl install prodmq --dry-run   [exit 0]
-    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
-      1  keeps     record the profile               a lost file can be restored
-      2  changes   helm install                     1 StatefulSet, 2 Services, 4 other objects
-                   reuses existing volumes with their data: data-prodmq-0, data-prodmq-1, data-prodmq-2
-      3  changes   password of user                 changed through prodmq-0; open connections stay open
-      4  changes   Secret prodmq-mqctl-credentials  records that the brokers have the new password
-      5  waits     3 brokers booted                 up to 10m
-      6  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
-      7  changes   add queue members                to quorum queues and streams that have too few
-      8  reads     compare with profile             version, settings, plugins, volume size and address
+      +  Install the Helm release               1 StatefulSet, 2 Services, 4 other objects
+           Will reuse existing volumes and their data: data-prodmq-0, data-prodmq-1, data-prodmq-2
+      ~  Change the password for `user`         via prodmq-0; existing connections stay open
+      ~  Write Secret prodmq-mqctl-credentials  records that the brokers have the new password
+      +  Add queue members                      to quorum queues and streams that have too few
+
+    Use -v to see all 8 steps.
     ");
     let run = world.run(&INSTALL).assert_exit(0);
     assert_eq!(
@@ -154,7 +160,7 @@ fn resumes_after_a_kill_with_running_brokers() {
         &ANEW,
         |world| {
             let run = world.run(&ANEW).assert_exit(0);
-            // What has booted is noted with the Secret, or by the next install.
+            // What has booted is recorded along with the Secret, or by the next install.
             world.run(&INSTALL).assert_exit(0);
             assert_done(world, &run);
         },
@@ -187,9 +193,9 @@ fn rejects_a_new_password_if_a_broker_has_the_cookie() {
     crashed.object("pod.prodmq-1", &objects::pod("prodmq-1", &status));
     assert_snapshot!(refused(&crashed, &ANEW), @"
     $ mqctl credentials adopt prodmq --new-password --yes   [exit 78]
-    error: the Erlang cookie was not found: `prodmq-1` has it, but does not run and cannot be asked; nothing was changed
+    error: could not find the Erlang cookie: `prodmq-1` has it but is not running; nothing was changed
     hint: stop all brokers and keep the volumes: mqctl delete prodmq
-    hint: then run the same command again, and mqctl install prodmq
+    hint: then run the same command again, followed by mqctl install prodmq
     see: mqctl explain CRED-UNKNOWN
     ");
 
@@ -201,7 +207,7 @@ fn rejects_a_new_password_if_a_broker_has_the_cookie() {
     sourced.write("work/profiles/password.txt", FORMER);
     assert_snapshot!(refused(&sourced, &ANEW), @"
     $ mqctl credentials adopt prodmq --new-password --yes   [exit 78]
-    error: the brokers refuse the password from profiles/password.txt, and mqctl cannot write a new one there; nothing was changed
+    error: the brokers rejected the password from profiles/password.txt, and mqctl cannot write a new one there; nothing was changed
     hint: remove `credentials.password` from the profile, then run the same command again
     see: mqctl explain CRED-MISMATCH
     ");

@@ -1,4 +1,4 @@
-//! Generated passwords of `users`, and the Secrets of applications.
+//! Generated passwords for `users`, and application Secrets.
 
 use std::fs;
 
@@ -226,7 +226,7 @@ fn connect_passes_login_virtual_host_and_authority() {
     assert_eq!(base64(&fs::read_to_string(file).unwrap()), data(&world, "mq-tls")["ca.crt"]);
 
     let unknown = world.run(&["connect", "prodmq", "--user", "order"]).assert_exit(64);
-    assert!(unknown.stderr.contains("which lists orders"), "{unknown}");
+    assert!(unknown.stderr.contains("(available: orders)"), "{unknown}");
 }
 
 #[test]
@@ -278,9 +278,9 @@ fn a_rotation_names_the_workloads_that_read_the_password() {
     let run = world.run(&ROTATE).assert_exit(0);
     let warnings: Vec<&str> = run.stderr.lines().filter(|it| it.starts_with("warning")).collect();
     assert_snapshot!(warnings.join("\n") + "\n" + &run.stdout, @"
-    warning: CronJob shop/report reads Secret `orders-mq`; its next run gets the new password
-    warning: Deployment shop/orders reads Secret `orders-mq`; it has to be restarted to get the new password
-    `orders` has a new password, which its applications need before they reconnect
-    restart Deployment shop/orders: kubectl --context test --namespace shop rollout restart deployment/orders
+    warning: CronJob shop/report reads Secret `orders-mq` and will pick up the new password on its next run
+    warning: Deployment shop/orders reads Secret `orders-mq` and needs a restart to pick up the new password
+    `orders` has a new password. Its applications will need it to reconnect.
+    Restart Deployment shop/orders: kubectl --context test --namespace shop rollout restart deployment/orders
     ");
 }

@@ -1,5 +1,4 @@
-//! The section `tls` of a profile: checks of the Secret, generated certificates, and TLS between
-//! brokers.
+//! The profile's `tls` section: Secret validation, generated certificates and TLS between brokers.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
@@ -21,16 +20,16 @@ fn with_tls(world: World, tls: &str) -> World {
     world
 }
 
-/// Returns a Secret with a certificate for these arguments of `tests/tls/issue`, and with `root` as
-/// its `ca.crt`.
+/// Returns a Secret with the certificate that `tests/tls/issue` creates for these arguments, and
+/// `root` as its `ca.crt`.
 fn secret(name: &str, arguments: &str) -> Value {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let script = format!("$0 root root -900 20000; $0 middle root -900 900; $0 own {arguments}");
     let issue = format!("{}/tests/tls/issue", program::REPOSITORY);
     let output =
-        Command::new("sh").args(["-efc", &script, &issue]).current_dir(&folder).output().unwrap();
+        Command::new("sh").args(["-efc", &script, &issue]).current_dir(&dir).output().unwrap();
     assert!(output.status.success(), "{output:?}");
-    let read = |file| objects::base64(&std::fs::read_to_string(folder.path().join(file)).unwrap());
+    let read = |file| objects::base64(&std::fs::read_to_string(dir.path().join(file)).unwrap());
     let data = json!({"tls.crt": read("own.crt"), "ca.crt": read("root.crt"), "tls.key": "CANARY"});
     let mut secret = objects::of_mqctl("Secret", name);
     secret["data"] = json!(data);
@@ -109,10 +108,10 @@ fn refuses_certificates_that_brokers_would_refuse() {
 #[test]
 fn install_needs_a_login_with_the_certificate_of_the_secret() {
     for (answer, exit, words) in [
-        (r#"{"accepted":"FINGERPRINT"}"#, 0, "logged in as user over TLS"),
-        (r#"{"accepted":"00"}"#, 1, "does not show the certificate"),
+        (r#"{"accepted":"FINGERPRINT"}"#, 0, "Logged in as user over TLS"),
+        (r#"{"accepted":"00"}"#, 1, "is not presenting the certificate"),
         (r#"{"failed":"econnrefused"}"#, 1, "`prodmq-0`: econnrefused"),
-        (r#"{"untested":"proxy_protocol"}"#, 0, "no login over TLS was tested"),
+        (r#"{"untested":"proxy_protocol"}"#, 0, "Skipped the TLS login test"),
     ] {
         let world = with_tls(World::with_secrets(), "secret: mq-tls");
         store(&world, "mq-tls", VALID);
@@ -225,30 +224,29 @@ fn tls_between_brokers_needs_a_full_shutdown() {
     let world = with_tls(upgrade::more_memory(), BETWEEN);
     store(&world, "mq-tls", VALID);
     assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout, @"
-    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
-    summary: memory 512Mi -> 1Gi, 1 other change; full shutdown
+    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
-      1  reads     save the definitions    to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
-      2  reads     check the permission    to delete the StatefulSet, before any broker stops
-      3  changes   announce the shutdown   so that no broker waits for a quorum
-      4  changes   stop prodmq-2
-      5  changes   stop prodmq-1
-      6  changes   stop prodmq-0           last, so that it has the newest metadata
-      7  changes   delete the StatefulSet  keeps volumes and Services; Helm creates it again
-      8  changes   helm upgrade            2 objects changed
-                   ~ ConfigMap/prodmq-config
-                       data.90-configuration.conf: - heartbeat = 60
-                       data.90-configuration.conf: - auth_ldap.dn_lookup_bind.password = (masked)
-                       data.90-configuration.conf: + heartbeat = 30
-                       data.90-configuration.conf: + auth_ldap.dn_lookup_bind.password = (masked)
-                   ~ StatefulSet/prodmq
-                       spec.template.spec.containers[rabbitmq].resources.limits.memory: 512Mi -> 1Gi
-      9  waits     3 brokers booted        up to 10m
-     10  reads     login as user           also checks members, alarms and Erlang cookie of each broker
-     11  reads     login over TLS          each broker must show the certificate in Secret mq-tls
-     12  reads     compare with profile    version, settings, plugins, volume size and address
+      ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+      ~  Stop prodmq-2
+      ~  Stop prodmq-1
+      ~  Stop prodmq-0             last, so that it has the newest metadata
+      -  Delete the StatefulSet    Helm recreates it; volumes and Services are kept
+      ~  Upgrade the Helm release  2 objects changed
+           ~ ConfigMap/prodmq-config
+               data.90-configuration.conf: - heartbeat = 60
+               data.90-configuration.conf: - auth_ldap.dn_lookup_bind.password = (masked)
+               data.90-configuration.conf: + heartbeat = 30
+               data.90-configuration.conf: + auth_ldap.dn_lookup_bind.password = (masked)
+           ~ StatefulSet/prodmq
+               spec.template.spec.containers[rabbitmq].resources.limits.memory: 512Mi -> 1Gi
 
-    warning: TLS between brokers changes: all brokers stop and start again, and clients cannot connect meanwhile
+      Downtime   All queues are unavailable while the brokers are stopped
+      Clients    None are connected
+      Messages   No queue holds transient messages right now
+
+    warning: changing TLS between brokers restarts all of them together, so clients can't connect in the meantime
+
+    Use -v to see all 12 steps.
     ");
 
     let upgrade = ["upgrade", "prodmq", "--yes"];
@@ -256,7 +254,7 @@ fn tls_between_brokers_needs_a_full_shutdown() {
     world.answer("*tls:log_in", &json!({"untested": "proxy_protocol"}));
     let resumed = world.run(&upgrade).assert_exit(0);
     assert!(
-        resumed.stderr.contains("prodmq-0 stopped")
+        resumed.stderr.contains("Stopped prodmq-0")
             && !resumed.to_string().contains("--replicas 3"),
         "{resumed}"
     );
@@ -274,11 +272,11 @@ fn expose_follows_closed_plain_listeners() {
 fn rejects_mistakes_in_the_section() {
     let world = with_tls(World::new(), "secret: a, generate: true, names: [A_B], betweenNodes: 1");
     assert_snapshot!(world.run(&["check", "--offline", "prodmq"]).assert_exit(65).stderr, @"
-    error: profiles/prodmq.yaml has 3 mistakes
-      3:18  `tls.generate`       `tls.secret` names a certificate already; keep only one of them
-      3:42  `tls.names.0`        expected a host name in lower case, such as mq.example.com, or an IP address
+    error: profiles/prodmq.yaml has 3 errors
+      3:18  `tls.generate`       conflicts with `tls.secret`; keep only one of them
+      3:42  `tls.names.0`        expected a lowercase hostname such as mq.example.com, or an IP address
       3:62  `tls.betweenNodes`   expected true or false, found `1`
-    hint: mqctl profile schema   # a JSON Schema, for your editor
+    hint: mqctl profile schema   # a JSON Schema for your editor
     ");
 }
 

@@ -1,4 +1,4 @@
-//! Source commands of a profile run only after the user has approved them on this computer.
+//! A profile's source commands only run after the user approves them on this machine.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -46,10 +46,10 @@ fn rejects_unapproved_source_commands() {
     }
     assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(64).output(), @"
     $ mqctl plan prodmq   [exit 64]
-    error: the profile runs a command that was not approved on this computer; nothing was changed
+    error: the profile runs a command that has not been approved on this machine; nothing was changed
       profiles/prodmq.yaml:4  `credentials.password`  ./password.sh 'a b'
-    hint: mqctl credentials show prodmq   # at a terminal, asks for your approval
-    hint: in a pipeline that trusts the profile: --allow-commands, or MQCTL_ALLOW_COMMANDS=1
+    hint: mqctl credentials show prodmq   # run in a terminal to approve it
+    hint: in a pipeline that trusts the profile, pass --allow-commands or set MQCTL_ALLOW_COMMANDS=1
     see: mqctl explain CONSENT
     ");
     assert_eq!(runs(&world), 0);
@@ -64,13 +64,15 @@ fn reads_a_release_despite_unapproved_commands() {
         let run = world.run(&args).assert_exit(code);
         assert!(
             run.stderr
-                .contains("warning: the password is not compared: its command `./password.sh`"),
+                .contains("warning: skipping the password check: its command `./password.sh`"),
             "{run}"
         );
     }
     let checked = world.run(&["check", "--offline", "prodmq"]).assert_exit(0);
     assert!(
-        checked.stdout.contains("command `./password.sh`: not run (--allow-commands runs it)"),
+        checked
+            .stdout
+            .contains("command `./password.sh`: not run (use --allow-commands to run it)"),
         "{checked}"
     );
     assert_eq!(runs(&world), 0);
@@ -92,7 +94,7 @@ fn asks_for_approval_once_and_after_each_change() {
         let mut talk = Talk::begin(&world, &["plan", "prodmq"]);
         if let Some(answer) = answer {
             talk.hear("profiles/prodmq.yaml:4  `credentials.password`  ./password.sh 'a b'");
-            talk.answer("until it changes? [y/N]", answer);
+            talk.answer("unless it changes? [y/N]", answer);
         }
         let (heard, code) = talk.end();
         assert_eq!(code, i32::from(answer == Some("\r")), "{heard}");
@@ -108,7 +110,7 @@ fn asks_for_approval_once_and_after_each_change() {
     assert_eq!(plan(Some("\r")), 3, "the script has changed");
 }
 
-/// Interpreters load code from the folder in which they run.
+/// Interpreters load code from their working directory.
 #[test]
 fn runs_a_command_in_the_folder_of_its_profile() {
     let world = World::installed();
@@ -119,9 +121,9 @@ fn runs_a_command_in_the_folder_of_its_profile() {
     world.write(&format!("{own}/prodmq.yaml"), &profile);
     world.write(&format!("{own}/library"), &format!("echo {PASSWORD}"));
     world.remove("work/profiles/prodmq.yaml");
-    for folder in ["work", "work/profiles"] {
+    for dir in ["work", "work/profiles"] {
         world.write(
-            &format!("{folder}/library"),
+            &format!("{dir}/library"),
             &format!("echo ran >>{}", world.path("work/profiles/runs").display()),
         );
     }
@@ -143,10 +145,10 @@ fn names_the_profile_that_is_read_if_two_exist() {
     fs::create_dir_all(world.path("home/.config/mqctl/profiles")).unwrap();
     world.write("home/.config/mqctl/profiles/prodmq.yaml", PROFILE);
     let run = world.run(&["status", "prodmq"]).assert_exit(0);
-    assert_snapshot!(run.stderr, @"reading profiles/prodmq.yaml, not ~/home/.config/mqctl/profiles/prodmq.yaml");
+    assert_snapshot!(run.stderr, @"Using profiles/prodmq.yaml instead of ~/home/.config/mqctl/profiles/prodmq.yaml");
 }
 
-/// Git runs the program that `core.fsmonitor` names in the configuration of a repository.
+/// Git runs whatever program a repository's config specifies in `core.fsmonitor`.
 #[test]
 fn ignores_programs_in_the_git_configuration() {
     let world = World::installed();

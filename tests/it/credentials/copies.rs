@@ -29,7 +29,8 @@ fn rotate_and_verify_name_the_secrets_that_keep_the_old_password() {
     let run = world.run(&ROTATE).assert_exit(0);
     for secret in ["apps", "shop"] {
         assert!(
-            run.stderr.contains(&format!("warning: Secret `{secret}` keeps an old password")),
+            run.stderr
+                .contains(&format!("warning: Secret `{secret}` will still have an old password")),
             "{run}"
         );
     }

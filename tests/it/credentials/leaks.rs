@@ -6,7 +6,7 @@ use crate::harness::objects::{COOKIE, PASSWORD, base64};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, SECRETS_FILE, World};
 
-/// The commands of a release cycle that use secrets, with an empty and a non-empty plan.
+/// The lifecycle commands that use secrets, including both an empty and a non-empty plan.
 const LIFE: [&[&str]; 10] = [
     &["inspect", "prodmq"],
     &["plan", "prodmq"],
@@ -58,7 +58,7 @@ fn secrets_of(world: &World) -> Vec<String> {
     secrets
 }
 
-/// Returns whether the text contains the secret, also as base64.
+/// Returns whether the text contains the secret, either plain or base64-encoded.
 fn shows(text: &str, secret: &str) -> bool {
     text.contains(secret) || text.contains(base64(secret).trim_end_matches('='))
 }
@@ -68,7 +68,7 @@ pub fn nowhere(secret: &str, run: &Transcript) {
     assert!(!shows(&run.stdout, secret) && !shows(&run.stderr, secret), "shown: {run}");
     for call in &run.calls {
         assert!(!call.args.iter().any(|arg| shows(arg, secret)), "in an argument of {call}");
-        // An import renders the chart with the values that Helm has already.
+        // An import renders the chart with the values Helm already has.
         if call.program == "helm"
             && call.verb() == "template"
             && run.line.contains("--from-release")
@@ -77,7 +77,7 @@ pub fn nowhere(secret: &str, run: &Transcript) {
         }
         let meant = ["create", "apply", "exec"].contains(&call.verb());
         assert!(meant || !shows(&call.stdin, secret), "fed to {call}");
-        // The stand-in has unpacked the input of a function.
+        // The stand-in records a function's input in decoded form.
         assert!(
             call.function().is_some() || !call.stdin.contains(secret),
             "fed in plain to {call}"
@@ -151,7 +151,7 @@ fn hides_secrets_in_errors() {
     world.secrets_file("ANOTHERCANARYCOOKIE", PASSWORD);
     nowhere(PASSWORD, &world.run(&["install", "prodmq", "--yes", "-vv"]).assert_exit(78));
     let world = World::with_secrets();
-    // A server that repeats what it was sent, as an admission webhook may.
+    // A server that echoes its input, as an admission webhook might.
     let echo =
         format!("error: bad object {}\nError from server: admission denied", base64(PASSWORD));
     world.respond("kubectl * create * <*Lease*", 1, "", &echo);

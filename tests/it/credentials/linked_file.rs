@@ -1,4 +1,4 @@
-//! A link that comes with a checkout cannot choose where the secrets are written.
+//! A symlink in a checkout can't redirect where secrets are written.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
@@ -12,8 +12,8 @@ const INSTALL: [&str; 3] = ["install", "prodmq", "--yes"];
 /// `docs`.
 fn linked_to(name: &str) -> World {
     let world = World::installed();
-    for folder in ["work/.git", "work/docs"] {
-        fs::create_dir(world.path(folder)).unwrap();
+    for dir in ["work/.git", "work/docs"] {
+        fs::create_dir(world.path(dir)).unwrap();
     }
     world.remove(SECRETS_FILE);
     symlink(format!("../docs/{name}"), world.path(SECRETS_FILE)).unwrap();
@@ -31,7 +31,7 @@ fn creates_no_file_through_a_link() {
     let refused = world.run(&INSTALL).assert_exit(65);
     refused.assert_unchanged();
     assert!(
-        refused.stderr.contains("is a link to `../docs/notes.txt`, which does not exist"),
+        refused.stderr.contains("is a symlink to `../docs/notes.txt`, which does not exist"),
         "{refused}"
     );
 

@@ -8,7 +8,7 @@ use crate::harness::world::{PROFILE, SECRETS_FILE, World};
 
 const BY_HAND: &str = "set-by-hand";
 
-/// Profile, Secret and release match, but the brokers have another password.
+/// The profile, Secret and release agree, but the brokers have a different password.
 fn changed_by_hand() -> World {
     let world = World::installed();
     world.object("runs-with", &objects::broker_credentials(Some(COOKIE), BY_HAND, PASSWORD));
@@ -35,7 +35,7 @@ fn rejects_a_password_that_the_brokers_do_not_accept() {
     });
     assert!(said.iter().all(|one| *one == said[0]), "{said:?}");
     assert_snapshot!(said[0], @"
-    error: the password of `prodmq` differs from the brokers'; nothing was changed
+    error: the password for `prodmq` differs from what the brokers use; nothing was changed
                                     cookie      password
       prodmq.secrets.yaml           e79a…46     0cbf…e2
       broker prodmq-0               e79a…46     refused     <- differs
@@ -64,7 +64,7 @@ fn names_a_source_that_mqctl_cannot_write() {
     let run =
         world.run_with(("MQ_PASSWORD", PASSWORD), &["install", "prodmq", "--yes"]).assert_exit(78);
     assert_snapshot!(run.stderr, @"
-    error: the password of `prodmq` differs from the brokers'; nothing was changed
+    error: the password for `prodmq` differs from what the brokers use; nothing was changed
                                     cookie      password
       prodmq.secrets.yaml           e79a…46     0cbf…e2
       broker prodmq-0               e79a…46     refused     <- differs
@@ -78,7 +78,8 @@ fn names_a_source_that_mqctl_cannot_write() {
         .run_with(("MQ_PASSWORD", PASSWORD), &["credentials", "adopt", "prodmq", "--yes"])
         .assert_exit(78);
     assert!(
-        run.stderr.contains("hint: or remove `credentials.password` from the profile, then: mqctl"),
+        run.stderr
+            .contains("hint: or remove `credentials.password` from the profile, then run: mqctl"),
         "{run}"
     );
     for (password, verb) in [("new-password", "rotate"), (BY_HAND, "adopt")] {
@@ -99,14 +100,14 @@ fn restarts_a_broker_with_another_cookie() {
     answer["cookie"] = "ab".repeat(32).into();
     world.object("answer.prodmq-1", &answer);
     assert_snapshot!(world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78).stderr, @"
-    error: the Erlang cookie of `prodmq` differs from the brokers'; nothing was changed
+    error: the Erlang cookie for `prodmq` differs from what the brokers use; nothing was changed
                                     cookie      password
       prodmq.secrets.yaml           e79a…46     0cbf…e2
       broker prodmq-0               e79a…46     accepted
       broker prodmq-1               abab…ab     accepted    <- differs
       broker prodmq-2               e79a…46     accepted
-    hint: restart the broker that differs: kubectl --context test --namespace rabbitmq delete pod prodmq-1
-    hint: change the cookie of all brokers: mqctl credentials rotate prodmq --cookie
+    hint: restart the mismatched broker: kubectl --context test --namespace rabbitmq delete pod prodmq-1
+    hint: change the cookie on all brokers: mqctl credentials rotate prodmq --cookie
     see: mqctl explain CRED-MISMATCH
     ");
 }
@@ -119,7 +120,7 @@ fn changes_cookie_and_password_with_one_command() {
         &objects::broker_credentials(Some("ANOTHERCOOKIE"), BY_HAND, PASSWORD),
     );
     assert_snapshot!(world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78).stderr, @"
-    error: the Erlang cookie and the password of `prodmq` differ from the brokers'; nothing was changed
+    error: the Erlang cookie and password for `prodmq` differ from what the brokers use; nothing was changed
                                     cookie      password
       prodmq.secrets.yaml           e79a…46     0cbf…e2
       broker prodmq-0               deb8…55     refused     <- differs
@@ -131,16 +132,16 @@ fn changes_cookie_and_password_with_one_command() {
     succeeds(&world, "mqctl credentials adopt prodmq --new-password");
 }
 
-/// mqctl asks the brokers until they answer or the timeout ends.
+/// mqctl polls the brokers until they respond or the timeout expires.
 #[test]
 fn does_not_report_silent_brokers_as_healthy() {
     let world = World::installed();
     PODS.iter().for_each(|pod| world.remove(&format!("cluster/answer.{pod}")));
     let run = world.run(&["upgrade", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(75);
     run.assert_unchanged();
-    assert!(run.stderr.contains("the health is unknown: `kubectl exec prodmq-0`"), "{run}");
+    assert!(run.stderr.contains("cluster health is unknown: `kubectl exec prodmq-0`"), "{run}");
     let plan = world.run(&["plan", "prodmq"]).assert_exit(0).stdout;
-    assert!(plan.contains("login as user") && !plan.contains("nothing to change"), "{plan}");
+    assert!(plan.contains("Test the login") && !plan.contains("nothing to change"), "{plan}");
 }
 
 #[test]
@@ -163,11 +164,12 @@ fn warns_about_an_alarm_if_nothing_changes() {
     assert_snapshot!(world.run(&["install", "prodmq", "--yes"]).assert_exit(0).output(), @"
     $ mqctl install prodmq --yes   [exit 0]
     test / rabbitmq / prodmq     nothing to change (revision 1, 3 brokers ready)
+
     warning: memory alarm on prodmq-0: publishers are blocked
     ");
 }
 
-/// The password was changed while no broker ran, so the brokers reject it until `install` sets it.
+/// The password was changed while the brokers were down, so they reject it until `install` sets it.
 #[test]
 fn accepts_a_new_password_that_the_brokers_do_not_have_yet() {
     let world = World::installed();

@@ -1,4 +1,4 @@
-//! A secret that a rotation has replaced never comes back from another checkout.
+//! A stale checkout never brings back a secret that was rotated out.
 
 use crate::harness::objects::{self, COOKIE, PASSWORD};
 use crate::harness::transcript::Transcript;
@@ -9,7 +9,8 @@ const ROTATE_COOKIE: [&str; 5] = ["credentials", "rotate", "prodmq", "--cookie",
 const INSTALL: [&str; 3] = ["install", "prodmq", "--yes"];
 const SECRET: &str = "cluster/secret.prodmq-mqctl-credentials";
 
-/// Returns a checkout that still has the first secrets, after another one has run these rotations.
+/// Returns a checkout that still has the original secrets after another checkout ran these
+/// rotations.
 fn outdated_after(rotations: &[&[&str]]) -> World {
     let world = World::installed();
     for rotation in rotations {
@@ -122,7 +123,7 @@ fn a_recovery_does_not_restore_the_secret_from_an_outdated_file() {
     assert!(run.stderr.contains("is outdated") && !world.path(SECRET).exists(), "{run}");
 }
 
-/// The brokers have started from an old copy of their volumes.
+/// The brokers started from an old copy of their volumes.
 #[test]
 fn replaces_a_retired_password_that_the_brokers_accept() {
     let world = outdated_after(&[&ROTATE]);

@@ -26,7 +26,7 @@ fn show_asks_all_brokers() {
     ");
     let json = World::installed().run(&[&SHOW[..], &["-o", "json"]].concat()).assert_exit(0).json();
     assert_eq!(
-        (json["agree"].as_bool(), json["witnesses"].as_array().map(Vec::len)),
+        (json["agree"].as_bool(), json["sources"].as_array().map(Vec::len)),
         (Some(true), Some(2 + PODS.len()))
     );
 }
@@ -48,11 +48,12 @@ fn show_marks_differences() {
     $ mqctl credentials show prodmq   [exit 0]
                                     cookie      password
       prodmq.secrets.yaml           e79a…46     0cbf…e2
-    no Secret and no broker to compare with: mqctl install prodmq
+    There is no Secret or broker to compare with.
+    Next: mqctl install prodmq
     ");
 }
 
-/// Its row stays in the table, so that the user does not take it for verified.
+/// Its row stays in the table so that the user doesn't assume it was verified.
 #[test]
 fn names_a_broker_that_does_not_answer() {
     let world = World::installed();
@@ -65,11 +66,11 @@ fn names_a_broker_that_does_not_answer() {
       broker prodmq-0               e79a…46     accepted
       broker prodmq-1               -           -
       broker prodmq-2               e79a…46     accepted
-    warning: prodmq-1 runs but did not answer: unable to perform an operation on node 'rabbit@prodmq-1'. Please see diagnostics information
+    warning: prodmq-1 is running but did not respond: unable to perform an operation on node 'rabbit@prodmq-1'. Please see diagnostics information
     ");
 }
 
-/// The broker reads the file only at its next start.
+/// The broker won't read the file until it restarts.
 #[test]
 fn shows_a_cookie_file_that_differs() {
     let world = World::installed();
@@ -85,15 +86,15 @@ fn shows_a_cookie_file_that_differs() {
       broker prodmq-0               e79a…46     accepted
       broker prodmq-1               e79a…46     accepted
       broker prodmq-2               e79a…46     accepted
-      cookie file of prodmq-2       abab…ab     -           <- differs
+      cookie file on prodmq-2       abab…ab     -           <- differs
     ");
     world.profile("prodmq", &format!("{PROFILE}values: {{podLabels: {{a: b}}}}\n"));
     let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
     run.assert_unchanged();
-    assert!(run.stderr.contains("cookie file of prodmq-2"), "{run}");
+    assert!(run.stderr.contains("cookie file on prodmq-2"), "{run}");
 }
 
-/// The password was changed in the broker, but not in the Secret and the profile.
+/// The password was changed in the broker, but not in the Secret or the profile.
 #[test]
 fn rejects_a_rotation_if_a_broker_has_another_password() {
     let world = World::installed();
@@ -108,7 +109,7 @@ fn rejects_a_rotation_if_a_broker_has_another_password() {
     }
     assert_snapshot!(world.run(&["upgrade", "prodmq", "--yes"]).output(), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
-    error: the password of `prodmq` differs from the brokers'; nothing was changed
+    error: the password for `prodmq` differs from what the brokers use; nothing was changed
                                     cookie      password
       prodmq.secrets.yaml           e79a…46     0cbf…e2
       broker prodmq-0               e79a…46     accepted
@@ -156,14 +157,15 @@ fn changes_the_password_everywhere_in_order() {
     let world = World::installed();
     assert_snapshot!(world.run(&["credentials", "rotate", "prodmq", "--dry-run"]).assert_exit(0).output(), @"
     $ mqctl credentials rotate prodmq --dry-run   [exit 0]
-    test / rabbitmq / prodmq     a new password
+    test / rabbitmq / prodmq     Rotate the password
 
-      1  changes   Secret prodmq-mqctl-retired      records the old password as retired
-      2  changes   Secret prodmq-mqctl-credentials  new password: generated, 32 characters; stored beside the old one until all brokers use it
-      3  changes   password of user                 changed through prodmq-0; open connections stay open
-      4  changes   prodmq.secrets.yaml              the new password replaces the old one
-      5  changes   Secret prodmq-mqctl-credentials  removes the old password
-      6  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+      ~  Mark the old password as retired       in Secret prodmq-mqctl-retired
+      ~  Write Secret prodmq-mqctl-credentials  adds the new password (generated, 32 characters)
+      ~  Change the password for `user`         via prodmq-0; existing connections stay open
+      ~  Update prodmq.secrets.yaml             replaces the old password
+      ~  Write Secret prodmq-mqctl-credentials  removes the old password
+
+    Use -v to see all 6 steps.
     ");
     let run = world.run(&ROTATE).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["apply", "apply", "exec", "apply"], "{run}");
@@ -181,17 +183,32 @@ fn stops_all_brokers_for_a_new_cookie() {
         "{run}"
     );
     assert_snapshot!(abbreviate(&run.stderr), @"
-    test/rabbitmq/prodmq: credentials rotate: 9 to change, 0 to destroy
-       0.0s old Erlang cookie recorded as retired
-       0.0s new Erlang cookie stored in the Secret
-       0.0s shutdown announced
-       0.0s prodmq-2 stopped
-       0.0s prodmq-1 stopped
-       0.0s prodmq-0 stopped
-       0.0s prodmq.secrets.yaml rewritten
-       0.0s Secret prodmq-mqctl-credentials written
+    test / rabbitmq / prodmq     Rotate the Erlang cookie (requires a full shutdown)
+
+      ~  Mark the old Erlang cookie as retired  in Secret prodmq-mqctl-retired
+      ~  Write Secret prodmq-mqctl-credentials  adds the new Erlang cookie (generated, 32 characters)
+      ~  Stop prodmq-2
+      ~  Stop prodmq-1
+      ~  Stop prodmq-0                          last, so that it has the newest metadata
+      ~  Update prodmq.secrets.yaml             replaces the old Erlang cookie
+      ~  Write Secret prodmq-mqctl-credentials  removes the old Erlang cookie
+      ~  Start 3 brokers                        with the new cookie, up to 10m
+
+      Downtime   All queues are unavailable while the brokers are stopped
+      Clients    Connections are closed when their broker stops
+      Messages   Transient messages are lost when their broker stops
+
+    Use -v to see all 10 steps.
+
+       0.0s Marked the old Erlang cookie as retired
+       0.0s Stored the new Erlang cookie in the Secret
+       0.0s Stopped prodmq-2
+       0.0s Stopped prodmq-1
+       0.0s Stopped prodmq-0
+       0.0s Updated prodmq.secrets.yaml
+       0.0s Wrote Secret prodmq-mqctl-credentials
        0.0s (3 brokers become ready)
-       0.0s one cluster, no alarm, logged in as user
+       0.0s The cluster is healthy, and `user` can log in
     ");
     let now = assert_everywhere(&world, &run);
     assert!(now[0] != COOKIE && now[1] == PASSWORD);
@@ -234,7 +251,7 @@ fn next_start_completes_a_rotation_interrupted_by_a_stop() {
         assert!(refused.stderr.contains("rotate prodmq   # finishes it"), "{refused}");
         let run = world.run(&ROTATE).assert_exit(0);
         assert!(
-            run.stdout.contains("the brokers get it when they start: mqctl install prodmq"),
+            run.stdout.contains("new password when they start.\nNext: mqctl install prodmq"),
             "{run}"
         );
         assert_eq!(run.changing_verbs(), ["apply"], "{run}");
@@ -253,7 +270,7 @@ fn start_sets_the_password_of_an_interrupted_rotation() {
     PODS.iter().for_each(|pod| world.remove(&format!("cluster/pod.{pod}")));
     world.run(&ROTATE).assert_exit(0);
     let run = world.run(&["start", "prodmq", "--dry-run"]).assert_exit(0);
-    assert!(run.stdout.contains("password of user"), "{run}");
+    assert!(run.stdout.contains("the password for `user`"), "{run}");
 }
 
 /// `recover` and `rotate` must not wait for each other.
@@ -266,10 +283,10 @@ fn recovers_during_an_interrupted_rotation() {
     world.write("cluster/secret.prodmq-mqctl-credentials", &secret_in_cluster(&rotating));
     let run = world.run(&crate::recover::AUTO).assert_exit(0);
     assert!(
-        run.stdout.contains("finish the rotation of the password: mqctl credentials rotate prodmq"),
+        run.stdout.contains("To finish the password rotation: mqctl credentials rotate prodmq"),
         "{run}"
     );
-    assert!(!run.stderr.contains("logged in"), "{run}");
+    assert!(!run.stderr.contains("can log in"), "{run}");
     assert_eq!(secret_in_cluster(&world), secret_in_cluster(&rotating), "both passwords stay");
 }
 
@@ -282,7 +299,7 @@ fn rejects_secrets_that_cannot_be_rotated() {
     };
     assert_snapshot!(refused(&World::with_secrets(), &ROTATE), @"
     $ mqctl credentials rotate prodmq --yes   [exit 78]
-    error: no broker of `prodmq` is ready to change the password; nothing was changed
+    error: cannot change the password: `prodmq` has no ready broker; nothing was changed
     hint: mqctl install prodmq
     ");
     let source = World::installed();
@@ -293,7 +310,7 @@ fn rejects_secrets_that_cannot_be_rotated() {
     source.write("work/profiles/password.txt", PASSWORD);
     assert_snapshot!(refused(&source, &ROTATE), @"
     $ mqctl credentials rotate prodmq --yes   [exit 78]
-    error: the password comes from profiles/password.txt, which has no new one; nothing was changed
+    error: the password comes from profiles/password.txt, which still contains the current one; nothing was changed
     hint: change it there, then run the same command again
     ");
 }

@@ -1,4 +1,4 @@
-//! A new password for charts whose probes log in. It must never make all pods unready.
+//! Rotating the password for charts whose probes log in must never leave all pods unready.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -37,10 +37,10 @@ fn refuses_a_new_password_until_an_upgrade_replaces_the_probes() {
     let world = running("bitnami", "16.0.16", "");
     let run = world.run(&ROTATE).assert_exit(78);
     run.assert_unchanged();
-    assert_snapshot!(run.stderr, @r"
+    assert_snapshot!(run.stderr, @"
     error: the probes of `prodmq` may log in with the password, so changing it would make every pod unready; nothing was changed
-    hint: mqctl upgrade prodmq   # replaces these probes; then the same command again
-    hint: mqctl delete prodmq && mqctl credentials rotate prodmq && mqctl install prodmq   # changes it during a downtime, and keeps the volumes
+    hint: mqctl upgrade prodmq   # replaces these probes; then run the same command again
+    hint: mqctl delete prodmq && mqctl credentials rotate prodmq && mqctl install prodmq   # changes it with downtime, keeping the volumes
     ");
 
     // A pod that the rollout hasn't reached yet still has the old probe.
@@ -110,7 +110,7 @@ fn changes_the_password_during_a_downtime() {
 
     // No pod becomes ready until its broker has the password, so that must come first.
     let at = |words: &str| last.find(words).unwrap_or_else(|| panic!("no {words}: {last}"));
-    assert!(at("have the new password") < at("prodmq-0 ready"), "{last}");
+    assert!(at("Changed the password") < at("prodmq-0 ready"), "{last}");
     let read = |path: &str| std::fs::read_to_string(world.path(path)).unwrap();
     let secret = read("cluster/secret.prodmq-mqctl-credentials");
     assert!(!secret.contains(&objects::base64(PASSWORD)) && !secret.contains("next-"), "{secret}");
@@ -130,7 +130,7 @@ fn each_rotation_during_a_downtime_makes_another_password() {
     assert_ne!(rotate(), rotate());
 
     let install = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
-    assert!(install.stderr.contains("have the new password"), "{install}");
+    assert!(install.stderr.contains("Changed the password"), "{install}");
     world.run(&["credentials", "show", "prodmq"]).assert_exit(0);
 }
 

@@ -28,7 +28,8 @@ fn shows_a_dash_for_a_missing_secret() {
     $ mqctl credentials show prodmq   [exit 0]
                                     cookie      password
       prodmq.yaml                   -           -
-    no Secret and no broker to compare with: mqctl install prodmq
+    There is no Secret or broker to compare with.
+    Next: mqctl install prodmq
     ");
 }
 
@@ -56,58 +57,58 @@ fn prints_fingerprints_as_json() {
           "fingerprint": "sha256:0cbf130646e2"
         }
       },
+      "sources": [
+        {
+          "erlangCookie": {
+            "fingerprint": "sha256:e79a60fa4346"
+          },
+          "name": "prodmq.secrets.yaml",
+          "password": {
+            "fingerprint": "sha256:0cbf130646e2"
+          }
+        },
+        {
+          "erlangCookie": {
+            "fingerprint": "sha256:e79a60fa4346"
+          },
+          "name": "Secret in the cluster",
+          "password": {
+            "fingerprint": "sha256:0cbf130646e2"
+          }
+        },
+        {
+          "erlangCookie": {
+            "fingerprint": "sha256:e79a60fa4346"
+          },
+          "name": "broker prodmq-0",
+          "password": {
+            "accepted": true
+          }
+        },
+        {
+          "erlangCookie": {
+            "fingerprint": "sha256:e79a60fa4346"
+          },
+          "name": "broker prodmq-1",
+          "password": {
+            "accepted": true
+          }
+        },
+        {
+          "erlangCookie": {
+            "fingerprint": "sha256:e79a60fa4346"
+          },
+          "name": "broker prodmq-2",
+          "password": {
+            "accepted": true
+          }
+        }
+      ],
       "target": {
         "context": "test",
         "namespace": "rabbitmq",
         "release": "prodmq"
-      },
-      "witnesses": [
-        {
-          "erlangCookie": {
-            "fingerprint": "sha256:e79a60fa4346"
-          },
-          "password": {
-            "fingerprint": "sha256:0cbf130646e2"
-          },
-          "who": "prodmq.secrets.yaml"
-        },
-        {
-          "erlangCookie": {
-            "fingerprint": "sha256:e79a60fa4346"
-          },
-          "password": {
-            "fingerprint": "sha256:0cbf130646e2"
-          },
-          "who": "Secret in the cluster"
-        },
-        {
-          "erlangCookie": {
-            "fingerprint": "sha256:e79a60fa4346"
-          },
-          "password": {
-            "accepted": true
-          },
-          "who": "broker prodmq-0"
-        },
-        {
-          "erlangCookie": {
-            "fingerprint": "sha256:e79a60fa4346"
-          },
-          "password": {
-            "accepted": true
-          },
-          "who": "broker prodmq-1"
-        },
-        {
-          "erlangCookie": {
-            "fingerprint": "sha256:e79a60fa4346"
-          },
-          "password": {
-            "accepted": true
-          },
-          "who": "broker prodmq-2"
-        }
-      ]
+      }
     }
     "#);
 }
@@ -119,7 +120,8 @@ fn reveals_no_secret_to_a_pipe() {
             .run(&[&SHOW[..], &["--reveal", "-o", output]].concat())
             .assert_exit(64);
         assert!(!run.stdout.contains(PASSWORD) && run.calls.is_empty(), "{run}");
-        let words = "error: stdout is not a terminal, so no secret is printed\nhint: print it anyway: add --force\n";
+        let words = "error: refusing to print secrets because stdout is not a terminal\nhint: use \
+             --force to print them anyway\n";
         assert_eq!(run.stderr, words);
     }
 }
@@ -147,11 +149,11 @@ fn shows_the_secrets_file_without_a_cluster() {
     );
     assert_snapshot!(world.run(&SHOW).assert_exit(69).output(), @"
     $ mqctl credentials show prodmq   [exit 69]
-    place                      Erlang cookie   password of `user`
+    source                     Erlang cookie   password for `user`
     profile and secrets file   e79a…46         0cbf…e2
     Secret in the cluster      unknown         unknown
     error: `kubectl get`: Unable to connect to the server: dial tcp 10.0.0.1:6443: i/o timeout
-    hint: kubectl cluster-info   # does the API server answer?
+    hint: kubectl cluster-info   # checks whether the API server responds
     see: mqctl explain UNREACHABLE
     ");
 }

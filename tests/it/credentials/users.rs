@@ -81,22 +81,26 @@ fn upgrade_writes_only_users_that_differ() {
     user["login"] = json!(false);
     respond(&user);
     let run = world.run(&UPGRADE).assert_exit(0);
-    assert!(run.plan_changes().len() == 1 && run.stderr.contains("users written: orders"), "{run}");
+    assert!(
+        run.plan_changes().len() == 1 && run.stderr.contains("Configured 1 user: orders"),
+        "{run}"
+    );
 
     user["tags"] = json!(["mqctl:rabbitmq/old"]);
     user["permissions"] = json!([row("shop", ".*"), row("/", ".*")]);
     respond(&user);
     let plan = world.run(&["plan", "prodmq", "--detailed-exitcode"]).assert_exit(2);
     assert_snapshot!(plan.stdout.split_once("\n\n").unwrap().1, @"
-    1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
-    2  DESTROYS  write 1 user          needs no restart
-                 ~ user `orders`: password from Secret apps; the old one stops working
-                 ~ user `orders`: tags [mqctl:rabbitmq/old] -> [administrator]
-                 ~ user `orders` in `shop`: configure '', write '', read '.*' -> configure '', write '', read '^((a|b))'
-                 - user `orders` in `/`: configure '', write '', read '.*'
-                 ! user `orders` may lose access in `shop`, and clients may be connected
-                 ! user `orders` may lose access in `/`, and clients may be connected
-    3  reads     compare with profile  version, settings, plugins, volume size and address
+      ·  Save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+      !  Configure 1 user      DESTRUCTIVE: may lock clients out
+           ~ user `orders`: password from Secret apps; the old one will stop working
+           ~ user `orders`: tags [mqctl:rabbitmq/old] -> [administrator]
+           ~ user `orders` in `shop`: configure '', write '', read '.*' -> configure '', write '', read '^((a|b))'
+           - user `orders` in `/`: configure '', write '', read '.*'
+           ! user `orders` may lose access in `shop`, and clients may be connected
+           ! user `orders` may lose access in `/`, and clients may be connected
+
+    Use -v to see all 3 steps.
     ");
 }
 
@@ -118,7 +122,7 @@ fn deletes_only_its_own_users_and_only_with_consent() {
     let definitions = json!({"users": [{"name": "orders", "tags": [OWNER], "password_hash": ""}]});
     world.profile("prodmq", &format!("{PROFILE}definitions: d.json\n"));
     world.write("work/profiles/d.json", &definitions.to_string());
-    assert!(!world.run(&["plan", "prodmq"]).assert_exit(0).stdout.contains("DESTROYS"));
+    assert!(!world.run(&["plan", "prodmq"]).assert_exit(0).stdout.contains("DESTRUCTIVE"));
 }
 
 #[test]
@@ -138,7 +142,7 @@ fn status_reports_a_missing_user() {
         world
             .run(&["status", "prodmq"])
             .stdout
-            .contains("mqctl has not created `orders` of `users`")
+            .contains("user `orders` is listed in `users`, but hasn't been created")
     );
 }
 
@@ -147,8 +151,8 @@ fn reports_a_failing_broker() {
     let world = with_users(World::installed());
     world.refuse("*mqctl_users:*", "bad input");
     let output = world.run(&UPGRADE).assert_exit(1).output();
-    assert!(output.contains("`users` was not compared with the brokers: bad input"), "{output}");
-    assert!(output.contains("write 1 user: bad input") && !has_password(&output), "{output}");
+    assert!(output.contains("could not compare `users` with the brokers: bad input"), "{output}");
+    assert!(output.contains("configure 1 user: bad input") && !has_password(&output), "{output}");
 }
 
 #[test]
@@ -159,8 +163,8 @@ fn rejects_a_user_of_another_owner() {
     world.respond(QUESTION, 0, &problem, "");
     assert_snapshot!(refused(&world.run(&UPGRADE), 78), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
-    error: `users`: the brokers have a user `orders` that mqctl did not create; nothing was changed
-    hint: choose another name, or let mqctl change and delete this user: kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- rabbitmqctl set_user_tags orders mqctl:rabbitmq/prodmq monitoring
+    error: `users`: user `orders` already exists, and mqctl did not create it; nothing was changed
+    hint: choose a different name, or allow mqctl to change and delete this user: kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- rabbitmqctl set_user_tags orders mqctl:rabbitmq/prodmq monitoring
     ");
 
     let world = with_users(World::with_secrets());
@@ -180,12 +184,12 @@ fn rejects_unusable_passwords() {
     for (key, password, reason) in [
         ("other", PASSWORD, "has no key `orders`"),
         ("orders", "", "it is empty"),
-        ("orders", "long-enough\n", "ends with a line break"),
+        ("orders", "long-enough\n", "ends with a newline"),
         ("orders", "long\tenough", "control character"),
-        ("orders", "${ORDERS_PASSWORD}", "was not replaced"),
-        ("orders", "Orders", "the user name"),
+        ("orders", "${ORDERS_PASSWORD}", "an unresolved reference"),
+        ("orders", "Orders", "the username"),
         ("orders", "changeme", "well-known default"),
-        ("orders", "x7Gq2Lp", "an administrator needs at least 8 characters"),
+        ("orders", "x7Gq2Lp", "an administrator's password needs at least 8 characters"),
     ] {
         store(&world, key, password);
         let output = refused(&world.run(&["install", "prodmq", "--yes"]), 78);
@@ -194,7 +198,7 @@ fn rejects_unusable_passwords() {
     world.remove("cluster/secret.apps");
     assert_snapshot!(refused(&world.run(&["install", "prodmq", "--yes"]), 78), @r"
     $ mqctl install prodmq --yes   [exit 78]
-    error: `users`: Secret `apps` of user `orders` does not exist in namespace `rabbitmq`; nothing was changed
+    error: `users`: Secret `apps` for user `orders` does not exist in namespace `rabbitmq`; nothing was changed
     hint: kubectl --context test --namespace rabbitmq create namespace rabbitmq
     hint: openssl rand -hex 16 | tr -d '\n' | kubectl --context test --namespace rabbitmq create secret generic apps --from-file=orders=/dev/stdin
     ");
@@ -209,8 +213,8 @@ fn unusable_secret_does_not_block_the_repair_of_an_outage() {
     PODS.iter().for_each(|pod| world.remove(&format!("cluster/pod.{pod}")));
     let plan = world.run(&["plan", "prodmq"]).assert_exit(0).to_string();
     assert!(
-        plan.contains("Secret `apps` of user `orders` does not exist")
-            && !plan.contains("write 1 user"),
+        plan.contains("Secret `apps` for user `orders` does not exist")
+            && !plan.contains("Configure 1 user"),
         "{plan}"
     );
 }
@@ -230,9 +234,9 @@ fn rejects_users_of_the_definitions_file() {
     world.run(&["check", "--offline", "prodmq"]).assert_exit(65);
     assert_snapshot!(refused(&world.run(&UPGRADE), 65), @"
     $ mqctl upgrade prodmq --yes   [exit 65]
-    error: profiles/d.json has 2 mistakes
-      1:50  `permissions[0].user`   `orders` is also in `users` of the profile: keep it in one place
-      1:101 `users[0].name`         `orders` is also in `users` of the profile: keep it in one place
+    error: profiles/d.json has 2 errors
+      1:50  `permissions[0].user`   `orders` is also in the profile's `users`; define it in only one place
+      1:101 `users[0].name`         `orders` is also in the profile's `users`; define it in only one place
     ");
 }
 
@@ -250,22 +254,22 @@ fn reports_all_mistakes_of_users() {
     assert!(!output.contains("canary"), "{output}");
     assert_snapshot!(output, @"
     $ mqctl upgrade prodmq --yes   [exit 65]
-    error: profiles/prodmq.yaml has 15 mistakes
+    error: profiles/prodmq.yaml has 15 errors
       8:10  `users.1.name`                 an earlier entry has the same name
       8:28  `users.1.password`             expected either `{generate: true}` or `{secret: {name: NAME, key: KEY}}`; a profile must not contain the password itself
-      8:57  `users.1.permissions.0.read`   expected a regular expression on one line; '.*' matches all names
+      8:57  `users.1.permissions.0.read`   expected a single-line regular expression; use '.*' to match everything
       8:71  `users.1.permissions.1.vhost`   an earlier entry has the same virtual host
-      8:83  `users.1.permissions.2.vhost`   expected the name of a virtual host, 1 to 255 bytes
+      8:83  `users.1.permissions.2.vhost`   expected a virtual host name of 1 to 255 bytes
       9:3   `users.2.permissions`          missing; for example `permissions: [{vhost: /, configure: '.*', write: '.*', read: '.*'}]`
       9:10  `users.2.name`                 this is the administrator in `credentials`; choose another name
       9:26  `users.2.password`             expected either `{generate: true}` or `{secret: {name: NAME, key: KEY}}`; a profile must not contain the password itself
       9:42  `users.2.tags`                 RabbitMQ ignores `admin`; did you mean `administrator`?
-      9:42  `users.2.tags`                 expected tags with 1 to 64 of a-z, A-Z, 0-9, `.`, `_` and `-`
-     10:10  `users.3.name`                 RabbitMQ lets this user log in only from the broker's own host; choose another name
-     10:36  `users.3.password.secret.key`   missing; expected a key of the Secret
-     10:46  `users.3.password.secret`      unknown key; known here: name, key
-     10:69  `users.3.permissions`          expected a list, found text
+      9:42  `users.2.tags`                 expected tags of 1 to 64 letters, digits, `.`, `_` or `-`
+     10:10  `users.3.name`                 RabbitMQ only lets this user log in from localhost; choose another name
+     10:36  `users.3.password.secret.key`   missing; expected a key in the Secret
+     10:46  `users.3.password.secret`      unknown key; valid keys: name, key
+     10:69  `users.3.permissions`          expected a list, found a string
      11:3   `users.4`                      expected a mapping with name, password, binding, permissions, tags
-    hint: mqctl profile schema   # a JSON Schema, for your editor
+    hint: mqctl profile schema   # a JSON Schema for your editor
     ");
 }

@@ -52,7 +52,7 @@ fn classifies_commands() {
         ("command_of_a_plugin", "destroys"),
     ] {
         let run = ctl(&world, &format!("--dry-run -o json -- {words}")).assert_exit(0);
-        assert_eq!(run.json()["steps"][0]["danger"], expected, "{words}");
+        assert_eq!(run.json()["steps"][0]["impact"], expected, "{words}");
         run.assert_unchanged();
     }
 }
@@ -65,7 +65,7 @@ fn changes_need_consent_but_no_lease() {
 
     let refused = ctl(&world, "--yes -- delete_vhost shop").assert_exit(64);
     refused.assert_unchanged();
-    let effects = "prodmq-0: rabbitmqctl delete_vhost shop\nmqctl cannot rule out that this loses";
+    let effects = "prodmq-0: rabbitmqctl delete_vhost shop\n       This command may lose messages";
     assert!(refused.stderr.contains(effects), "{}", refused.stderr);
 
     let confirmed = ctl(&world, "--confirm prodmq -- delete_vhost shop").assert_exit(0);
@@ -95,7 +95,7 @@ fn only_reads_avoid_a_broker_that_is_not_ready() {
 
     let read = ctl(&world, "-- status").assert_exit(0);
     assert!(read.calls.last().unwrap().has("prodmq-1"));
-    assert_eq!(read.stderr, "using prodmq-1, because prodmq-0 is not ready\n");
+    assert_eq!(read.stderr, "Using prodmq-1 because prodmq-0 is not ready\n");
 
     let change = ctl(&world, "--yes -- start_app").assert_exit(0);
     assert!(change.calls.last().unwrap().has("prodmq-0"));
@@ -107,10 +107,10 @@ fn explains_what_cannot_run() {
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::unscheduled()));
 
     for (world, words, code, message) in [
-        (&world, "--broker 2 -- status", 69, "the container of `prodmq-2` does not run"),
+        (&world, "--broker 2 -- status", 69, "the container in `prodmq-2` is not running"),
         (&world, "--broker 7 -- status", 64, "broker `7` not found: the release has prodmq-0, "),
         (&world, "-- rabbitmq-server", 64, "unknown tool `rabbitmq-server`"),
-        (&World::with_secrets(), "-- status", 69, "no broker of `prodmq` runs"),
+        (&World::with_secrets(), "-- status", 69, "`prodmq` has no running brokers"),
     ] {
         let run = ctl(world, words).assert_exit(code);
         assert!(run.stderr.contains(message), "{}", run.stderr);

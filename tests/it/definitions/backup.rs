@@ -51,7 +51,7 @@ fn export_is_private_sorted_and_complete_or_absent() {
     let run = world.run(&EXPORT).assert_exit(0);
     assert_eq!(
         run.stdout,
-        "saved b.json: 1 virtual host, 3 users, 1 policy, 2 queues, 2 bindings\n"
+        "Saved b.json: 1 virtual host, 3 users, 1 policy, 2 queues, 2 bindings\n"
     );
     assert_eq!(run.wrote, ["work/b.json (600)"]);
     let first = saved();
@@ -75,11 +75,11 @@ fn export_names_the_queues_that_it_lacks() {
     let world = with_brokers(&backup());
     let queues = [queue("orders", "classic", &[2], &[]), queue("mails", "classic", &[2], &[])];
     world.respond(QUEUES, 0, &answer(&[0, 1], &queues), "");
-    assert_snapshot!(world.run(&EXPORT).assert_exit(0).stderr, @"warning: RabbitMQ does not export queues that do not run; declare them and their bindings again after an import: queue `/ mails`");
+    assert_snapshot!(world.run(&EXPORT).assert_exit(0).stderr, @"warning: RabbitMQ doesn't export queues that aren't running, so redeclare them and their bindings after an import: queue `/ mails`");
 
     let world = with_brokers(&backup());
     world.respond(QUEUES, 1, "", "Error: timeout");
-    assert_snapshot!(world.run(&[&EXPORT[..], &["-o", "json"]].concat()).assert_exit(0).json()["warning"], @r#""mqctl cannot tell whether the export lacks queues that do not run: timeout""#);
+    assert_snapshot!(world.run(&[&EXPORT[..], &["-o", "json"]].concat()).assert_exit(0).json()["warning"], @r#""could not check whether stopped queues are missing from the export: timeout""#);
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn import_tries_again_if_a_broker_has_started_meanwhile() {
     world.respond_once(QUEUES, &answer(&[0], &[]));
     let run = world.run(&IMPORT).assert_exit(1);
     assert!(
-        run.stderr.contains("trying again") && run.stderr.contains("not all brokers are running"),
+        run.stderr.contains("retrying for") && run.stderr.contains("not all brokers are running"),
         "{run}"
     );
 }
@@ -97,11 +97,12 @@ fn import_tries_again_if_a_broker_has_started_meanwhile() {
 #[test]
 fn does_not_repeat_an_export_that_crashes() {
     let world = with_brokers(&backup());
-    let crash = "RabbitMQ cannot export its definitions; 3.10 fails at a parameter such as a `federation-upstream-set`";
+    let crash = "RabbitMQ cannot export its definitions: 3.10 fails on parameters such as \
+         `federation-upstream-set`";
     world.refuse("*definitions:export", crash);
     let run = world.run(&IMPORT).assert_exit(1);
     assert!(
-        run.stderr.contains("`federation-upstream-set`") && !run.stderr.contains("trying again"),
+        run.stderr.contains("`federation-upstream-set`") && !run.stderr.contains("retrying for"),
         "{run}"
     );
 }
@@ -112,7 +113,10 @@ fn import_hides_a_malformed_uri() {
     let reason = "Error:\nValidation failed \"amqp://u:1234 CANARY@far\" not a valid URI\ncommand terminated with exit code 70";
     world.respond("kubectl * exec *definitions:import", 70, "", reason);
     let run = world.run(&IMPORT).assert_exit(1);
-    assert!(run.stderr.contains("a URI is not valid") && !run.stderr.contains("CANARY"), "{run}");
+    assert!(
+        run.stderr.contains("invalid URI; percent-encode") && !run.stderr.contains("CANARY"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -127,32 +131,43 @@ fn import_restores_what_differs_but_not_guest_or_the_own_user() {
     let world = with_brokers(&before);
     world.run(&IMPORT[..5]).assert_exit(64).assert_unchanged();
     assert_snapshot!(world.run(&[&IMPORT[..], &["--dry-run"]].concat()).assert_exit(0).stdout, @r#"
-    test / rabbitmq / prodmq     import b.json
+    test / rabbitmq / prodmq     Import b.json
 
-      1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
-      2  changes   import definitions    b.json: 1 user, 1 policy, 1 queue, 2 bindings; nothing is deleted
-                   + queue `/ idle`
-                   + binding `/ amq.headers queue orders `: arguments {"region":"south"}
-                   ~ policy `/ limit`: definition {"max-length":5} -> {"max-length":1000}
-                   + user `shop`: tags []
-      3  reads     compare               the brokers with the file
+      ·  Save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+      +  Import definitions    b.json: 1 user, 1 policy, 1 queue, 2 bindings; nothing will be deleted
+           + queue `/ idle`
+           + binding `/ amq.headers queue orders `: arguments {"region":"south"}
+           ~ policy `/ limit`: definition {"max-length":5} -> {"max-length":1000}
+           + user `shop`: tags []
 
-    warning: left out: 1 user: the password of `guest` is well known
+    warning: skipping 1 user (`guest` has a well-known password)
+
+    Use -v to see all 3 steps.
     "#);
 
     world.object("definitions.json", &backup());
     world.answer_once("*definitions:export*", &before);
     let run = world.run(&IMPORT).assert_exit(0);
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r#"
     $ mqctl definitions import prodmq --file b.json --yes   [exit 0]
-    prodmq has the definitions of b.json: 1 virtual host, 1 user, 1 policy, 2 queues, 2 bindings; 1 left out
-    test/rabbitmq/prodmq: definitions import: 1 to change, 0 to destroy
-    + user `shop`: tags []
-    warning: left out: 1 user: the password of `guest` is well known
-       0.0s definitions saved to ~/home/.local/state/mqctl/prodmq/DATE.json
-       0.0s imported 1 user, 1 policy, 1 queue, 2 bindings
-       0.0s brokers compared with the file
-    ");
+    prodmq has the definitions from b.json: 1 virtual host, 1 user, 1 policy, 2 queues, 2 bindings; 1 skipped
+    test / rabbitmq / prodmq     Import b.json
+
+      ·  Save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+      +  Import definitions    b.json: 1 user, 1 policy, 1 queue, 2 bindings; nothing will be deleted
+           + queue `/ idle`
+           + binding `/ amq.headers queue orders `: arguments {"region":"south"}
+           ~ policy `/ limit`: definition {"max-length":5} -> {"max-length":1000}
+           + user `shop`: tags []
+
+    warning: skipping 1 user (`guest` has a well-known password)
+
+    Use -v to see all 3 steps.
+
+       0.0s Saved the definitions to ~/home/.local/state/mqctl/prodmq/DATE.json
+       0.0s Imported 1 user, 1 policy, 1 queue, 2 bindings
+       0.0s Compared the brokers with the file
+    "#);
     let sent: Value = serde_json::from_str(&imported(&run)[0]).unwrap();
     assert_eq!(sent["users"], json!([backup()["users"][0]]));
     world.run(&IMPORT).assert_exit(0).assert_unchanged();
@@ -187,7 +202,7 @@ fn import_checks_the_file_before_it_asks_the_cluster() {
         .write("work/b.json", r#"{"users": [{"name": "admin", "password": "admin", "tags": []}]}"#);
     let run = world.run(&IMPORT).assert_exit(65);
     assert!(
-        run.calls.is_empty() && run.stderr.contains("everyone can log in as user `admin`"),
+        run.calls.is_empty() && run.stderr.contains("anyone can log in as user `admin`"),
         "{run}"
     );
 }
@@ -218,7 +233,10 @@ fn export_replaces_no_other_kind_of_file() {
     let world = with_brokers(&backup());
     for file in ["profiles/prodmq.secrets.yaml", "profiles/prodmq.yaml"] {
         let run = world.run(&[&EXPORT[..4], &[file]].concat()).assert_exit(64);
-        assert!(run.wrote.is_empty() && run.stderr.contains("is not a readable export"), "{run}");
+        assert!(
+            run.wrote.is_empty() && run.stderr.contains("is not a readable definitions export"),
+            "{run}"
+        );
     }
     world.write("work/b.json", "");
     world.run(&EXPORT).assert_exit(0);
@@ -240,12 +258,10 @@ fn import_warns_of_policies_that_delete_messages() {
     for file in [json!({"policies": [expires]}), json!({"parameters": [of_operator]})] {
         let plan = plan_import(&existing, &file);
         assert!(
-            plan.contains(
-                "sets expires 1000, so RabbitMQ may delete messages that are in `orders` now"
-            ),
+            plan.contains("sets expires 1000, so RabbitMQ may delete messages already in `orders`"),
             "{plan}"
         );
-        assert!(!plan.contains("nothing is deleted"), "{plan}");
+        assert!(!plan.contains("nothing will be deleted"), "{plan}");
     }
     for (key, value) in [("max-age", json!("1D")), ("max-length-bytes", json!(5))] {
         let plan =
@@ -253,11 +269,11 @@ fn import_warns_of_policies_that_delete_messages() {
         assert!(plan.contains(&format!("sets {key} {value}, so RabbitMQ may delete")), "{plan}");
     }
     let look_ahead = json!({"policies": [policy("^(?!amq)", json!({"message-ttl": 5}))]});
-    assert!(plan_import(&existing, &look_ahead).contains("in `orders`, `idle` now"));
+    assert!(plan_import(&existing, &look_ahead).contains("already in `orders`, `idle`"));
     let rejects = json!({"max-length": 1, "overflow": "reject-publish"});
     for harmless in [policy("^other", json!({"expires": 1000})), policy(".*", rejects)] {
         let plan = plan_import(&existing, &json!({"policies": [harmless]}));
-        assert!(plan.contains("nothing is deleted") && !plan.contains("warning"), "{plan}");
+        assert!(plan.contains("nothing will be deleted") && !plan.contains("warning"), "{plan}");
     }
 }
 
@@ -275,7 +291,7 @@ fn import_keeps_the_users_of_the_profile() {
         &json!({"users": [user("shop", &[]), user("clerk", &[])]}).to_string(),
     );
     let run = world.run(&IMPORT).assert_exit(0);
-    assert!(run.stderr.contains("so mqctl keeps the existing user `shop`"), "{run}");
+    assert!(run.stderr.contains("so mqctl will keep the existing user `shop`"), "{run}");
     let sent: Value = serde_json::from_str(&imported(&run).concat()).unwrap();
     assert_eq!(sent["users"], json!([user("clerk", &[])]));
 }
@@ -299,7 +315,7 @@ fn import_compares_a_plain_password_with_the_hash() {
     assert!(plan.contains("~ user `shop`") && !plan.contains("Zq8"), "{plan}");
 }
 
-/// Returns brokers that lack the queues once, and have them afterwards.
+/// Returns brokers that are missing the queues at first, and have them afterward.
 fn lacking_queues() -> World {
     let world = with_brokers(&backup());
     world.answer_once("*definitions:export*", &json!({"queues": []}));
@@ -321,7 +337,7 @@ fn import_repeats_transient_refusals_until_the_timeout() {
         fail(&world, "*definitions:import", 2, reason);
         let run = world.run(&IMPORT).assert_exit(0);
         assert_eq!(
-            (imported(&run).len(), run.stderr.matches("trying again").count()),
+            (imported(&run).len(), run.stderr.matches("retrying for").count()),
             (3, 1),
             "{run}"
         );
@@ -329,14 +345,14 @@ fn import_repeats_transient_refusals_until_the_timeout() {
     let world = lacking_queues();
     world.refuse("*definitions:import", "timeout");
     let run = world.run(&[&IMPORT[..], &["--timeout", "1s"]].concat()).assert_exit(75);
-    assert!(run.stderr.contains("RabbitMQ did not import `b.json`: timeout"), "{run}");
+    assert!(run.stderr.contains("RabbitMQ could not import `b.json`: timeout"), "{run}");
 }
 
 #[test]
 fn import_waits_for_a_booting_broker() {
     let world = with_brokers(&backup());
     world.refuse_times("*definitions:export", 1, "the broker is not running");
-    assert!(world.run(&IMPORT).assert_exit(0).stderr.contains("trying again"));
+    assert!(world.run(&IMPORT).assert_exit(0).stderr.contains("retrying for"));
 }
 
 #[test]
@@ -361,7 +377,7 @@ fn a_final_refusal_names_the_entry() {
     world.refuse("*definitions:import", "function_clause");
     let run = world.run(&IMPORT).assert_exit(1);
     assert!(
-        run.stderr.contains("refuses to import queue `/ idle` of `b.json`: function clause"),
+        run.stderr.contains("RabbitMQ rejected queue `/ idle` in `b.json`: function clause"),
         "{run}"
     );
 }

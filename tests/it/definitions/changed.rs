@@ -35,17 +35,18 @@ fn upgrade_imports_definitions_that_the_brokers_lack() {
     let plan = world.run(&["plan", "prodmq"]).assert_exit(0);
     plan.assert_unchanged();
     assert_snapshot!(plan.stdout, @r#"
-    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
-      1  changes   import definitions    d.json: 1 virtual host, 1 user, 1 permission, 1 policy; nothing is deleted
-                   + virtual host `reports`
-                   ~ policy `/ limit`: definition {"max-length":5} -> {"max-length":1000}
-                   + user `reports`: tags []
-                   + permission `reports reports`: configure "", write ".*", read ".*"
-                   + full access for `user` to virtual host `reports`
-      2  reads     compare with profile  version, settings, plugins, volume size and address
+      +  Import definitions  d.json: 1 virtual host, 1 user, 1 permission, 1 policy; nothing will be deleted
+           + virtual host `reports`
+           ~ policy `/ limit`: definition {"max-length":5} -> {"max-length":1000}
+           + user `reports`: tags []
+           + permission `reports reports`: configure "", write ".*", read ".*"
+           + full access for `user` to virtual host `reports`
 
-    warning: `profiles/d.json:1`: `users[1].password_hash`: user `clerk` cannot log in: no password hash; after the import: rabbitmqctl change_password clerk
+    warning: `profiles/d.json:1`: `users[1].password_hash`: user `clerk` cannot log in without a password hash; after the import, run: rabbitmqctl change_password clerk
+
+    Use -v to see both steps.
     "#);
     let mut after = wished.clone();
     after["users"][1] = clerk;
@@ -57,7 +58,7 @@ fn upgrade_imports_definitions_that_the_brokers_lack() {
             .stdout
             .contains("nothing to change")
     );
-    // The broker has nothing of it before, and all of it after the import.
+    // The broker has none of it before the import, and all of it after.
     world.object("definitions.json", &there);
     let run = world.run(&["upgrade", "prodmq", "--yes"]);
     let imported = imported(&run).remove(0);

@@ -86,7 +86,7 @@ fn compares_a_file_with_the_brokers() {
         ),
         "{run}"
     );
-    assert!(world.run(&diff[..3]).assert_exit(65).stderr.contains("has no `definitions`"));
+    assert!(world.run(&diff[..3]).assert_exit(65).stderr.contains("does not set `definitions`"));
     world.truncate_output("*definitions:export*");
     world.run(&diff).assert_exit(69);
 }

@@ -1,4 +1,4 @@
-//! Finds all errors in definitions before a cluster is created, and never exposes users with
+//! mqctl finds all definition errors before creating a cluster, and never exposes users with
 //! default passwords.
 
 use insta::assert_snapshot;
@@ -9,8 +9,7 @@ use crate::expose::with_profile;
 use crate::harness::world::{PROFILE, World};
 use crate::migrate::{MOVE, leaving};
 
-/// The password `shop` of user `shop`, hashed with SHA-256, and the password `guest` of `guest`,
-/// hashed with SHA-512.
+/// Password hashes for `shop`/`shop` (SHA-256) and `guest`/`guest` (SHA-512).
 const SHOP: &str = "AQIDBM8Wg1UERZdnaus55yahs7LtsGffyR9MnCFtTHSzKftc";
 const GUEST: &str =
     "AQIDBANSvkE51MvG7pNDq4NjmP8SFay7rWsolg//30q7jnApCiuE049JxchapptDh7ryvu/VdvUXYHbwdpa9veVAv14=";
@@ -51,15 +50,15 @@ fn reports_users_with_default_or_unusable_passwords() {
     ]});
     assert_snapshot!(checked(&definitions, "", 65), @r#"
     $ mqctl check --offline prodmq   [exit 65]
-    warning: `profiles/d.json:14`: `users[2].name`: `MQ_USER` is a placeholder: mqctl does not replace it; write the name
-    warning: `profiles/d.json:20`: `users[3].password_hash`: administrator `clerk` cannot log in: no password hash; after the import: rabbitmqctl change_password clerk
-    warning: `profiles/d.json:27`: `users[4].password_hash`: user `short` cannot log in: the password hash has 10 bytes instead of 36; after the import: rabbitmqctl change_password short
-    error: profiles/d.json has 5 mistakes
-      4:15  `users[0].name`            everyone can log in as user `shop`: the password is the user name; write the output of `rabbitmqctl hash_password` as `password_hash` instead
-      9:15  `users[1].name`            everyone can log in as administrator `admin`: the password is the user name; write the output of `rabbitmqctl hash_password` as `password_hash` instead
-     15:19  `users[2].password`        the password of user `MQ_USER` is a placeholder: mqctl does not replace it; write the output of `rabbitmqctl hash_password` as `password_hash`
-     32:24  `users[5].password_hash`   RabbitMQ refuses user `auditor`: the password hash is not base64; write the output of `rabbitmqctl hash_password` as `password_hash`
-     35:5   `users[6].tags`            RabbitMQ refuses user `untagged` without tags: add `"tags": []`
+    warning: `profiles/d.json:14`: `users[2].name`: `MQ_USER` is a placeholder, which mqctl doesn't expand; use the real name
+    warning: `profiles/d.json:20`: `users[3].password_hash`: administrator `clerk` cannot log in without a password hash; after the import, run: rabbitmqctl change_password clerk
+    warning: `profiles/d.json:27`: `users[4].password_hash`: user `short` cannot log in: the password hash is 10 bytes instead of 36; after the import, run: rabbitmqctl change_password short
+    error: profiles/d.json has 5 errors
+      4:15  `users[0].name`            anyone can log in as user `shop`: the password is the username; set `password_hash` to the output of `rabbitmqctl hash_password` instead
+      9:15  `users[1].name`            anyone can log in as administrator `admin`: the password is the username; set `password_hash` to the output of `rabbitmqctl hash_password` instead
+     15:19  `users[2].password`        the password for user `MQ_USER` is a placeholder, which mqctl doesn't expand; set `password_hash` to the output of `rabbitmqctl hash_password`
+     32:24  `users[5].password_hash`   RabbitMQ will reject user `auditor`: the password hash is not valid base64; set `password_hash` to the output of `rabbitmqctl hash_password`
+     35:5   `users[6].tags`            user `untagged` has no `tags` field, which RabbitMQ requires; add `"tags": []`
     "#);
 }
 
@@ -71,7 +70,7 @@ fn reports_tags_that_are_not_texts() {
             "",
             65,
         );
-        assert!(said.contains("the tags of user `safe` must be a list of texts"), "{said}");
+        assert!(said.contains("the tags for user `safe` must be a list of strings"), "{said}");
     }
 }
 
@@ -91,11 +90,11 @@ fn reports_what_the_version_refuses_and_accepts_unknown_types() {
     });
     assert_snapshot!(checked(&definitions, "", 65), @r#"
     $ mqctl check --offline prodmq   [exit 65]
-    warning: `profiles/d.json:6`: `exchanges[0].type`: exchange `e`: the import fails unless a plugin provides the type `x-lvc`
-    warning: `profiles/d.json:41`: `queues[1]`: `b` is neither durable nor exclusive, which new versions of RabbitMQ refuse: mqctl leaves it out
-    error: profiles/d.json has 2 mistakes
-     13:21  `policies[0].definition`   policy `two-copies`: RabbitMQ 4.0 removed mirrored queues and refuses `ha-mode`, `ha-params`; delete these keys, and use quorum queues: `"arguments": {"x-queue-type": "quorum"}`
-     34:27  `queues[0].arguments.x-max-priority`   queue `a`: RabbitMQ refuses `x-max-priority` for a quorum queue; delete it
+    warning: `profiles/d.json:6`: `exchanges[0].type`: exchange `e`: the import will fail unless a plugin provides the type `x-lvc`
+    warning: `profiles/d.json:41`: `queues[1]`: `b` is neither durable nor exclusive, which recent RabbitMQ versions reject, so mqctl will skip it
+    error: profiles/d.json has 2 errors
+     13:21  `policies[0].definition`   policy `two-copies`: RabbitMQ 4.0 removed mirrored queues and rejects `ha-mode`, `ha-params`; remove the mirroring keys and use quorum queues: `"arguments": {"x-queue-type": "quorum"}`
+     34:27  `queues[0].arguments.x-max-priority`   queue `a`: quorum queues don't support `x-max-priority`; remove it
     "#);
     let mirrored = json!({"policies": [definitions["policies"][0]]});
     let old = checked(&mirrored, "image: {tag: 3.13.7-management}\n", 0);
@@ -111,8 +110,8 @@ fn refuses_what_only_a_newer_version_accepts() {
 
     let old = checked(&definitions, "image: {tag: 3.13.7-management}\n", 65);
 
-    assert!(old.contains("`x-local-random` needs RabbitMQ 4.0"), "{old}");
-    assert!(old.contains("`delayed-retry-min` needs RabbitMQ 4.1"), "{old}");
+    assert!(old.contains("`x-local-random` requires RabbitMQ 4.0"), "{old}");
+    assert!(old.contains("`delayed-retry-min` requires RabbitMQ 4.1"), "{old}");
     checked(&definitions, "", 0);
 }
 
@@ -138,16 +137,16 @@ fn reports_missing_plugins_and_references() {
     });
     assert_snapshot!(checked(&definitions, "", 65), @"
     $ mqctl check --offline prodmq   [exit 65]
-    warning: `profiles/d.json:3`: `bindings[0]`: `gone` is not in the file, so mqctl leaves out the binding to it
+    warning: `profiles/d.json:3`: `bindings[0]`: `gone` is not in the file, so mqctl will skip the binding to it
     warning: `profiles/d.json:28`: `parameters[0].value.dest-queue`: shovel `copy` writes to the queue `refunds`, which is not in the file
-    error: profiles/d.json has 7 mistakes
-     14:15  `exchanges[0].type`         exchange `late` needs the plugin `rabbitmq_delayed_message_exchange`, which the profile does not enable
-     19:15  `exchanges[1].type`         exchange `even` needs the plugin `rabbitmq_consistent_hash_exchange`, which the profile does not enable
-     25:20  `parameters[0].component`   shovel `copy` needs the plugin `rabbitmq_shovel`, which the profile does not enable
-     38:20  `parameters[1].component`   federation-upstream `far` needs the plugin `rabbitmq_federation`, which the profile does not enable
-     50:15  `permissions[0].user`       user `ghost` is not in the file: add it to `users`, or delete the permission
-     58:28  `policies[0].definition.shards-per-node`   policy `shards` needs the plugin `rabbitmq_sharding`, which the profile does not enable
-     74:16  `queues[1].vhost`           virtual host `sales` is not in the file: add it to `vhosts`
+    error: profiles/d.json has 7 errors
+     14:15  `exchanges[0].type`         exchange `late` requires the plugin `rabbitmq_delayed_message_exchange`, which the profile does not enable
+     19:15  `exchanges[1].type`         exchange `even` requires the plugin `rabbitmq_consistent_hash_exchange`, which the profile does not enable
+     25:20  `parameters[0].component`   shovel `copy` requires the plugin `rabbitmq_shovel`, which the profile does not enable
+     38:20  `parameters[1].component`   federation-upstream `far` requires the plugin `rabbitmq_federation`, which the profile does not enable
+     50:15  `permissions[0].user`       user `ghost` is not in the file; add it to `users`, or remove the permission
+     58:28  `policies[0].definition.shards-per-node`   policy `shards` requires the plugin `rabbitmq_sharding`, which the profile does not enable
+     74:16  `queues[1].vhost`           virtual host `sales` is not in the file; add it to `vhosts`
     hint: plugins: [rabbitmq_consistent_hash_exchange, rabbitmq_delayed_message_exchange, rabbitmq_federation, rabbitmq_sharding, rabbitmq_shovel]   # in the profile
     ");
     let shoveled =
@@ -166,9 +165,9 @@ fn reports_null_values_that_rabbitmq_rejects() {
     });
     assert_snapshot!(checked(&definitions, "", 65), @"
     $ mqctl check --offline prodmq   [exit 65]
-    error: profiles/d.json has 2 mistakes
-      5:23  `policies[0].definition.max-length`   policy `/ limit`: RabbitMQ refuses `null`; write a value, or delete the key
-     15:22  `queues[0].arguments.x-expires`   queue `/ a`: RabbitMQ refuses `null`; write a value, or delete the key
+    error: profiles/d.json has 2 errors
+      5:23  `policies[0].definition.max-length`   policy `/ limit`: RabbitMQ rejects `null`; set a value or remove the key
+     15:22  `queues[0].arguments.x-expires`   queue `/ a`: RabbitMQ rejects `null`; set a value or remove the key
     ");
 }
 
@@ -181,8 +180,7 @@ fn skips_guest_with_the_default_password() {
     });
     let plan = defined(&definitions, "").run(&["install", "prodmq", "--dry-run"]).assert_exit(0);
     assert!(
-        plan.stdout
-            .contains("left out: 1 user, 1 permission: the password of `guest` is well known"),
+        plan.stdout.contains("Will skip 1 user, 1 permission (`guest` has a well-known password)"),
         "{plan}"
     );
 }
@@ -198,15 +196,12 @@ fn refuses_to_expose_users_with_default_passwords() {
     opened(&world, &["guest", "shop"]);
     assert_snapshot!(refused(&world.run(&["expose", "prodmq", "--yes"]), 78), @"
     $ mqctl expose prodmq --yes   [exit 78]
-    error: everyone can log in to `prodmq` as `guest`, `shop`: the password is the user name or a well-known default; nothing was changed
+    error: anyone can log in to `prodmq` as `guest`, `shop`: the password is the username or a well-known default; nothing was changed
     hint: mqctl ctl prodmq --broker prodmq-0 -- delete_user guest
     ");
     let world = with_profile(world, "{}");
     for verb in ["install", "upgrade", "plan"] {
-        assert!(
-            refused(&world.run(&[verb, "prodmq"]), 78).contains("everyone can log in"),
-            "{verb}"
-        );
+        assert!(refused(&world.run(&[verb, "prodmq"]), 78).contains("anyone can log in"), "{verb}");
     }
     let world = crate::doctor::probed(World::installed());
     opened(&world, &["bob"]);
@@ -219,7 +214,7 @@ fn refuses_to_expose_users_with_default_passwords() {
     );
     let refusal = refused(&world.run(&["upgrade", "prodmq", "--yes"]), 78);
     assert!(
-        refusal.contains("everyone can log in"),
+        refusal.contains("anyone can log in"),
         "the chart's own Service opens the network: {refusal}"
     );
 }

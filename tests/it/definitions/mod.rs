@@ -1,4 +1,4 @@
-//! Definitions of the profile are imported once after the first start, checked, and never printed.
+//! A profile's definitions are imported once after the first start, verified, and never printed.
 
 mod backup;
 mod changed;
@@ -53,19 +53,27 @@ fn imports_definitions_on_the_first_install_only() {
     let run = world.run(&INSTALL).assert_exit(0);
     assert_snapshot!(abbreviate(&run.output()), @"
     $ mqctl install prodmq --yes   [exit 0]
-    prodmq is ready.   mqctl status prodmq
-      inside the cluster   amqp://user@prodmq.rabbitmq.svc:5672
-      from this computer   mqctl connect prodmq
-      from outside         mqctl expose prodmq
-      password             mqctl credentials show prodmq --reveal
-    test/rabbitmq/prodmq: install: 3 to change, 0 to destroy
-    + user `shop`: tags []
-       0.0s Secret prodmq-mqctl-credentials written
-       0.0s helm release installed
+    prodmq is ready.
+      Inside the cluster   amqp://user@prodmq.rabbitmq.svc:5672
+      From this machine    mqctl connect prodmq
+      From outside         mqctl expose prodmq
+      Password             mqctl credentials show prodmq --reveal
+    Next: mqctl status prodmq
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
+      +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
+      +  Import definitions                      prodmq.definitions.json: 1 virtual host, 1 user, 1 queue, after the first boot
+           + user `shop`: tags []
+
+    Use -v to see all 6 steps.
+
+       0.0s Created Secret prodmq-mqctl-credentials
+       0.0s Installed the Helm release
        0.0s (3 brokers become ready)
-       0.0s definitions imported and verified: 1 virtual host, 1 user, 1 queue
-       0.0s one cluster, no alarm, logged in as user
-       0.0s the release matches the profile
+       0.0s Imported and verified definitions: 1 virtual host, 1 user, 1 queue
+       0.0s The cluster is healthy, and `user` can log in
+       0.0s The release matches the profile
     ");
     let imported = imported(&run);
     assert_eq!(imported.len(), 1, "{run}");
@@ -93,14 +101,11 @@ fn retries_an_incomplete_import() {
     let world = world();
     exports(&world, "");
     let run = world.run(&INSTALL).assert_exit(1);
-    assert!(
-        run.stderr.contains("not all definitions were imported; missing: queue `/ orders`"),
-        "{run}"
-    );
+    assert!(run.stderr.contains("some definitions were not imported: queue `/ orders`"), "{run}");
     exports(&world, r#"{"name": "orders", "vhost": "/"}"#);
     let again = world.run(&INSTALL).assert_exit(0);
     assert!(
-        again.stderr.contains("definitions imported and verified: 1 virtual host, 1 user, 1 queue"),
+        again.stderr.contains("Imported and verified definitions: 1 virtual host, 1 user, 1 queue"),
         "{again}"
     );
 }
@@ -112,8 +117,8 @@ fn rejects_an_invalid_file_before_any_change() {
     let said = refused(&world.run(&INSTALL), 65);
     assert_snapshot!(said, @"
     $ mqctl install prodmq --yes   [exit 65]
-    error: profiles/prodmq.definitions.json has 1 mistake
-      2:14  `queues[0].vhost`   expected text; export the whole broker, not one virtual host
+    error: profiles/prodmq.definitions.json has 1 error
+      2:14  `queues[0].vhost`   expected a virtual host; export the whole broker, not one virtual host
     ");
     std::fs::remove_file(world.path(FILE)).unwrap();
     assert!(refused(&world.run(&INSTALL), 65).contains("file not found"));
@@ -142,9 +147,9 @@ fn quotes_the_reason_of_the_broker_and_retries_the_import() {
     let error: Vec<&str> =
         run.stderr.lines().skip_while(|line| !line.starts_with("error")).collect();
     assert_snapshot!(error.join("\n"), @"
-    error: install: import definitions: RabbitMQ refuses to import `profiles/prodmq.definitions.json`: no such exchange: `shop`
-    hint: correct this in the file, then run the same command again
-    steps not run: login as user, compare with profile
+    error: could not import definitions: RabbitMQ rejected `profiles/prodmq.definitions.json`: no such exchange: `shop`
+    hint: fix this in the file, then run the same command again
+    Steps not run: Test the login, Verify the release
     ");
     assert_eq!(
         imported(&world.run(&INSTALL).assert_exit(0)).len(),
@@ -177,7 +182,7 @@ fn inspect_shows_definitions_and_exposed_ports() {
     assert_eq!(passed("expose.ports"), as_service(r#"["amqp"]"#));
     assert_eq!(passed("expose.ip"), as_service(r#""10.0.0.9""#));
     assert_eq!(passed("expose.sourceRanges"), as_service(r#"["10.0.0.0/8"]"#));
-    let outside = |o: &Value| o["name"] == "prodmq-external" && o["madeBy"] == "mqctl";
+    let outside = |o: &Value| o["name"] == "prodmq-external" && o["createdBy"] == "mqctl";
     assert!(page["objects"].as_array().unwrap().iter().any(outside), "{page:#}");
 }
 
@@ -231,14 +236,14 @@ fn skips_exclusive_queues_and_cluster_identity() {
     );
     let plan = world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0);
     for line in [
-        "left out: 4 queues, 4 bindings: clients create",
-        "left out: 2 global parameters: ",
-        "left out: 1 global parameter: brokers take `cluster_tags` from `rabbitmq.conf`",
+        "Will skip 4 queues, 4 bindings (created by clients",
+        "Will skip 2 global parameters (",
+        "Will skip 1 global parameter (brokers read `cluster_tags` from `rabbitmq.conf`",
     ] {
         assert!(plan.stdout.contains(line), "{plan}");
     }
     let run = world.run(&INSTALL).assert_exit(0);
-    assert!(run.stderr.contains("1 exchange, 1 queue, 2 bindings; 11 left out"), "{run}");
+    assert!(run.stderr.contains("1 exchange, 1 queue, 2 bindings; 11 skipped"), "{run}");
     let imported = imported(&run).remove(0);
     for name in [
         "amq.gen-1",

@@ -49,7 +49,7 @@ fn with_file(file: &Value, existing: &Value) -> World {
     world
 }
 
-/// `counts` are the messages and the consumers of the queue that the file lacks.
+/// `counts` holds the message and consumer counts for the queue that isn't in the file.
 fn with_surplus(counts: &Value) -> World {
     let world = with_file(&declared(), &existing());
     let queues = [counted_in("old", "mails", counts)];
@@ -59,7 +59,7 @@ fn with_surplus(counts: &Value) -> World {
     world
 }
 
-/// The brokers have a queue with messages that the file lacks.
+/// The brokers have a non-empty queue that isn't in the file.
 pub fn with_removed_queue() -> World {
     let world =
         with_file(&declared(), &json!({"queues": [queue("/", "orders"), queue("/", "mails")]}));
@@ -67,7 +67,7 @@ pub fn with_removed_queue() -> World {
     world
 }
 
-/// `counts` are the messages and the consumers, or null.
+/// `counts` holds the message and consumer counts, or null.
 fn counted_in(vhost: &str, name: &str, counts: &Value) -> Value {
     let mut queue = counted(name, "classic", counts[0].as_u64());
     queue["vhost"] = vhost.into();
@@ -98,19 +98,20 @@ fn deletes_nothing_without_prune() {
 fn prune_names_each_entry_and_keeps_what_has_another_owner() {
     let world = with_surplus(&json!([0, 0]));
     assert_snapshot!(world.run(&["plan", "prodmq", "--prune"]).assert_exit(0).stdout, @"
-    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
-      1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
-      2  DESTROYS  delete definitions    1 virtual host, 1 user, 1 permission, 1 queue, 1 binding; 1 binding may be in use
-      3  reads     compare with profile  version, settings, plugins, volume size and address
+      ·  Save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+      !  Delete definitions    DESTRUCTIVE: 1 virtual host, 1 user, 1 permission, 1 queue, 1 binding; 1 binding may be in use
 
     - virtual host `old`
     - user `clerk`
     - permission `/ clerk`
     - queue `old mails`
-    - binding `/ amq.topic queue orders #`: messages that only this binding routes are dropped
+    - binding `/ amq.topic queue orders #`: messages with no other route will be dropped
 
-    warning: virtual host `busy` stays, because it contains queues of clients
+    warning: virtual host `busy` will be kept, because clients have queues in it
+
+    Use -v to see all 3 steps.
     ");
     let confirmed = [&PRUNE[..], &["--confirm", "prodmq"]].concat();
     let run = world.run(&confirmed).assert_exit(1);
@@ -120,7 +121,7 @@ fn prune_names_each_entry_and_keeps_what_has_another_owner() {
     );
     world.object("definitions.json", &declared());
     world.answer_once("*definitions:export", &existing());
-    assert!(world.run(&confirmed).assert_exit(0).stderr.contains("deleted 1 virtual host, 1 user"));
+    assert!(world.run(&confirmed).assert_exit(0).stderr.contains("Deleted 1 virtual host, 1 user"));
 }
 
 #[test]
@@ -136,7 +137,9 @@ fn prune_keeps_a_protected_virtual_host_with_its_entries() {
     world.respond(COUNTS, 0, &answer(&[0], &[counted_in("shop", "mails", &json!([0, 0]))]), "");
     let plan = world.run(&["definitions", "sync", "prodmq", "--prune", "--dry-run"]).stdout;
     assert!(
-        plan.contains("virtual host `archive` stays with its content, because it is protected"),
+        plan.contains(
+            "virtual host `archive` and its contents will be kept, because it's protected"
+        ),
         "{plan}"
     );
     let deleted: Vec<&str> = plan.lines().filter(|line| line.starts_with("- ")).collect();
@@ -177,7 +180,7 @@ fn unread_definitions_are_a_warning_and_stop_prune() {
     world.truncate_output("*definitions:export*");
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(
-        run.stdout.contains("warning: `definitions` was not compared with the brokers"),
+        run.stdout.contains("warning: could not compare `definitions` with the brokers"),
         "{run}"
     );
     world.run(&["upgrade", "prodmq", "--prune", "--yes"]).assert_exit(69).assert_unchanged();
@@ -205,8 +208,8 @@ fn never_restricts_the_user_of_the_profile() {
     let sent: Value = serde_json::from_str(&imported(&run)[0]).unwrap();
     assert_eq!(sent["permissions"], json!([permission("new", "user", "^a")]));
     for warning in [
-        "mqctl keeps the existing permission `shop user`",
-        "keeps its full access to the virtual host `/`",
+        "mqctl will keep the existing permission `shop user`",
+        "keeps full access to virtual host `/`",
     ] {
         assert!(run.stderr.contains(warning), "{run}");
     }
@@ -261,14 +264,14 @@ fn pruning_what_clients_may_use_needs_the_name_of_the_release() {
     let exchange = json!({"vhost": "/", "name": "sales", "type": "topic", "durable": true});
     let shovel = json!({"vhost": "/", "component": "shovel", "name": "archive", "value": {}});
     for (entries, reason) in [
-        (json!({"bindings": [binding]}), "only this binding routes are dropped"),
+        (json!({"bindings": [binding]}), "with no other route will be dropped"),
         (json!({"exchanges": [exchange]}), "- exchange `/ sales`: clients are connected"),
         (json!({"users": [user("clerk", &[])]}), "- user `clerk`: clients are connected"),
         (
             json!({"permissions": [permission("/", "clerk", ".*")]}),
             "- permission `/ clerk`: clients are connected",
         ),
-        (json!({"parameters": [shovel]}), "stops moving messages"),
+        (json!({"parameters": [shovel]}), "will stop moving messages"),
     ] {
         let world = with_file(&declared(), &declared_with(&entries));
         connect(&world, "clerk");
@@ -283,7 +286,7 @@ fn a_user_counts_as_unused_only_if_the_broker_says_so() {
     let world = with_file(&declared(), &existing);
     connect(&world, "another");
     let plan = world.run(&["plan", "prodmq", "--prune"]).assert_exit(0).stdout;
-    assert!(plan.contains("changes   delete definitions"), "{plan}");
+    assert!(plan.contains("Delete definitions") && !plan.contains("DESTRUCTIVE"), "{plan}");
 
     let world = with_file(&declared(), &existing);
     world.respond("*clients:list", 1, "", "timeout");
@@ -325,14 +328,18 @@ fn displacing_a_policy_that_keeps_messages_needs_the_name_of_the_release() {
     assert_needs_name(
         &world,
         &PRUNE,
-        "- policy `/ plain`: with message-ttl 1, RabbitMQ may drop messages of `orders`",
+        "- policy `/ plain`: with message-ttl 1, RabbitMQ may drop messages from `orders`",
     );
 
     let existing = declared_with(
         &json!({"policies": [policy("dead", 0, &json!({"dead-letter-exchange": "dead"}))]}),
     );
     let world = with_file(&declared_with(&json!({"policies": [plain]})), &existing);
-    assert_needs_name(&world, &SYNC, "policy `/ dead` is replaced: with no dead-letter-exchange");
+    assert_needs_name(
+        &world,
+        &SYNC,
+        "policy `/ dead` will be replaced: with no dead-letter-exchange",
+    );
 }
 
 #[test]
@@ -347,17 +354,17 @@ fn restricting_a_connected_user_needs_the_name_of_the_release() {
     assert_needs_name(
         &world,
         &SYNC,
-        "permission `/ clerk` may allow less than before, and clients are connected",
+        "permission `/ clerk` may become more restrictive, and clients are connected",
     );
 
     let world = with_file(&with(".*"), &with("^a"));
     connect(&world, "clerk");
-    assert!(!world.run(&["plan", "prodmq"]).assert_exit(0).stdout.contains("DESTROYS"));
+    assert!(!world.run(&["plan", "prodmq"]).assert_exit(0).stdout.contains("DESTRUCTIVE"));
 }
 
 #[test]
 fn every_form_of_the_plan_shows_what_new_users_may_do() {
-    // More users than a plan lists of other entries.
+    // More users than a plan would list for any other kind of entry.
     let mut users: Vec<Value> = (0..30).map(|number| user(&format!("app{number}"), &[])).collect();
     users.push(user("metrics", &["administrator"]));
     let file =
@@ -379,7 +386,7 @@ fn every_form_of_the_plan_shows_what_new_users_may_do() {
             serde_json::from_str(&world.run(&["plan", "prodmq", "-o", "json"]).stdout).unwrap();
         let steps = plan["steps"].as_array().unwrap();
         let effects =
-            steps.iter().find(|step| step["title"] == "import definitions").unwrap()["effects"]
+            steps.iter().find(|step| step["title"] == "Import definitions").unwrap()["effects"]
                 .as_array()
                 .unwrap();
         for line in expected {

@@ -25,7 +25,7 @@ fn memory_fix(world: &World) -> String {
         .replace("--kube-context test --namespace rabbitmq ", "")
 }
 
-/// The brokers assume 16Gi in containers of 384Mi.
+/// The brokers assume 16Gi, but their containers are limited to 384Mi.
 fn short_of_memory() -> World {
     let world = running();
     let resources = json!({"limits": {"memory": "384Mi"}, "requests": {"cpu": "250m"}});
@@ -47,7 +47,7 @@ fn short_of_memory() -> World {
     world
 }
 
-/// Makes the StatefulSet a part of a Helm release. `template` is the file that rendered it.
+/// Makes the StatefulSet part of a Helm release. `template` is the file that rendered it.
 fn from_helm(template: &str, label: &str, chart: &Value, values: &Value) -> World {
     let world = short_of_memory();
     let mut rendered = Value::Null;
@@ -82,7 +82,7 @@ fn manifests_get_a_patch_and_a_file_for_the_setting() {
     assert_snapshot!(memory_fix(&short_of_memory()), @r#"
     prodmq-0, prodmq-1, prodmq-2 assume more memory than the container's limit
     kubectl create configmap prodmq-settings --from-literal '90-settings.conf=total_memory_available_override_value = 858993456' && kubectl patch statefulset/prodmq --type strategic --patch '{"spec":{"template":{"spec":{"containers":[{"name":"rabbitmq","resources":{"limits":{"memory":"1024Mi"}},"volumeMounts":[{"mountPath":"/etc/rabbitmq/conf.d/90-settings.conf","name":"added-settings","subPath":"90-settings.conf"}]}],"volumes":[{"configMap":{"name":"prodmq-settings"},"name":"added-settings"}]}}}}'     make the same change in its manifests
-    the brokers restart one by one: clients have to reconnect, and transient messages are lost
+    the brokers restart one at a time, so clients have to reconnect and transient messages are lost
     "#);
 }
 
@@ -100,7 +100,7 @@ fn an_existing_file_is_edited_without_being_printed() {
     assert_snapshot!(memory_fix(&world), @r#"
     prodmq-0, prodmq-1, prodmq-2 assume more memory than the container's limit
     kubectl get configmap/conf --output json | jq '.data."rabbitmq.conf" |= (gsub("(^|\n) *total_memory_available_override_value *=.*"; "") | . + "\ntotal_memory_available_override_value = 858993456\n")' | kubectl replace --filename - && kubectl patch statefulset/prodmq --type strategic --patch '{"spec":{"template":{"spec":{"containers":[{"name":"rabbitmq","resources":{"limits":{"memory":"1024Mi"}}}]}}}}'     make the same change in its manifests
-    the brokers restart one by one: clients have to reconnect, and transient messages are lost
+    the brokers restart one at a time, so clients have to reconnect and transient messages are lost
     "#);
 }
 
@@ -113,7 +113,7 @@ fn a_known_chart_gets_its_values_and_keeps_its_preset() {
     assert_snapshot!(memory_fix(&world), @"
     prodmq-0, prodmq-1, prodmq-2 assume more memory than the container's limit
     helm upgrade prodmq oci://registry-1.docker.io/bitnamicharts/rabbitmq --version 16.0.16 --reuse-values --set 'extraConfiguration=total_memory_available_override_value = 858993456' --set resources.limits.memory=1024Mi --set resources.requests.cpu=250m     make the same change in your values file
-    the brokers restart one by one: clients have to reconnect, and transient messages are lost
+    the brokers restart one at a time, so clients have to reconnect and transient messages are lost
     ");
 }
 
@@ -126,8 +126,8 @@ fn a_subchart_gets_its_values_below_its_alias() {
         from_helm("shop/charts/bus/templates/statefulset.yaml", "bus-16.0.16", &chart, &values);
     assert_snapshot!(memory_fix(&world), @r#"
     prodmq-0, prodmq-1, prodmq-2 assume more memory than the container's limit
-    helm get values prodmq --all --output json | jq '{bus: {extraConfiguration: (.bus.extraConfiguration | . + "\ntotal_memory_available_override_value = 858993456\n")}}' | helm upgrade prodmq CHART --version 1.2.0 --reuse-values --set bus.resources.limits.memory=1024Mi --values -     CHART is the location of `shop-1.2.0`; make the same change in your values file
-    the brokers restart one by one: clients have to reconnect, and transient messages are lost
+    helm get values prodmq --all --output json | jq '{bus: {extraConfiguration: (.bus.extraConfiguration | . + "\ntotal_memory_available_override_value = 858993456\n")}}' | helm upgrade prodmq CHART --version 1.2.0 --reuse-values --set bus.resources.limits.memory=1024Mi --values -     replace CHART with the location of `shop-1.2.0`; make the same change in your values file
+    the brokers restart one at a time, so clients have to reconnect and transient messages are lost
     "#);
 }
 
@@ -173,8 +173,8 @@ fn git_gets_a_description_and_no_patch() {
     });
     assert_snapshot!(memory_fix(&world), @"
     prodmq-0, prodmq-1, prodmq-2 assume more memory than the container's limit
-    in Git, for Flux Kustomization `apps`: merge `spec: {template: {spec: {containers: [{name: rabbitmq, resources: {limits: {memory: 1024Mi}}}]}}}` into statefulset/prodmq, and add `total_memory_available_override_value = 858993456` to rabbitmq.conf; once that's synced: mqctl --namespace rabbitmq doctor prodmq --wait
-    the brokers restart one by one: clients have to reconnect, and transient messages are lost
+    in the Git source of Flux Kustomization `apps`, merge `spec: {template: {spec: {containers: [{name: rabbitmq, resources: {limits: {memory: 1024Mi}}}]}}}` into statefulset/prodmq, and add `total_memory_available_override_value = 858993456` to rabbitmq.conf; once that's synced: mqctl --namespace rabbitmq doctor prodmq --wait
+    the brokers restart one at a time, so clients have to reconnect and transient messages are lost
     ");
 }
 
@@ -186,7 +186,7 @@ fn the_risk_names_data_that_a_new_pod_would_lack() {
         set["spec"]["template"]["spec"]["volumes"] = json!([{"name": "data", "emptyDir": {}}]);
     });
     let fix = memory_fix(&world);
-    assert!(fix.contains("ALL messages, queues and users of prodmq-0"), "{fix}");
+    assert!(fix.contains("ALL messages, queues and users on prodmq-0"), "{fix}");
 }
 
 #[test]
@@ -202,7 +202,7 @@ fn warns_of_a_well_known_password_behind_a_node_port() {
     assert!(page.contains("‼ WEAK-PASSWORD") && page.contains("change_password"), "{page}");
 }
 
-/// A Deployment whose old pod still runs, because the new one can't pull its image.
+/// A Deployment whose old pod is still running because the new one can't pull its image.
 fn stuck_rollout(volume: &Value) -> String {
     let world = running();
     let mut workload = Value::Null;
@@ -237,5 +237,5 @@ fn a_stuck_rollout_keeps_the_name_of_the_pod_with_the_data() {
     assert!(page.contains(r#""hostname":"prodmq-old""#), "{page}");
 
     let page = stuck_rollout(&json!({"name": "data", "emptyDir": {}}));
-    assert!(page.contains("ALL messages, queues and users of prodmq-old are lost"), "{page}");
+    assert!(page.contains("ALL messages, queues and users on prodmq-old will be lost"), "{page}");
 }

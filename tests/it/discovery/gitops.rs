@@ -35,11 +35,11 @@ fn plan(world: &World, command: &str) -> String {
 #[test]
 fn a_stop_suspends_flux_until_the_start() {
     let stop = plan(&of_flux(&json!({}), &json!({})), "stop");
-    assert!(stop.contains(r#""spec":{"suspend":true}"#) && !stop.contains("resume"), "{stop}");
+    assert!(stop.contains(r#""spec":{"suspend":true}"#) && !stop.contains("Resume"), "{stop}");
 
     let by_mqctl = json!({"mqctl/suspended-for": "rabbitmq/prodmq"});
     let start = plan(&of_flux(&json!({"suspend": true}), &by_mqctl), "start");
-    assert!(start.contains("resume Flux Kustomization `apps`"), "{start}");
+    assert!(start.contains("Resume Flux Kustomization `apps`"), "{start}");
 }
 
 #[test]
@@ -47,7 +47,7 @@ fn what_a_person_has_suspended_stays_so() {
     let world = of_flux(&json!({"suspend": true}), &json!({}));
     change(&world, "statefulset.prodmq", |set| set["spec"]["replicas"] = json!(0));
     let start = plan(&world, "start");
-    assert!(start.contains("start 3 brokers") && !start.contains("Flux"), "{start}");
+    assert!(start.contains("Start 3 brokers") && !start.contains("Flux"), "{start}");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The places from which pods get their first user.
+//! Where pods get their initial user from.
 
 use serde_json::json;
 

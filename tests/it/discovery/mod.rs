@@ -18,7 +18,8 @@ pub fn change(world: &World, file: &str, edit: impl FnOnce(&mut Value)) {
     world.object(file, &object);
 }
 
-/// Turns the release into one from manifests, and takes profiles and Helm from the computer.
+/// Makes the release look like it came from plain manifests, and removes the profiles and Helm from
+/// the machine.
 pub fn without_mqctl(world: World) -> World {
     change(&world, "statefulset.prodmq", |set| {
         set["metadata"]["namespace"] = json!("rabbitmq");
@@ -67,13 +68,15 @@ fn takes_the_only_release_and_writes_no_file() {
     for command in ["doctor", "status", "logs"] {
         let run = world.run(&[command, "-vv"]).assert_exit(0);
         run.assert_unchanged();
-        assert!(run.stderr.contains("using the only release, rabbitmq/prodmq"), "{run}");
+        assert!(run.stderr.contains("Using the only release, rabbitmq/prodmq"), "{run}");
         assert!(!run.output().contains(PASSWORD), "{run}");
     }
     assert_eq!(world.files(), before);
 
     // An empty variable in a script must not stop a cluster.
-    world.run(&["stop", "--yes"]).assert_exit(64).assert_unchanged();
+    let run = world.run(&["stop", "--yes"]).assert_exit(64);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("the same command with `rabbitmq/prodmq`"), "{run}");
 }
 
 #[test]
@@ -82,10 +85,10 @@ fn lists_several_releases_and_diagnoses_all() {
     add_workload(&world, "shop", "bus", &json!({"name": "main", "image": "rabbitmq:4.0.5"}));
     assert_snapshot!(world.run(&["doctor"]).output(), @"
     $ mqctl doctor   [exit 64]
-    error: several releases are possible:
+    error: found more than one release:
       rabbitmq/prodmq
       shop/bus
-    hint: mqctl doctor prodmq -n rabbitmq
+    hint: run the same command with one of these as the release name
     hint: mqctl doctor -A   # checks all of them
     ");
 
@@ -95,12 +98,28 @@ fn lists_several_releases_and_diagnoses_all() {
 }
 
 #[test]
+fn an_ambiguous_name_leaves_the_choice_to_the_user() {
+    let world = running();
+    add_workload(&world, "shop", "bus", &json!({"name": "main", "image": "rabbitmq:4.0.5"}));
+    change(&world, "statefulset.bus", |set| {
+        set["metadata"]["annotations"] = json!({"meta.helm.sh/release-name": "prodmq"});
+    });
+
+    let run = world.run(&["stop", "prodmq", "--dry-run"]).assert_exit(64);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("\n  rabbitmq/prodmq\n  shop/prodmq\n"), "{run}");
+    assert!(run.stderr.contains("the same command with `-n rabbitmq` or `-n shop`"), "{run}");
+    // A pasted command without --dry-run would really stop the release.
+    assert!(!run.stderr.contains("mqctl stop"), "{run}");
+}
+
+#[test]
 fn a_mistyped_name_leads_to_the_release() {
     let world = running();
     assert_snapshot!(world.run(&["doctor", "prodqm"]).output(), @"
     $ mqctl doctor prodqm   [exit 65]
-    error: no profile `prodqm`; looked for profiles/prodqm.yaml, ~/home/.config/mqctl/profiles/prodqm.yaml
-    no release of this name in kube context `test`
+    error: no profile named `prodqm`; looked for profiles/prodqm.yaml, ~/home/.config/mqctl/profiles/prodqm.yaml
+    no release with that name in kube context `test`
     existing releases: rabbitmq/prodmq
     hint: mqctl doctor prodmq -n rabbitmq
     ");
@@ -120,7 +139,7 @@ fn a_mistyped_profile_is_corrected_instead_of_installed() {
     assert!(report.to_string().contains("for a new release: mqctl install prodmq"), "{report:#}");
     for command in ["status", "connect"] {
         let output = world.run(&[command, "prodmq"]).output();
-        assert!(output.contains("release: orders     if you mean rabbitmq/orders"), "{output}");
+        assert!(output.contains("release: orders     if you meant rabbitmq/orders"), "{output}");
     }
 }
 
@@ -128,7 +147,7 @@ fn a_mistyped_profile_is_corrected_instead_of_installed() {
 fn no_fix_needs_a_profile() {
     let world = without_mqctl(doctor::without_image());
     let report = world.run(&["doctor", "-o", "json"]).assert_exit(4).json();
-    assert_snapshot!(report["findings"][0]["fix"].as_str().unwrap(), @"correct the name and the tag of the image: kubectl --context test --namespace rabbitmq edit statefulset/prodmq && kubectl --context test --namespace rabbitmq delete pod --ignore-not-found prodmq-2     make the same change in its manifests");
+    assert_snapshot!(report["findings"][0]["fix"].as_str().unwrap(), @"correct the image name and tag: kubectl --context test --namespace rabbitmq edit statefulset/prodmq && kubectl --context test --namespace rabbitmq delete pod --ignore-not-found prodmq-2     make the same change in its manifests");
 }
 
 #[test]

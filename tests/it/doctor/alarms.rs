@@ -5,7 +5,7 @@ use serde_json::json;
 
 use crate::doctor::scenarios::{Scenario, recorded};
 
-/// Returns the steps of each fix, one in each line.
+/// Returns the steps of each fix, one per line.
 fn steps(scenario: &Scenario) -> String {
     let findings = mqctl::diagnosis::rules::findings(&scenario.picture());
     let errors = findings.iter().filter(|(_, finding)| finding.title.contains(" alarm on "));

@@ -1,4 +1,4 @@
-//! A member with a blank volume: held back by the built-in chart, or failing on another one.
+//! A member with a blank volume is held back by the built-in chart, but fails on other charts.
 
 use std::path::Path;
 
@@ -98,5 +98,5 @@ fn reports_a_virtual_host_whose_messages_a_broker_has_deleted() {
     scenario.logs[0] += "\n2026-11-22 14:00:00.153678+00:00 [warning] <0.916.0> \
                          Virtual host '/' is gone. Stopping its top level supervisor.";
     assert_eq!(scenario.codes(), [ErrorCode::DataLost]);
-    assert!(scenario.page().contains("took a virtual host for deleted"));
+    assert!(scenario.page().contains("treated a virtual host as deleted"));
 }

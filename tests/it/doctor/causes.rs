@@ -1,4 +1,4 @@
-//! The doctor quotes the complete cause of a failure and suggests a value or command.
+//! `doctor` quotes the full cause of a failure and suggests a value or command.
 
 use mqctl::error::code::ErrorCode;
 use serde_json::json;
@@ -9,7 +9,7 @@ use crate::doctor::{DOCTOR, probed};
 use crate::harness::objects;
 use crate::harness::world::World;
 
-/// The last start of a pod ended with this log.
+/// A pod's last container crashed with this log.
 pub fn crashed(log: &str) -> Scenario {
     let mut scenario = recorded("healthy-khepri");
     waits(&mut scenario, 2, "CrashLoopBackOff", "back-off 5m0s restarting failed container");
@@ -68,7 +68,7 @@ fn with_errors(lines: &[&str]) -> Scenario {
 fn never_advises_to_permit_a_global_prefetch() {
     let denial = "Deprecated features: `global_qos`: Feature `global_qos` is deprecated.";
     let page = with_errors(&[denial, "By default, this feature is not permitted anymore."]).page();
-    assert!(page.contains("apply it to each consumer, and refuse no client"), "{page}");
+    assert!(page.contains("the brokers accept but apply per consumer"), "{page}");
     assert!(!page.contains("permit.global_qos = true}"), "{page}");
 }
 
@@ -80,7 +80,7 @@ fn reports_consumers_that_a_permitted_global_prefetch_breaks() {
     ])
     .page();
     assert!(
-        page.contains("consumers are refused") && page.contains("permit.global_qos = false"),
+        page.contains("consumers are being refused") && page.contains("permit.global_qos = false"),
         "{page}"
     );
 }
@@ -122,7 +122,7 @@ fn reports_the_lock_file_of_a_schema_upgrade() {
         ),
         "{page}"
     );
-    assert!(!page.contains("on its way"), "{page}");
+    assert!(!page.contains("in progress: "), "{page}");
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn quotes_other_startup_errors() {
         "{page}"
     );
     assert!(page.contains("log: - load_definitions invalid, file does not exist"), "{page}");
-    assert!(page.contains("restarts: 7, each start fails"), "{page}");
+    assert!(page.contains("restarts: 7 (every start fails)"), "{page}");
 }
 
 /// The fake kubectl prints 400 lines if it is asked for 400, like the real one.
@@ -254,7 +254,7 @@ const REFUSALS: [(&str, &str); 22] = [
     ),
     (
         r#"Internal error occurred: failed calling webhook "validate.kyverno.svc-fail": connect: connection refused"#,
-        "kubectl --namespace rabbitmq get validatingwebhookconfigurations,mutatingwebhookconfigurations     names the Service behind validate.kyverno.svc-fail, which does not answer",
+        "kubectl --namespace rabbitmq get validatingwebhookconfigurations,mutatingwebhookconfigurations     helps you find the unresponsive Service behind validate.kyverno.svc-fail",
     ),
 ];
 
@@ -293,7 +293,7 @@ fn reports_a_container_that_cannot_be_created() {
     let page = scenario.page();
     assert_eq!(scenario.codes(), [ErrorCode::NotReady], "{page}");
     assert!(
-        page.contains(&format!("Kubernetes: {words}")) && !page.contains("on its way"),
+        page.contains(&format!("Kubernetes: {words}")) && !page.contains("in progress: "),
         "{page}"
     );
 }

@@ -10,7 +10,7 @@ use crate::harness::objects::PODS;
 use crate::harness::world::World;
 use crate::status::failed_reads::now_as_rfc3339;
 
-/// Each broker has a node and a zone of its own. `orders` has lost its member on `prodmq-0`.
+/// Each broker has its own node and zone. `orders` has lost its member on `prodmq-0`.
 pub fn on_three_nodes() -> World {
     let world = probed(World::installed());
     let mut report = impaired("prodmq", &[0, 1, 2], &[("orders", "quorum", &[0, 1, 2])]);
@@ -125,6 +125,6 @@ fn explains_a_hook_that_waits() {
     };
 
     let finding = terminating_for(90);
-    assert_eq!(finding["proof"][0], "safe to stop: no: `orders` would lose its majority");
+    assert_eq!(finding["evidence"][0], "safe to stop: no: `orders` would lose its majority");
     assert_eq!(terminating_for(-30), Value::Null);
 }

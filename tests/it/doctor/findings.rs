@@ -18,7 +18,7 @@ pub fn at(scenario: &Scenario, seconds: i64) -> String {
     scenario.now.plus(seconds).to_string()
 }
 
-/// The container of the pod has run for this many seconds and is not ready.
+/// The pod's container has been running for this many seconds and isn't ready.
 pub fn boots(scenario: &mut Scenario, n: usize, seconds: i64) {
     let began = at(scenario, -seconds);
     scenario.silent(n);
@@ -44,7 +44,7 @@ pub fn unscheduled(scenario: &mut Scenario, n: usize, words: &str, seconds: i64)
         json!({"conditions": [{"type": "PodScheduled", "status": "False", "message": words}]});
 }
 
-/// The broker waits for the tables of its peers, this many seconds after its start.
+/// The broker is waiting for its peers' tables, this many seconds after starting.
 pub fn waits_for_tables(scenario: &mut Scenario, n: usize, seconds: i64, left: u32) {
     boots(scenario, n, seconds);
     let time = at(scenario, -2).replace('T', " ").replace('Z', ".000000+00:00");
@@ -403,7 +403,7 @@ fn warns_about_an_unavailable_image_of_running_brokers() {
     );
 }
 
-/// The first pod of an `OrderedReady` StatefulSet began to wait two seconds ago.
+/// The first pod of an `OrderedReady` StatefulSet started waiting two seconds ago.
 fn first_seconds_of_the_wait(store: &str, probe: &str) -> Scenario {
     let (recording, message) = match store {
         "Mnesia" => (

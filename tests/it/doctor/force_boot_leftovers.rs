@@ -1,4 +1,4 @@
-//! Remaining force boot settings and killed containers, as the doctor reports them.
+//! How `doctor` reports leftover force boot settings and killed containers.
 
 use insta::assert_snapshot;
 use mqctl::error::code::ErrorCode;
@@ -32,10 +32,10 @@ fn finds_the_force_boot_setting_in_the_statefulset() {
     let stable =
         changed("healthy-mnesia", |s| template(s)["command"] = json!(["sh", "-ec", STABLE]));
     assert_snapshot!(told(&stable), @"
-    ‼ FORCEBOOT-ON  a force boot is still enabled for rmq-0, rmq-1, rmq-2: the next start ignores newer metadata of the other brokers
-        the setting in the StatefulSet
-        fix:   remove the force boot from the pod template, then: mqctl upgrade rmq
-        risk:  the brokers restart one by one: clients have to reconnect, and transient messages are lost; if it stays enabled, newer queues, users and settings can be lost
+    ‼ FORCEBOOT-ON  force boot is still enabled for rmq-0, rmq-1, rmq-2, so the next start will ignore newer metadata on the other brokers
+        it's set in the StatefulSet
+        fix:   remove the force-boot setting from the pod template, then: mqctl upgrade rmq
+        risk:  the brokers restart one at a time, so clients have to reconnect and transient messages are lost; if it stays enabled, newer queues, users and settings can be lost
         see:   mqctl explain FORCEBOOT-ON
     ");
     let bitnami = |value: &str| {
@@ -65,16 +65,16 @@ fn reports_an_interrupted_force_boot() {
     journal["metadata"]["name"] = "rmq-mqctl-journal".into();
     scenario.objects.push(journal);
     assert_snapshot!(told(&scenario), @"
-    ‼ FORCEBOOT-ON  a force boot is still enabled for rmq-1: the next start ignores newer metadata of the other brokers
-        the setting in the StatefulSet
-        the recovery force-boot was interrupted
+    ‼ FORCEBOOT-ON  force boot is still enabled for rmq-1, so the next start will ignore newer metadata on the other brokers
+        it's set in the StatefulSet
+        a recovery (force-boot) was interrupted
         fix:   mqctl recover rmq
         risk:  none; if it stays enabled, newer queues, users and settings can be lost
         see:   mqctl explain FORCEBOOT-ON
     ");
 }
 
-/// `rmq-2` starts for the fifth time. Its previous container ended with this exit code.
+/// `rmq-2` is starting for the fifth time. Its previous container exited with this code.
 fn again(scenario: &mut Scenario, exit_code: i64) {
     boots(scenario, 2, 40);
     scenario.pod(2)["spec"]["containers"][0]["livenessProbe"] = json!({"periodSeconds": 30});
@@ -124,11 +124,11 @@ fn reads_events_if_a_container_restarts_repeatedly() {
     let run = world.run(&["doctor", "prodmq"]).assert_exit(4);
     run.assert_unchanged();
     assert_snapshot!(run.stdout.lines().skip_while(|line| !line.contains("PROBE-KILL")).take(6).collect::<Vec<_>>().join("\n"), @"
-    × PROBE-KILL  the livenessProbe restarts prodmq-2 before it has booted
+    × PROBE-KILL  the livenessProbe is restarting prodmq-2 before it can finish booting
         kubelet: Container rabbitmq failed liveness probe, will be restarted
         exit code 0 after 4m 30s, 3 restarts
         fix:   values: {livenessProbe: {enabled: false}}     in the profile, then: mqctl upgrade prodmq
-        risk:  the brokers restart one by one: clients have to reconnect, and transient messages are lost; each interrupted boot makes the next one longer
+        risk:  the brokers restart one at a time, so clients have to reconnect and transient messages are lost; each interrupted boot makes the next one longer
         see:   mqctl explain PROBE-KILL
     ");
     let events =

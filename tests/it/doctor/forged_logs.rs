@@ -1,5 +1,5 @@
-//! A client without an account writes into the log with the name of its user. That changes no
-//! verdict and no finding.
+//! An unauthenticated client can inject text into the log through its username. That must not
+//! affect any verdict or finding.
 
 use serde_json::json;
 
@@ -9,7 +9,7 @@ use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
 use crate::recover::evidence::{RECOVER, logged, probe, waiting};
 
-/// Messages by which a broker, an image or the Erlang VM reports a state.
+/// Messages that a broker, an image or the Erlang VM uses to report its state.
 const MESSAGES: [&str; 12] = [
     "Forcing node to start...",
     "Deprecated features: `queue_master_locator`: this feature is not permitted anymore.",
@@ -90,7 +90,7 @@ fn refused_logins_change_no_finding() {
     }
 }
 
-/// At a start, RabbitMQ logs the names of queues that clients have declared.
+/// At startup, RabbitMQ logs the names of queues that clients declared.
 #[test]
 fn names_of_queues_change_no_finding() {
     let with_queue = |name: &str| {
@@ -119,7 +119,10 @@ fn a_setting_of_a_protocol_is_no_text_from_a_client() {
         .clone_into(&mut scenario.logs[0]);
 
     let found = diagnosis(&scenario);
-    assert!(found.iter().any(|title| title.contains("has no setting `mqtt.vhost`")), "{found:?}");
+    assert!(
+        found.iter().any(|title| title.contains("doesn't recognize the setting `mqtt.vhost`")),
+        "{found:?}"
+    );
 }
 
 /// The doctor reads the whole log of a broker that is not ready, and keeps only parts of it.
@@ -136,7 +139,7 @@ fn an_excerpt_keeps_no_line_without_the_beginning_of_its_event() {
     assert!(run.stdout.contains("NOT-READY") && !run.stdout.contains("BOOT-MNESIA"), "{run}");
 }
 
-/// All brokers have crashed in the order 0, 1, 2. `prodmq-0` logged this before its end.
+/// The brokers crashed in the order 0, 1, 2. `prodmq-0` logged this before it went down.
 fn stopped_in_order(has_old_member_lists: bool, log: &str) -> World {
     let world = waiting();
     let stops = [("prodmq-0", 1_795_337_600), ("prodmq-1", 1_795_337_650)];
@@ -165,7 +168,7 @@ fn refused_logins_do_not_change_the_newest_broker() {
             stopped_in_order(has_old_member_lists, &(log + &forged("prodmq-2", "08:53:11.000001")));
 
         let run = world.run(&RECOVER).assert_exit(0);
-        assert!(run.stdout.contains("prodmq-2: certain"), "{run}");
+        assert!(run.stdout.contains("prodmq-2 (certain)"), "{run}");
     }
 }
 
@@ -199,7 +202,7 @@ fn a_log_never_overrules_the_volumes() {
     );
 
     let run = world.run(&RECOVER).assert_exit(0);
-    assert!(run.stdout.contains("prodmq-2: certain"), "{run}");
+    assert!(run.stdout.contains("prodmq-2 (certain)"), "{run}");
 }
 
 #[test]

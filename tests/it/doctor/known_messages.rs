@@ -1,5 +1,4 @@
-//! The catalogue, applied to logs of RabbitMQ 3.10.8 and 4.2.5 with damaged files and refused
-//! clients.
+//! The catalog, applied to RabbitMQ 3.10.8 and 4.2.5 logs about damaged files and refused clients.
 
 use mqctl::error::code::ErrorCode;
 use mqctl::system::timestamp::Timestamp;
@@ -35,7 +34,7 @@ fn names_the_damaged_file() {
     }
 }
 
-/// A healthy release, one of whose brokers has logged these lines as one error a minute ago.
+/// A healthy release in which one broker logged these lines as a single error a minute ago.
 fn with_error(lines: &str) -> Scenario {
     let mut scenario = recorded("healthy-khepri");
     let time = at(&scenario, -60).replace('T', " ").replace('Z', ".1+00:00");
@@ -53,10 +52,10 @@ fn reports_refused_clients_for_ten_minutes() {
 
     let page = scenario.page();
     for words in [
-        "‼ CLIENT-REFUSED  clients publish messages above the limit of 16777216 bytes",
-        "1 time in the last 10 minutes, last by the user `guest`",
-        "clients use `x-max-priority`",
-        "a frame size that RabbitMQ refuses",
+        "‼ CLIENT-REFUSED  clients are publishing messages over the limit of 16777216 bytes",
+        "1 time in the last 10 minutes, most recently by user `guest`",
+        "clients are using `x-max-priority`",
+        "a frame size that RabbitMQ 4.1 and later reject",
         "i CRED-PVC",
     ] {
         assert!(page.contains(words), "{words}: {page}");
@@ -94,19 +93,21 @@ fn reports_data_that_a_start_has_dropped_unless_peers_have_it() {
     let mut scenario = recorded("healthy-khepri");
     scenario.logs[0] += &format!("\n{}", log("dropped-data"));
     assert_eq!(scenario.codes(), [ErrorCode::DataLost]);
-    assert!(scenario.page().contains("a classic queue has dropped persistent messages"));
+    assert!(scenario.page().contains("a classic queue dropped persistent messages"));
 
     scenario.replicas = 1;
     scenario.object("StatefulSet", "rmq")["spec"]["replicas"] = json!(1);
     scenario.gone(1);
     scenario.gone(2);
     let page = scenario.page();
-    for words in ["the metadata store or", "table rabbit_user_permission", "a quorum queue has"] {
+    for words in
+        ["the metadata store or", "table rabbit_user_permission", "a quorum queue started empty"]
+    {
         assert!(page.contains(words), "{words}: {page}");
     }
 }
 
-/// Installs a release whose last broker logs this at two starts.
+/// Installs a release whose last broker logs this on two startup attempts.
 fn install_with_two_starts(log: &str) -> Transcript {
     let pod = |started: &str| -> Value {
         let state = json!({"terminated": {"exitCode": 1, "startedAt": started}});
@@ -126,13 +127,14 @@ fn install_with_two_starts(log: &str) -> Transcript {
 #[test]
 fn the_second_equal_failure_ends_a_wait() {
     let run = install_with_two_starts(&log("quorum-wal"));
-    let error = "`prodmq-2` has failed to start twice in the same way: the write-ahead log";
+    let error =
+        "`prodmq-2` failed to start twice with the same error: its quorum queue write-ahead log";
     assert!(run.stderr.contains(error) && run.stderr.contains("explain DAMAGED-DATA"), "{run}");
 }
 
 #[test]
 fn a_failure_that_a_peer_can_end_does_not_end_a_wait() {
     let run = install_with_two_starts("BOOT FAILED\n===========\nexit:timeout_waiting_for_leader");
-    assert!(run.stderr.contains("not finished after"), "{run}");
+    assert!(run.stderr.contains("timed out after"), "{run}");
     assert!(run.stderr.contains("| exit:timeout_waiting_for_leader"), "{run}");
 }

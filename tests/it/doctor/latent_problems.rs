@@ -1,4 +1,4 @@
-//! Problems of a running release that affect later operations: its Helm record, the next stop, and
+//! Problems in a running release that affect later operations: its Helm record, the next stop, and
 //! pending deletions.
 
 use insta::assert_snapshot;
@@ -148,7 +148,7 @@ fn told(scenario: &Scenario) -> String {
 #[test]
 fn suggests_how_to_prevent_each_problem() {
     assert_snapshot!(told(&changed("healthy-mnesia", IN_ORDER)), @"
-    ‼ BOOT-MNESIA  the brokers cannot start after a full shutdown: rmq-0 waits for the others, and Kubernetes creates them only when rmq-0 is ready; `mqctl recover` starts them without losing messages
+    ‼ BOOT-MNESIA  the brokers won't start after a full shutdown: rmq-0 will wait for the others, which Kubernetes only creates once rmq-0 is ready (`mqctl recover` starts them without losing messages)
         StatefulSet/rmq
         fix:   mqctl upgrade rmq --recreate-statefulset
         risk:  none
@@ -156,10 +156,10 @@ fn suggests_how_to_prevent_each_problem() {
     ");
     let short = changed("healthy-mnesia", |s| broker(s)["livenessProbe"] = check(120));
     assert_snapshot!(told(&short), @"
-    ‼ PROBE-KILL  the livenessProbe kills a broker 140 s after its start, but a broker may wait 300 s for its peers
+    ‼ PROBE-KILL  the livenessProbe kills a starting broker after 140 s, but the broker may wait up to 300 s for its peers
         StatefulSet/rmq
         fix:   values: {livenessProbe: {enabled: false}}     in the profile, then: mqctl upgrade rmq
-        risk:  the brokers restart one by one: clients have to reconnect, and transient messages are lost
+        risk:  the brokers restart one at a time, so clients have to reconnect and transient messages are lost
         see:   mqctl explain PROBE-KILL
     ");
 }
@@ -191,15 +191,15 @@ fn warns_about_volumes_that_a_delete_keeps() {
         its grace period ended 5m 0s ago
         node: machine-3
         fix:   kubectl --namespace rabbitmq get node machine-3
-        risk:  force the deletion only if the node is off; otherwise two pods may write to the same volume
+        risk:  only force the deletion if the node is powered off; otherwise two pods may write to the same volume
         see:   mqctl explain TERMINATING
     ");
     let (_, base, claim, _) = TROUBLE[9];
     assert_snapshot!(told(&changed(base, claim)), @r#"
-    × TERMINATING  Kubernetes deletes data-rmq-1 and its volume when rmq-1 stops
-        the claim was deleted at 2026-11-22T15:13:30Z, and still waits for its pod
+    × TERMINATING  Kubernetes will delete data-rmq-1 and its volume when rmq-1 stops
+        the claim was deleted at 2026-11-22T15:13:30Z and only remains because its pod is using it
         fix:   kubectl --namespace rabbitmq patch persistentvolume pvc-28d9f632-e124-4399-973a-722b0756a07d --patch '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'
-        risk:  until then, a restart of rmq-1 loses all data on this volume
+        risk:  until this is fixed, restarting rmq-1 will lose all data on this volume
         see:   mqctl explain TERMINATING
     "#);
 }
@@ -208,16 +208,16 @@ fn warns_about_volumes_that_a_delete_keeps() {
 fn reports_who_manages_the_release() {
     let told_of = |n: usize| told(&changed(TROUBLE[n].1, TROUBLE[n].2));
     assert_snapshot!(told_of(11), @"
-    × RELEASE-TAKEN  chart `rabbitmq-16.0.16` installed the release, but the profile uses builtin 1.1.0
-        helm: the chart of the last revision
-        fix:   name that chart in the profile: `chart.ref`
+    × RELEASE-TAKEN  the release was installed from chart `rabbitmq-16.0.16`, but the profile uses builtin 1.1.0
+        helm: the latest revision uses that chart
+        fix:   set `chart.ref` in the profile to that chart
         risk:  none; do not run `helm uninstall`, which may delete the only copy of the Erlang cookie and the password
         see:   mqctl explain RELEASE-TAKEN
     ");
     assert_snapshot!(told_of(12), @"
     ‼ OWNERSHIP  StatefulSet/rmq belongs to Helm release `other`
         fix:   helm --namespace rabbitmq status other
-        risk:  two releases overwrite each other's changes; delete neither before you know which one owns the object
+        risk:  the two releases overwrite each other's changes; don't delete either until you know which one owns the object
         see:   mqctl explain OWNERSHIP
     ");
     assert_snapshot!(told_of(13), @"
@@ -236,7 +236,7 @@ fn reports_another_running_operation() {
     });
     assert_snapshot!(told(&scenario), @"
     i LOCKED  another mqctl process is changing the release: ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
-        fix:   mqctl abandon rmq     if that process hangs
+        fix:   mqctl abandon rmq     if that process is stuck
         risk:  none
         see:   mqctl explain LOCKED
     ");
@@ -251,10 +251,10 @@ fn reports_a_helm_record_with_a_removed_api() {
     let warned: Vec<&str> =
         run.stdout.lines().skip_while(|line| !line.contains("RECORD-API")).take(5).collect();
     assert_snapshot!(warned.join("\n"), @"
-    ‼ RECORD-API  Helm's record contains PodDisruptionBudget/prodmq of policy/v1beta1, which this cluster does not serve
+    ‼ RECORD-API  Helm's release record contains PodDisruptionBudget/prodmq with API version policy/v1beta1, which this cluster does not serve
         revision 4: Helm can neither upgrade nor uninstall the release
         fix:   helm --kube-context test --namespace rabbitmq mapkubeapis prodmq   # needs a plugin: helm plugin install https://github.com/helm/helm-mapkubeapis
-        risk:  none; but `helm uninstall` fails and leaves the release `uninstalling`
+        risk:  none; but `helm uninstall` would fail and leave the release `uninstalling`
         see:   mqctl explain RECORD-API
     ");
     assert!(!run.calls.iter().any(|call| call.program == "helm"), "{run}");
@@ -267,7 +267,7 @@ fn needs_no_more_requests_for_a_valid_record() {
     let world = probed(helm_records::whole());
     let run = world.run(&DOCTOR).assert_exit(0);
     assert!(!run.stdout.contains("RECORD-API") && !run.stdout.contains("OWNERSHIP"), "{run}");
-    // Where helm keeps its records elsewhere, it is asked itself.
+    // If Helm stores its records elsewhere, mqctl asks Helm directly.
     let run = world.run_with(("HELM_DRIVER", "configmap"), &DOCTOR).assert_exit(0);
     assert!(run.calls.iter().any(|call| call.program == "helm"), "{run}");
 }

@@ -27,7 +27,7 @@ use crate::harness::world::{PROFILE, World};
 
 pub const DOCTOR: [&str; 2] = ["doctor", "prodmq"];
 
-/// Returns the output of the probe for a running or waiting broker of version 4.3.
+/// Returns the probe output for a running or waiting 4.3 broker.
 pub fn probe(pod: &str, running: bool) -> String {
     let node = |pod: &str| format!("rabbit@{pod}.prodmq-headless.rabbitmq.svc.cluster.local");
     let mut answer = objects::broker_status(pod);
@@ -42,8 +42,8 @@ pub fn probe(pod: &str, running: bool) -> String {
     )
 }
 
-/// Returns the impaired queues of three brokers, of which these run. Each queue has a name, a type
-/// and members. No queue has a leader, and no classic queue runs.
+/// Returns the impaired queues in a three-broker cluster where only `running` are up. Each queue is
+/// given as its name, type and members. None has a leader, and no classic queue is running.
 pub fn impaired(release: &str, running: &[u32], queues: &[(&str, &str, &[u32])]) -> Value {
     let brokers =
         |all: &[u32]| all.iter().map(|n| format!("rabbit@{release}-{n}.h")).collect::<Vec<_>>();
@@ -96,9 +96,9 @@ fn needs_three_processes_and_one_per_pod() {
     run.assert_unchanged();
     assert_snapshot!(abbreviate(&run), @"
     $ mqctl doctor prodmq   [exit 0]
-    stdout | test / rabbitmq / prodmq     healthy · 3 of 3 brokers run
+    stdout | test / rabbitmq / prodmq     healthy · 3 of 3 brokers running
     stdout | 
-    stdout | ✓ N checks passed
+    stdout | ✓ All checks passed
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     2. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 50 sh -s
       < (the probe)
@@ -137,7 +137,7 @@ fn reads_the_log_of_a_container_that_ends_during_the_check() {
     world.write("cluster/probe.prodmq-1", &probe("prodmq-1", false));
     world.write("cluster/log.prodmq-1", "");
     let run = world.run(&DOCTOR).assert_exit(4);
-    assert!(run.stdout.contains("next: mqctl doctor prodmq --wait"), "{run}");
+    assert!(run.stdout.contains("Next: mqctl doctor prodmq --wait"), "{run}");
     world.write(
         "cluster/previous.prodmq-1",
         "[pod/prodmq-1/rabbitmq] exit:timeout_waiting_for_leader\n",
@@ -146,13 +146,12 @@ fn reads_the_log_of_a_container_that_ends_during_the_check() {
     assert!(run.stdout.contains("KHEPRI-LEADER"), "{run}");
 }
 
-/// Transcripts hide these numbers, so this test reads the output itself.
 #[test]
-fn prints_the_number_of_rules() {
+fn counts_the_checks_only_in_json() {
     let world = healthy();
-    let page = String::from_utf8(world.command(&DOCTOR).output().unwrap().stdout).unwrap();
+    let page = world.run(&DOCTOR).assert_exit(0).stdout;
 
-    assert!(page.contains(&format!("✓ {} checks passed", RULES.len())), "{page}");
+    assert!(page.contains("✓ All checks passed"), "{page}");
 
     let json = world.run(&[&DOCTOR[..], &["-o", "json"]].concat()).json();
     assert_eq!(json["checks"], RULES.len());
@@ -164,20 +163,20 @@ fn shows_the_cause_and_its_consequences() {
     run.assert_unchanged();
     assert_snapshot!(run.output(), @r#"
     $ mqctl doctor prodmq   [exit 4]
-    test / rabbitmq / prodmq     unhealthy · errors 1, warnings 0 · 2 of 3 brokers run
+    test / rabbitmq / prodmq     unhealthy · 1 error · 2 of 3 brokers running
 
       × IMG  prodmq-2 cannot pull its image rabbitmq:4.3.6-management
-          image: ImagePullBackOff: Back-off pulling image "rabbitmq:9.9.9"
-          causes: QQ-LEADERLESS 1 quorum queue has no leader
-          fix:   correct the name and the tag of the image, then: mqctl upgrade prodmq
-          risk:  the brokers restart one by one: clients have to reconnect, and transient messages are lost
+          cannot pull image: ImagePullBackOff: Back-off pulling image "rabbitmq:9.9.9"
+          leads to: QQ-LEADERLESS 1 quorum queue has no leader
+          fix:   correct the image name and tag, then: mqctl upgrade prodmq
+          risk:  the brokers restart one at a time, so clients have to reconnect and transient messages are lost
           see:   mqctl explain IMG
 
-    ✓ N other checks passed
+    ✓ All other checks passed
     "#);
 }
 
-/// The peers run, but the broker waits for them because it cannot resolve their names.
+/// The peers are running, but the broker is waiting for them because it can't resolve their names.
 fn without_names() -> World {
     let world = healthy();
     let address = |pod: &str, ready: bool| {
@@ -201,15 +200,15 @@ fn reports_a_peer_whose_name_does_not_resolve() {
     let run = without_names().run(&DOCTOR).assert_exit(4);
     assert_snapshot!(run.output(), @"
     $ mqctl doctor prodmq   [exit 4]
-    test / rabbitmq / prodmq     unhealthy · errors 1, warnings 0 · 2 of 3 brokers run
+    test / rabbitmq / prodmq     unhealthy · 1 error · 2 of 3 brokers running
 
-      × DNS  prodmq-2 cannot resolve the host names of other brokers
-          prodmq-2 finds no address for prodmq-0, whose pod has 10.42.0.0
+      × DNS  prodmq-2 cannot resolve other brokers' hostnames
+          prodmq-2 cannot resolve prodmq-0, whose pod IP is 10.42.0.0
           fix:   kubectl --context test --namespace kube-system get pods --selector k8s-app=kube-dns --output wide
-          risk:  none: the brokers continue by themselves when DNS works again
+          risk:  none: the brokers will recover on their own once DNS works again
           see:   mqctl explain DNS
 
-    ✓ N other checks passed
+    ✓ All other checks passed
     ");
 }
 
@@ -224,13 +223,13 @@ fn prints_findings_as_json() {
         "consequences": [
           {
             "code": "QQ-LEADERLESS",
-            "fix": "mqctl status prodmq     shows the brokers that must run again",
-            "forecast": false,
-            "message": "1 quorum queue has no leader",
-            "proof": [
+            "evidence": [
               "`orders`: 1 of 2 members online; broker down: prodmq-2"
             ],
-            "risk": "none; but deleting such a queue loses its messages",
+            "fix": "mqctl status prodmq     shows which brokers need to come back",
+            "forecast": false,
+            "message": "1 quorum queue has no leader",
+            "risk": "none; but deleting an affected queue loses its messages",
             "severity": "error",
             "steps": [
               {
@@ -242,14 +241,14 @@ fn prints_findings_as_json() {
             ]
           }
         ],
-        "fix": "correct the name and the tag of the image, then: mqctl upgrade prodmq",
+        "evidence": [
+          "cannot pull image: ImagePullBackOff: Back-off pulling image \"rabbitmq:9.9.9\""
+        ],
+        "fix": "correct the image name and tag, then: mqctl upgrade prodmq",
         "forecast": false,
         "layer": "image",
         "message": "prodmq-2 cannot pull its image rabbitmq:4.3.6-management",
-        "proof": [
-          "image: ImagePullBackOff: Back-off pulling image \"rabbitmq:9.9.9\""
-        ],
-        "risk": "the brokers restart one by one: clients have to reconnect, and transient messages are lost",
+        "risk": "the brokers restart one at a time, so clients have to reconnect and transient messages are lost",
         "severity": "error",
         "steps": [
           {
@@ -267,7 +266,7 @@ fn prints_findings_as_json() {
 #[test]
 fn prints_findings_for_a_pipeline() {
     let run = without_image().run_with(("GITHUB_ACTIONS", "true"), &DOCTOR).assert_exit(4);
-    assert_snapshot!(run.stderr, @"::error title=IMG::prodmq-2 cannot pull its image rabbitmq:4.3.6-management; fix: correct the name and the tag of the image, then: mqctl upgrade prodmq");
+    assert_snapshot!(run.stderr, @"::error title=IMG::prodmq-2 cannot pull its image rabbitmq:4.3.6-management; fix: correct the image name and tag, then: mqctl upgrade prodmq");
 }
 
 #[test]
@@ -345,9 +344,9 @@ fn reports_an_unreachable_cluster() {
     world.respond("kubectl * get *", 1, "", "Unable to connect to the server: i/o timeout");
     let run = world.run(&DOCTOR).assert_exit(69);
     run.assert_unchanged();
-    assert_snapshot!(run.stderr, @r"
+    assert_snapshot!(run.stderr, @"
     error: the state of `prodmq` is unknown: `kubectl get`: Unable to connect to the server: i/o timeout
-    hint: kubectl cluster-info   # does the API server answer?
+    hint: kubectl cluster-info   # checks whether the API server responds
     see: mqctl explain UNREACHABLE
     ");
     world.profile("prodmq", &format!("{PROFILE}context: prod-eu1\n"));

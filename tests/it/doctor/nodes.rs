@@ -1,4 +1,4 @@
-//! What `doctor` learns from the nodes of the brokers.
+//! What `doctor` learns from the brokers' nodes.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -14,7 +14,7 @@ const UNNAMED_TAINT: &str = "0/3 nodes are available: 1 node(s) had untolerated 
                              2 node(s) didn't match PersistentVolume's node affinity.";
 const HOSTNAME: &str = "kubernetes.io/hostname";
 
-/// `prodmq-2` waits for a node whose `label` is `n3`.
+/// `prodmq-2` is waiting for a node whose `label` is `n3`.
 fn waiting_for(label: &str) -> World {
     let world = probed(World::installed());
     let condition = json!({"type": "PodScheduled", "status": "False", "message": UNNAMED_TAINT});
@@ -86,7 +86,7 @@ fn reports_recent_events_of_the_node_of_a_broker() {
         world.respond("kubectl *--namespace default get events *", 0, &list, "");
 
         let findings = findings(&world).to_string();
-        let title = "node n3 of prodmq-2 has run out of memory";
+        let title = "node n3 (hosting prodmq-2) ran out of memory";
         assert_eq!(findings.contains(title), is_reported, "{findings}");
     }
 }

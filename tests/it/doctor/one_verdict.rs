@@ -1,4 +1,4 @@
-//! `status`, `doctor`, `recover` and `list` agree, although all pods are ready.
+//! `status`, `doctor`, `recover` and `list` agree on the verdict, even when all pods are ready.
 
 use serde_json::{Value, json};
 
@@ -40,6 +40,25 @@ fn verdicts(world: &World) -> [Value; 4] {
         json(&["recover", "prodmq", "--evidence-only"])["verdict"].take(),
         json(&["list"])["releases"][0]["verdict"].take(),
     ]
+}
+
+#[test]
+fn status_and_doctor_use_the_same_exit_code() {
+    let world = serving(&json!({"inMaintenance": true}));
+    for command in ["status", "doctor"] {
+        world.run(&[command, "prodmq"]).assert_exit(4);
+    }
+}
+
+#[test]
+fn list_suggests_nothing_for_a_healthy_release() {
+    let page = |report: Value| serving(&report).run(&["list"]).assert_exit(0).stdout;
+
+    let healthy = page(json!({}));
+    assert!(healthy.contains(" healthy") && !healthy.contains("Next:"), "{healthy}");
+
+    let unhealthy = page(json!({"inMaintenance": true}));
+    assert!(unhealthy.contains("Next: mqctl doctor prodmq"), "{unhealthy}");
 }
 
 #[test]

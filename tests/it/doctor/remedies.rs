@@ -12,12 +12,12 @@ use crate::doctor::scenarios::{Scenario, recorded};
 fn told(scenario: &Scenario, code: ErrorCode, case: [&str; 3]) {
     let found = mqctl::diagnosis::rules::findings(&scenario.picture());
     let [(_, finding)] = &found[..] else { panic!("{case:?}: {}", scenario.page()) };
-    let [title, proof, fix] = case;
+    let [title, evidence, fix] = case;
     assert_eq!(finding.code, code, "{case:?}");
     assert!(finding.title.ends_with(title), "{title}: {}", finding.title);
     assert!(
-        finding.evidence.iter().any(|line| line.ends_with(proof)),
-        "{proof}: {:?}",
+        finding.evidence.iter().any(|line| line.ends_with(evidence)),
+        "{evidence}: {:?}",
         finding.evidence
     );
     assert_eq!(finding.fix.to_string(), fix, "{title}");
@@ -31,18 +31,18 @@ const STARTS: [(&str, [&str; 3]); 13] = [
          2026-03-02 08:00:01.3+00:00 [error] <0.9.0> BOOT FAILED\n\
          2026-03-02 08:00:01.3+00:00 [error] <0.9.0> Error during startup: {error,failed_to_prepare_configuration}",
         [
-            "its version has no setting `queue_lazy_mode`",
+            "its RabbitMQ version doesn't recognize the setting `queue_lazy_mode`",
             "- Conf file attempted to set unknown variable: queue_lazy_mode",
-            "remove `queue_lazy_mode` from values.configuration, or enable the plugin that has it, then: mqctl upgrade rmq",
+            "remove `queue_lazy_mode` from values.configuration, or enable the plugin that provides it, then: mqctl upgrade rmq",
         ],
     ),
     (
         "BOOT FAILED\n===========\n\nConfig file generation failed 10:51:14.510 [error] You've tried to set no.such, but there is no setting with that name.\n\n\
          BOOT FAILED\n===========\n\nError description:\n    rabbit:start_it/1 line 448\nexit:generate_config_file",
         [
-            "its version has no setting `no.such`",
+            "its RabbitMQ version doesn't recognize the setting `no.such`",
             "You've tried to set no.such, but there is no setting with that name.",
-            "remove `no.such` from values.configuration, or enable the plugin that has it, then: mqctl upgrade rmq",
+            "remove `no.such` from values.configuration, or enable the plugin that provides it, then: mqctl upgrade rmq",
         ],
     ),
     (
@@ -50,7 +50,7 @@ const STARTS: [(&str, [&str; 3]); 13] = [
          2026-03-02 08:00:01.2+00:00 [error] <0.9.0> BOOT FAILED\n\
          2026-03-02 08:00:01.2+00:00 [error] <0.9.0> Error during startup: {error,failed_to_prepare_configuration}",
         [
-            "the file of the setting `ssl_options.certfile` is not in the container",
+            "the file specified by `ssl_options.certfile` is not in the container",
             "ssl_options.certfile invalid, file does not exist or cannot be read by the node",
             "mount the file, or remove `ssl_options.certfile` from values.configuration, then: mqctl upgrade rmq",
         ],
@@ -58,15 +58,15 @@ const STARTS: [(&str, [&str; 3]); 13] = [
     (
         "BOOT FAILED\n===========\nError during startup: {error,<<\"{no_such_user,<<\\\"ghost\\\">>}\">>}",
         [
-            "the definitions file refers to the user `ghost`, which it does not define",
+            "the definitions file refers to an undefined user `ghost`",
             "Error during startup: {error,<<\"{no_such_user,<<\\\"ghost\\\">>}\">>}",
-            "add the user `ghost` to the file that `load_definitions` names, then: mqctl upgrade rmq",
+            "add the user `ghost` to the `load_definitions` file, then: mqctl upgrade rmq",
         ],
     ),
     (
         "BOOT FAILED\n===========\nError during startup: {error,{missing_dependencies,\n   [rabbitmq_top],[]}}",
         [
-            "its image has no plugin `rabbitmq_top`",
+            "its image doesn't include the plugin `rabbitmq_top`",
             "{error,{missing_dependencies,[rabbitmq_top],[]}}",
             "remove `rabbitmq_top` from the plugins, or use an image that contains it, then: mqctl upgrade rmq",
         ],
@@ -74,7 +74,7 @@ const STARTS: [(&str, [&str; 3]); 13] = [
     (
         "mkdir: cannot create directory '/var/lib/rabbitmq/mnesia': Permission denied",
         [
-            "it may not write to its volume",
+            "it has no permission to write to its volume",
             "mkdir: cannot create directory '/var/lib/rabbitmq/mnesia': Permission denied",
             "values: {podSecurityContext: {fsGroup: 999}}     in the profile, then: mqctl upgrade rmq",
         ],
@@ -82,15 +82,15 @@ const STARTS: [(&str, [&str; 3]); 13] = [
     (
         "BOOT FAILED\n===========\nERROR: distribution port 25672 in use on rmq-2 (by non-Erlang process?)",
         [
-            "another process uses one of its ports",
+            "another process is using one of its ports",
             "ERROR: distribution port 25672 in use on rmq-2 (by non-Erlang process?)",
-            "change the port in values.configuration, or remove the container that uses it, then: mqctl upgrade rmq",
+            "change the port in values.configuration, or remove the container that is using it, then: mqctl upgrade rmq",
         ],
     ),
     (
         "eheap_alloc: Cannot allocate 1048576 bytes of memory (of type \"heap\").\n\nCrash dump is being written to: /erl_crash.dump...done",
         [
-            "the Erlang VM does not get enough memory",
+            "the Erlang VM cannot allocate enough memory",
             "eheap_alloc: Cannot allocate 1048576 bytes of memory (of type \"heap\").",
             "values: {resources: {limits: {memory: 1024Mi}}}     in the profile, then: mqctl upgrade rmq",
         ],
@@ -99,7 +99,7 @@ const STARTS: [(&str, [&str; 3]); 13] = [
         "2021-02-19 17:25:44.833 [error] <0.269.0> Failed to fetch a list of nodes from Kubernetes API: 403\n\
          BOOT FAILED\n===========\nException during startup:\n\nexit:{error,\"403\"}",
         [
-            "its service account may not list endpoints",
+            "its service account is not allowed to list endpoints",
             "Failed to fetch a list of nodes from Kubernetes API: 403",
             "kubectl --namespace rabbitmq create role rmq-peers --verb get,list --resource endpoints && kubectl --namespace rabbitmq \
              create rolebinding rmq-peers --role rmq-peers --serviceaccount rabbitmq:default",
@@ -108,7 +108,7 @@ const STARTS: [(&str, [&str; 3]); 13] = [
     (
         "BOOT FAILED\n===========\nError during startup: {error,{khepri_mnesia_migration_ex,all_mnesia_nodes_must_run,#{}}}",
         [
-            "its metadata was migrated to Khepri, and the other brokers use Mnesia",
+            "its metadata was migrated to Khepri, but the other brokers still use Mnesia",
             "{error,{khepri_mnesia_migration_ex,all_mnesia_nodes_must_run,#{}}}",
             "mqctl recover rmq",
         ],
@@ -116,23 +116,23 @@ const STARTS: [(&str, [&str; 3]); 13] = [
     (
         "BOOT FAILED\n===========\nException during startup:\n\nerror:{case_clause,{error,{node_not_running,'rabbit@rmq-1'}}}",
         [
-            "another broker started or stopped while it joined",
+            "another broker started or stopped while it was joining",
             "error:{case_clause,{error,{node_not_running,'rabbit@rmq-1'}}}",
-            "kubectl --namespace rabbitmq delete pod rmq-2     starts it again without the back-off",
+            "kubectl --namespace rabbitmq delete pod rmq-2     restarts it without waiting for the backoff",
         ],
     ),
     (
         "exec /usr/local/bin/docker-entrypoint.sh: exec format error",
         [
-            "its image is for another processor architecture",
+            "its image was built for a different CPU architecture",
             "exec /usr/local/bin/docker-entrypoint.sh: exec format error",
-            "use an image for the architecture of the nodes, then: mqctl upgrade rmq",
+            "use an image built for the nodes' architecture, then: mqctl upgrade rmq",
         ],
     ),
     (
         "error: RABBITMQ_VM_MEMORY_HIGH_WATERMARK is set but deprecated\nerror: deprecated environment variables detected",
         [
-            "its image refuses the environment variable `RABBITMQ_VM_MEMORY_HIGH_WATERMARK`",
+            "its image rejects the environment variable `RABBITMQ_VM_MEMORY_HIGH_WATERMARK`",
             "error: RABBITMQ_VM_MEMORY_HIGH_WATERMARK is set but deprecated",
             "remove `RABBITMQ_VM_MEMORY_HIGH_WATERMARK` from the environment, and use values.configuration instead, then: mqctl upgrade rmq",
         ],
@@ -177,7 +177,7 @@ fn reports_a_rejected_cookie_from_the_log() {
         scenario
     };
     let case = [
-        "rmq-2 cannot connect to the other brokers: different Erlang cookie",
+        "rmq-2 cannot connect to the other brokers: Erlang cookie mismatch",
         words,
         "mqctl credentials show rmq",
     ];
@@ -200,7 +200,7 @@ fn event(scenario: &mut Scenario, kind: &str, name: &str, message: &str) {
 const IMAGES: [(&str, &str); 4] = [
     (
         "rpc error: code = NotFound desc = docker.io/library/rabbitmq:9.9.9: not found",
-        "correct the name and the tag of the image, then: mqctl upgrade rmq",
+        "correct the image name and tag, then: mqctl upgrade rmq",
     ),
     (
         "failed to fetch anonymous token: unexpected status: 401 Unauthorized",
@@ -213,7 +213,7 @@ const IMAGES: [(&str, &str); 4] = [
     ),
     (
         "tls: failed to verify certificate: x509: certificate signed by unknown authority",
-        "add the registry's certificate authority to the container runtime of each node",
+        "add the registry's CA certificate to the container runtime on each node",
     ),
 ];
 
@@ -248,6 +248,21 @@ fn quotes_the_registry_error_only_once() {
     assert_eq!(scenario.page().matches(answer).count(), 1, "{}", scenario.page());
 }
 
+#[test]
+fn names_the_image_of_an_init_container() {
+    let mut scenario = recorded("healthy-khepri");
+    waits(&mut scenario, 2, "PodInitializing", "");
+    let message = "dial tcp: lookup registry-1.docker.io: no such host";
+    let state = json!({"waiting": {"reason": "ImagePullBackOff", "message": message}});
+    let pod = scenario.pod(2);
+    pod["spec"]["initContainers"] = json!([{"name": "init", "image": "busybox:1.37"}]);
+    pod["status"]["initContainerStatuses"] = json!([{"name": "init", "state": state}]);
+
+    let fix =
+        "give init container `init` an image that the nodes can pull, then: mqctl upgrade rmq";
+    told(&scenario, ErrorCode::Img, ["busybox:1.37", message, fix]);
+}
+
 const PLACES: [(&str, &str); 5] = [
     (
         "1 node(s) had untolerated taint {node-role.kubernetes.io/control-plane: }, 2 Insufficient memory.",
@@ -263,11 +278,11 @@ const PLACES: [(&str, &str); 5] = [
     ),
     (
         "3 node(s) didn't match pod anti-affinity rules.",
-        "add a node, or allow two brokers on one: values: {affinity: {}}     in the profile, then: mqctl upgrade rmq",
+        "add a node, or let brokers share one: values: {affinity: {}}     in the profile, then: mqctl upgrade rmq",
     ),
     (
         "1 node(s) had untolerated taint {node.kubernetes.io/disk-pressure: }.",
-        "kubectl --namespace rabbitmq describe nodes     shows the node with the condition disk-pressure",
+        "kubectl --namespace rabbitmq describe nodes     shows which node has the disk-pressure condition",
     ),
 ];
 
@@ -292,19 +307,16 @@ fn quotes_the_provisioner_of_an_unbound_claim() {
     scenario.object("PersistentVolumeClaim", "data-rmq-2")["status"]["phase"] = json!("Pending");
     let words = "storageclass.storage.k8s.io \"fast\" not found";
     event(&mut scenario, "PersistentVolumeClaim", "data-rmq-2", words);
-    let fix = "kubectl --namespace rabbitmq get storageclasses     then `storage: {class: …}` in the profile";
-    told(&scenario, ErrorCode::PvcPending, ["rmq-2 gets no volume", words, fix]);
+    let fix = "kubectl --namespace rabbitmq get storageclasses     then set `storage: {class: …}` \
+         in the profile";
+    told(&scenario, ErrorCode::PvcPending, ["rmq-2 cannot get a volume", words, fix]);
 }
 
 const CONTAINERS: [(&str, &str, &str); 3] = [
-    (
-        "secret \"rmq-rabbitmq\" not found",
-        "a Secret that it needs does not exist",
-        "mqctl recover rmq",
-    ),
+    ("secret \"rmq-rabbitmq\" not found", "a required Secret does not exist", "mqctl recover rmq"),
     (
         "container has runAsNonRoot and image will run as root",
-        "Kubernetes cannot confirm that its user is not root",
+        "Kubernetes cannot verify that it runs as a non-root user",
         "values: {podSecurityContext: {runAsUser: 999}}     in the profile, then: mqctl upgrade rmq",
     ),
     (
@@ -334,7 +346,7 @@ fn names_a_failed_init_container_with_its_log() {
         "state": {"waiting": {"reason": "CrashLoopBackOff", "message": "back-off 1m20s restarting failed container"}},
         "lastState": {"terminated": {"reason": "Error", "exitCode": 1}}}]);
     let case = [
-        "rmq-2 does not start: its init container chown fails",
+        "rmq-2 is not starting: its init container chown is failing",
         "init container chown failed: Error, exit code 1",
         "kubectl --namespace rabbitmq logs rmq-2 --container chown",
     ];
@@ -357,7 +369,7 @@ fn suggests_a_value_for_a_probe_that_interrupts_startup() {
     scenario.pod(2)["status"]["containerStatuses"][0]["lastState"] = json!({"terminated": {"exitCode": 137, "startedAt": "2026-11-22T15:00:00Z", "finishedAt": "2026-11-22T15:03:00Z"}});
     scenario.objects.push(killed("rmq-2", "2026-11-22T15:02:40Z"));
     let case = [
-        "the livenessProbe restarts rmq-2 before it has booted",
+        "the livenessProbe is restarting rmq-2 before it can finish booting",
         "Container rabbitmq failed liveness probe, will be restarted",
         "values: {livenessProbe: {enabled: false}}     in the profile, then: mqctl upgrade rmq",
     ];
@@ -401,6 +413,6 @@ fn ignores_a_deleted_claim_without_a_volume() {
 fn reports_one_hanging_command_in_the_singular() {
     let mut scenario = recorded("hung-commands-had-it-killed");
     scenario.probes[0] = scenario.probes[0].replace("290 955\n", "");
-    let title = "1 command hangs in the container of rmq-0 and uses its memory";
+    let title = "1 hung command is using memory in rmq-0";
     assert!(scenario.page().contains(title), "{}", scenario.page());
 }

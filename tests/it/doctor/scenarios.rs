@@ -1,4 +1,4 @@
-//! The findings of the doctor for recorded states of real clusters.
+//! What `doctor` finds in states recorded from real clusters.
 
 use std::path::Path;
 
@@ -18,9 +18,9 @@ use mqctl::system::timestamp::Timestamp;
 use mqctl::{chart, profile};
 use serde_json::{Value, json};
 
-use crate::harness::world::{World, without_check_counts};
+use crate::harness::world::World;
 
-pub const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/doctor");
+pub const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/doctor");
 
 /// A recorded state that a test can change.
 pub struct Scenario {
@@ -28,17 +28,17 @@ pub struct Scenario {
     pub release: Value,
     pub now: Timestamp,
     pub replicas: usize,
-    /// The probe output in the order of the pods.
+    /// The probe output, in pod order.
     pub probes: Vec<String>,
     pub logs: Vec<String>,
     pub previous: Vec<String>,
-    /// The Lease of another process.
+    /// A Lease held by another process.
     pub lease: Value,
 }
 
 pub fn recorded(name: &str) -> Scenario {
-    let folder = Path::new(FOLDER).join(name);
-    let text = |file: &str| std::fs::read_to_string(folder.join(file)).unwrap_or_default();
+    let dir = Path::new(DIR).join(name);
+    let text = |file: &str| std::fs::read_to_string(dir.join(file)).unwrap_or_default();
     let each = |ending: &str| (0..3).map(|n| text(&format!("rmq-{n}.{ending}"))).collect();
     Scenario {
         objects: serde_json::from_str(&text("objects.json")).unwrap(),
@@ -66,7 +66,6 @@ impl Scenario {
         profile::read(&text, Path::new("profiles/rmq.yaml")).unwrap()
     }
 
-    /// Returns the object of this kind and name for changes.
     pub fn object(&mut self, kind: &str, name: &str) -> &mut Value {
         let is = |o: &&mut Value| o["kind"] == kind && o["metadata"]["name"] == name;
         self.objects.iter_mut().find(is).unwrap()
@@ -97,7 +96,7 @@ impl Scenario {
         self.probes.iter_mut().for_each(|probe| *probe = probe.replace(replace, with));
     }
 
-    /// Lets every broker report these queues.
+    /// Makes every broker report these queues.
     pub fn queues(&mut self, answer: &Value) {
         self.answers("\"impaired\":", &format!("\"impaired\":{answer},\"replaced\":"));
     }
@@ -170,14 +169,13 @@ impl Scenario {
         };
         let picture = self.picture();
         let page = Diagnosis::new(&target, &picture, &CodeFilter::default()).page();
-        without_check_counts(&page.to_string())
+        page.to_string()
     }
 
     /// Returns the codes of errors and warnings, including their consequences.
     pub fn codes(&self) -> Vec<ErrorCode> {
         let found = mqctl::diagnosis::rules::findings(&self.picture());
-        let serious =
-            found.into_iter().filter(|(_, finding)| finding.severity > Severity::Information);
+        let serious = found.into_iter().filter(|(_, finding)| finding.severity > Severity::Info);
         serious.map(|(_, finding)| finding.code).collect()
     }
 }
@@ -188,7 +186,7 @@ fn diagnoses_each_recorded_problem() {
     settings.set_prepend_module_to_snapshot(false);
     settings.set_omit_expression(true);
     settings.bind(|| {
-        for entry in std::fs::read_dir(FOLDER).unwrap() {
+        for entry in std::fs::read_dir(DIR).unwrap() {
             let name = entry.unwrap().file_name().into_string().unwrap();
             insta::assert_snapshot!(format!("doctor-{name}"), recorded(&name).page());
         }

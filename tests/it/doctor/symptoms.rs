@@ -9,7 +9,7 @@ use crate::doctor::scenarios::{Scenario, recorded};
 const FORBIDDEN: &str = "2026-11-22 15:00:20.1+00:00 [error] <0.210.0> \
                          Failed to fetch a list of nodes from Kubernetes API: 403";
 
-/// The last container of the third pod ended for this reason, after it had logged these lines.
+/// The third pod's previous container logged these lines, then terminated for this reason.
 fn ended(reason: &str, log: &str) -> Scenario {
     let mut scenario = recorded("healthy-khepri");
     waits(&mut scenario, 2, "CrashLoopBackOff", "back-off 40s restarting failed container");
@@ -44,7 +44,10 @@ fn searches_the_log_of_a_broker_that_waits() {
     FORBIDDEN.clone_into(&mut scenario.logs[2]);
 
     let page = scenario.page();
-    assert!(page.contains("may not list endpoints") && page.contains("create role"), "{page}");
+    assert!(
+        page.contains("is not allowed to list endpoints") && page.contains("create role"),
+        "{page}"
+    );
 }
 
 #[test]
@@ -52,7 +55,7 @@ fn does_not_blame_a_probe_for_a_cause_in_the_log() {
     let scenario = killed_by_probe(FORBIDDEN, "connection refused");
     let page = scenario.page();
     assert_eq!(scenario.codes(), [ErrorCode::NotReady], "{page}");
-    assert!(page.contains("may not list endpoints"), "{page}");
+    assert!(page.contains("is not allowed to list endpoints"), "{page}");
 }
 
 #[test]
@@ -61,7 +64,7 @@ fn says_why_a_probe_fails() {
     let scenario = killed_by_probe(" Server startup complete; 4 plugins started.", refusal);
     let page = scenario.page();
     assert_eq!(scenario.codes(), [ErrorCode::ProbeKill], "{page}");
-    assert!(page.contains("logs in with a password that the broker refuses"), "{page}");
+    assert!(page.contains("the broker rejects the probe's password"), "{page}");
 }
 
 #[test]
@@ -114,6 +117,6 @@ fn a_hook_that_starts_too_early_gets_a_wait_without_being_printed() {
     scenario.objects.push(event);
 
     let page = scenario.page();
-    assert!(page.contains("its postStart hook fails") && page.contains("await_startup"), "{page}");
+    assert!(page.contains("its postStart hook failed") && page.contains("await_startup"), "{page}");
     assert!(!page.contains("Canary"), "{page}");
 }

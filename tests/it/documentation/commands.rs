@@ -1,4 +1,4 @@
-//! Generates the reference of all commands from their help pages, and the schema of their results.
+//! Generates the command reference from the help pages, as well as the output schema.
 
 use std::path::Path;
 
@@ -15,10 +15,10 @@ fn block(page: &str) -> String {
 }
 
 fn title(heading: &str) -> String {
-    format!("# {heading}\n\n<!-- Generated from the help by: {UPDATE} -->\n")
+    format!("# {heading}\n\n<!-- Generated from the help text. To update: {UPDATE} -->\n")
 }
 
-/// The page of one command, with its subcommands.
+/// The page for one command and its subcommands.
 fn command_page(name: &str, all: &[Vec<String>]) -> String {
     let mut parts = vec![title(&format!("mqctl {name}"))];
     for path in all.iter().filter(|path| path[0] == name) {

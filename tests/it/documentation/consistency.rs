@@ -12,7 +12,7 @@ use crate::shown::Page;
 
 const ROOT: &str = crate::program::REPOSITORY;
 
-/// Returns the mqctl commands of a code block with their continuation lines, without comments and
+/// Returns the mqctl commands in a code block, joining continuation lines and dropping comments and
 /// pipes.
 fn commands(block: &str) -> Vec<String> {
     let joined = block.replace("\\\n", " ");
@@ -98,7 +98,9 @@ fn commands_of_pipeline(text: &str) -> Vec<String> {
     };
     let text = text.lines().map(bare).collect::<Vec<_>>().join("\n");
     commands(
-        &text.replace("\"$verb\"", "upgrade").replace(" $UPGRADE_FLAGS", " --enable-feature-flags"),
+        &text
+            .replace("\"$command\"", "upgrade")
+            .replace(" $UPGRADE_FLAGS", " --enable-feature-flags"),
     )
 }
 

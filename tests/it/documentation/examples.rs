@@ -1,4 +1,4 @@
-//! Runs the commands of all pages at a terminal, with fake versions of helm and kubectl.
+//! Runs the commands from every page in a terminal, against a fake helm and kubectl.
 
 use std::os::unix::fs::symlink;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -14,7 +14,7 @@ use crate::harness::world::World;
 use crate::program::{self, REPOSITORY};
 use crate::shown::{CONTEXT, HOME, Page, Stop};
 
-/// The pages whose paths begin like this have their own tests.
+/// Pages with these path prefixes have their own tests.
 const TESTED_ELSEWHERE: [&str; 7] = [
     "docs/secrets-in-git.md",
     "docs/backup-restore.md",
@@ -63,12 +63,12 @@ fn run_until_interrupted(world: &World, stop: &Stop) {
 fn run_command(world: &World, stop: &Stop) {
     let program = stop.command.split(' ').next().unwrap();
     if program.starts_with("tests/") {
-        // These scripts start a cluster, or this test.
+        // These scripts would start a cluster or rerun this test.
         let output =
             Command::new(Path::new(REPOSITORY).join(program)).arg("--help").output().unwrap();
         assert!(output.status.success(), "{output:?}");
     } else if program == "kubectl" {
-        // The fake kubectl reads its input to the end, so it gets no terminal.
+        // The fake kubectl reads stdin until EOF, so it can't be given a terminal.
         world.transcribe(&[], &mut shell(world, &stop.command)).assert_exit(0);
     } else if stop.command.contains("until Ctrl-C") {
         run_until_interrupted(world, stop);
@@ -77,7 +77,7 @@ fn run_command(world: &World, stop: &Stop) {
     }
 }
 
-/// Returns the commands of a fenced block, whose first line is its language.
+/// Returns the commands in a fenced block. The block's first line is its language.
 fn commands(block: &str) -> Vec<Stop> {
     let with_any_output =
         |line: &str| Stop { command: line.to_owned(), shown: vec!["...".to_owned()] };

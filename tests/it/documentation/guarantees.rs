@@ -1,4 +1,4 @@
-//! A test backs each guarantee of the threat model.
+//! Every guarantee in the threat model is backed by a test.
 
 use std::fs;
 use std::path::Path;

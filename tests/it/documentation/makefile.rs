@@ -1,4 +1,4 @@
-//! Runs the documented steps from a Makefile to mqctl with fake versions of helm and kubectl, and
+//! Runs the documented migration from a Makefile to mqctl against a fake helm and kubectl, and
 //! compares the output with the page.
 
 use std::os::unix::fs::symlink;
@@ -31,7 +31,7 @@ fn rendered(nodes: usize) -> String {
     manifest.replace("replicas: 3", &format!("replicas: {nodes}"))
 }
 
-/// Returns the objects of the Makefile, with the Secret and the probe of the chart.
+/// Returns the objects that the Makefile installs, with the chart's own Secret and probe.
 fn by_hand() -> String {
     let manifest = rendered(2)
         .replace(MINE, "prodmq")
@@ -54,7 +54,7 @@ fn of(nodes: usize, text: &str) -> String {
     }
 }
 
-/// Returns the current StatefulSet of the chart.
+/// Returns the chart's current StatefulSet.
 fn set(family: &Family, policy: &str) -> Value {
     let mut set = family.stateful_set(MINE);
     set["spec"]["podManagementPolicy"] = policy.into();
@@ -64,14 +64,14 @@ fn set(family: &Family, policy: &str) -> Value {
 }
 
 /// Sets this number of running brokers, now or with the next revision.
-fn nodes(world: &World, folder: &str, count: usize) {
+fn nodes(world: &World, dir: &str, count: usize) {
     for pod in &PODS[..count] {
         world.write(
-            &format!("{folder}/pod.{pod}"),
+            &format!("{dir}/pod.{pod}"),
             &of(count, &objects::pod(pod, &objects::running(true)).to_string()),
         );
         world.write(
-            &format!("{folder}/answer.{pod}"),
+            &format!("{dir}/answer.{pod}"),
             &of(count, &objects::broker_status(pod).to_string()),
         );
         let claim = format!("data-{pod}");
@@ -79,14 +79,14 @@ fn nodes(world: &World, folder: &str, count: usize) {
     }
 }
 
-/// The release of the Makefile, and the objects of the first upgrade.
+/// The release that the Makefile installed, and the objects for the first upgrade.
 fn world(family: &Family) -> World {
     let world = plain(family);
-    for folder in ["cluster", "chart"] {
+    for dir in ["cluster", "chart"] {
         ["pod.prodmq-2", "answer.prodmq-2"]
             .iter()
-            .for_each(|file| world.remove(&format!("{folder}/{file}")));
-        nodes(&world, folder, 2);
+            .for_each(|file| world.remove(&format!("{dir}/{file}")));
+        nodes(&world, dir, 2);
     }
     for file in [
         "cluster/persistentvolumeclaim.data-prodmq-2",
@@ -153,7 +153,7 @@ fn in_parallel() -> String {
     rendered(3).replace("podManagementPolicy: OrderedReady", "podManagementPolicy: Parallel")
 }
 
-/// `prodmq-1` saw `prodmq-0` stop. Then `prodmq-0` was started first, and waits.
+/// `prodmq-1` saw `prodmq-0` stop. Then `prodmq-0` was started first, and is now waiting.
 fn stopped(world: &World) {
     world.remove("cluster/pod.prodmq-1");
     world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::running(false)));
@@ -180,7 +180,7 @@ fn documented_commands_print_the_documented_output() {
         let verb: String = stop.command.split(' ').take(2).collect::<Vec<_>>().join(" ");
         meanwhile(&world, &family, &stop, !seen_before.contains(&verb));
         seen_before.push(verb);
-        // A stand-in reads what it is fed to the end.
+        // The stand-in reads stdin until EOF.
         let command = if stop.command.starts_with("kubectl") {
             format!("{} </dev/null", stop.command)
         } else {

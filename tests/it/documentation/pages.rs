@@ -1,4 +1,4 @@
-//! The links of the pages lead somewhere.
+//! The documentation has no broken links.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Runs the pipeline examples in a shell, like their runners.
+//! Runs the pipeline examples in a shell, as a CI runner would.
 
 use std::os::unix::fs::symlink;
 use std::process::Command;
@@ -17,7 +17,7 @@ fn repository() -> World {
     world
 }
 
-/// Returns a shell in the folder of a runner, without a terminal.
+/// Returns a shell in the runner's directory, without a terminal.
 fn runner(world: &World, script: &str) -> Command {
     let mut shell = world.shell(&format!("PATH=$PATH:/usr/bin:/bin\n{script}"), &[]);
     shell.env("CI", "true").env("RABBITMQ_PASSWORD", PASSWORD).env("RABBITMQ_COOKIE", COOKIE);
@@ -38,7 +38,7 @@ fn shell_example_installs_once() {
     assert_eq!(again.changing_verbs(), [""; 0], "{again}");
 }
 
-/// Runs the job `plan` after this shell code, and returns the Markdown that it writes.
+/// Runs this shell code, then the `plan` job, and returns the Markdown that the job writes.
 fn plan_job(template: &str, before: &str, code: i32) -> String {
     let world = repository();
     let mut shell = runner(&world, &format!("{before}\n{}", script(template, "plan")));
@@ -56,7 +56,8 @@ fn templates_report_changes_and_errors() {
     for template in TEMPLATES {
         let changes = plan_job(template, "", 0);
         assert!(
-            changes.contains("the merge changes the cluster") && changes.contains("helm install"),
+            changes.contains("the merge changes the cluster")
+                && changes.contains("Install the Helm release"),
             "{changes}"
         );
         let error = plan_job(template, "echo 'replicaz: 3' >> profiles/prodmq.yaml", 65);
@@ -73,7 +74,7 @@ fn templates_keep_any_output_in_one_code_block_that_fits_a_comment() {
         chmod +x ../bin/mqctl"#;
     for template in TEMPLATES {
         let markdown = plan_job(template, noisy, 0);
-        let block = markdown.strip_suffix("\nThe log of the job has the rest.\n").unwrap();
+        let block = markdown.strip_suffix("\nSee the job log for the rest.\n").unwrap();
         assert!(block.contains("```") && markdown.len() < 65536);
         assert!(block.split_terminator(['\n', '\r']).skip(4).all(|line| line.starts_with("    ")));
     }

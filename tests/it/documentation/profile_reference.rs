@@ -1,4 +1,4 @@
-//! Generates `docs/reference/profile.md` from the schema of the profile.
+//! Generates `docs/reference/profile.md` from the profile schema.
 
 use std::path::Path;
 
@@ -9,14 +9,14 @@ use crate::program::REPOSITORY;
 use crate::shown::Page;
 
 const FILE: &str = "docs/reference/profile.md";
-const TABLE: &str = "| field | type | default | example | meaning |\n|---|---|---|---|---|";
+const TABLE: &str = "| field | type | default | example | description |\n|---|---|---|---|---|";
 const INTRODUCTION: &str = "# Profile
 
 <!-- Generated from `mqctl profile schema`: MQCTL_UPDATE_DOCS=1 cargo test --test it reference -->
 
-These are all fields of a profile. [Write a profile](../write-a-profile.md) shows how to begin.
-Sizes are like `8Gi`, `500Mi` or `1.5Ti`. Times are like `90s`, `10m` or `1h30m`.
-A required field inside a mapping is required only if the profile has this mapping.";
+This page lists every profile field. To get started, see [Write a profile](../write-a-profile.md).
+Write sizes as `8Gi`, `500Mi` or `1.5Ti`, and durations as `90s`, `10m` or `1h30m`.
+A nested field marked as required is only needed when you set its parent.";
 
 fn as_code(value: &Value) -> String {
     match value {
@@ -42,7 +42,7 @@ fn type_name(field: &Value) -> String {
     }
 }
 
-/// Returns a row for each field of a mapping, and for the fields inside them.
+/// Returns a row for each field in a mapping, including nested fields.
 fn rows(mapping: &Value, prefix: &str) -> Vec<String> {
     let mut lines = Vec::new();
     for (key, field) in mapping["properties"].as_object().into_iter().flatten() {
@@ -77,7 +77,7 @@ fn page_matches_the_schema() {
     let fields = rows(&schema, "").join("\n");
     let sources = rows(&schema["$defs"]["source"], "").join("\n");
     let page = format!(
-        "{INTRODUCTION}\n\n{TABLE}\n{fields}\n\n## Sources\n\nA source has exactly one of these keys.\n\n{TABLE}\n{sources}\n"
+        "{INTRODUCTION}\n\n{TABLE}\n{fields}\n\n## Sources\n\nA source must set exactly one of these keys.\n\n{TABLE}\n{sources}\n"
     );
     if std::env::var_os("MQCTL_UPDATE_DOCS").is_some() {
         std::fs::write(Path::new(REPOSITORY).join(FILE), &page).unwrap();

@@ -1,4 +1,4 @@
-//! The ready profiles, and the profiles on the pages, pass `mqctl check --offline`.
+//! The example profiles and the profiles in the docs pass `mqctl check --offline`.
 
 use std::os::unix::fs::symlink;
 

@@ -12,8 +12,8 @@ pub(crate) fn example(name: &str) -> String {
     std::fs::read_to_string(Path::new(program::REPOSITORY).join("examples").join(name)).unwrap()
 }
 
-/// Returns the steps of a job as one script: `run` of GitHub's, `script` of GitLab's. Steps with a
-/// condition are left out.
+/// Joins a job's steps (`run` on GitHub, `script` on GitLab) into one script, skipping conditional
+/// steps.
 pub(crate) fn script(template: &str, job: &str) -> String {
     let file: Value = serde_yaml::from_str(&example(template)).unwrap();
     let job = &file.get("jobs").unwrap_or(&file)[job];

@@ -1,4 +1,4 @@
-//! The states of a cluster that a page can name in `<!-- given: … -->`.
+//! The cluster states that a page can request with `<!-- given: … -->`.
 
 use std::os::unix::fs::symlink;
 
@@ -14,7 +14,7 @@ use crate::{credentials, doctor, expose, lifecycle, migrate, recover, upgrade};
 
 pub fn given(state: &str) -> World {
     match state {
-        "an empty folder" => connectable(tour::world(), "chart"),
+        "an empty directory" => connectable(tour::world(), "chart"),
         "a profile" => ready_to_install(),
         "a running release" => running(),
         "a release with queues" => lifecycle::scale::with_messages(World::installed()),
@@ -88,11 +88,11 @@ fn installed_by_helm() -> World {
     world
 }
 
-/// Adds ports to the client Service in this folder of the world.
-fn connectable(world: World, folder: &str) -> World {
+/// Adds ports to the client Service in the world's `dir` directory.
+fn connectable(world: World, dir: &str) -> World {
     let ports = json!([{"name": "amqp", "port": 5672}, {"name": "management", "port": 15672}]);
     let service = objects::service(&ports);
-    world.write(&format!("{folder}/service.prodmq"), &service.to_string());
+    world.write(&format!("{dir}/service.prodmq"), &service.to_string());
     // `connect --ui` must not reach the real browser and clipboard.
     for program in ["open", "xdg-open", "pbcopy"] {
         symlink("/usr/bin/true", world.path("bin").join(program)).unwrap();

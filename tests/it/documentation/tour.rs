@@ -18,7 +18,7 @@ fn manifest(limit: &str, bytes: u32) -> String {
     )
 }
 
-/// An empty cluster and an empty folder, and the answers of brokers without queues.
+/// An empty cluster, an empty directory, and responses from brokers that have no queues.
 pub fn world() -> World {
     let world = World::new();
     broker(&world);
@@ -53,7 +53,7 @@ fn tour_prints_the_documented_output() {
     }
 }
 
-/// The StatefulSet of the stand-in has no container.
+/// The stand-in's StatefulSet has no container.
 fn add_default_memory(world: &World) {
     let set = std::fs::read(world.path("cluster/statefulset.prodmq")).unwrap();
     let mut set: Value = serde_json::from_slice(&set).unwrap();

@@ -1,5 +1,5 @@
-//! Problems of the cluster: a terminating namespace, rejected objects, an unavailable API server,
-//! and wrong clocks.
+//! Cluster problems: a terminating namespace, rejected objects, an unavailable API server and clock
+//! skew.
 
 use insta::assert_snapshot;
 use serde_json::json;
@@ -15,7 +15,7 @@ const INSTALL: [&str; 3] = ["install", "prodmq", "--yes"];
 const AWAY: &str = "The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?";
 const LOOK: &str = "kubectl * get statefulsets,pods *";
 
-/// The namespace was deleted, but a finalizer of an object blocks the deletion.
+/// The namespace is being deleted, but is stuck on an object's finalizer.
 pub fn with_an_ending_namespace(world: &World) -> &World {
     let message = "Some content in the namespace has finalizers remaining: kubernetes.io/pvc-protection in 1 resource instances";
     let namespace = json!({
@@ -37,7 +37,7 @@ fn rejects_a_terminating_namespace() {
     assert_snapshot!(refused(&world.run(&INSTALL), 75), @"
     $ mqctl install prodmq --yes   [exit 75]
     error: namespace `rabbitmq` is being deleted (Some content in the namespace has finalizers remaining: kubernetes.io/pvc-protection in 1 resource instances); nothing was changed
-    hint: kubectl --context test --namespace rabbitmq wait --for=delete namespace/rabbitmq --timeout=5m   # then the same command again
+    hint: kubectl --context test --namespace rabbitmq wait --for=delete namespace/rabbitmq --timeout=5m   # then try again
     see: mqctl explain NAMESPACE
     ");
     let refused_too: [&[&str]; 5] = [
@@ -65,11 +65,17 @@ fn reports_a_namespace_deleted_during_the_install() {
         content in namespace rabbitmq because it is being terminated";
     world.respond("kubectl * create * <*Lease*", 1, "", words);
     assert_snapshot!(world.run(&INSTALL).assert_exit(75).stderr, @r#"
-    test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
-    error: install: Secret prodmq-mqctl-credentials: `kubectl create`: secrets "prodmq-mqctl-credentials" is forbidden: unable to create new content in namespace rabbitmq because it is being terminated
-    hint: run the same command again when the namespace is gone
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
+      +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
+
+    Use -v to see all 5 steps.
+
+    error: could not create Secret prodmq-mqctl-credentials: `kubectl create`: secrets "prodmq-mqctl-credentials" is forbidden: unable to create new content in namespace rabbitmq because it is being terminated
+    hint: run the same command again once the namespace is gone
     see: mqctl explain NAMESPACE
-    steps not run: helm install, 3 brokers booted, login as user, compare with profile
+    Steps not run: Install the Helm release, Wait for 3 brokers to start, Test the login, Verify the release
     "#);
 }
 
@@ -79,8 +85,7 @@ fn init_warns_about_a_terminating_namespace() {
     with_an_ending_namespace(&world);
     let run = world.run(&["init", "prodmq", "--dry-run"]).assert_exit(0);
     assert!(
-        run.stdout
-            .contains("warning: namespace `rabbitmq` is being deleted; wait until it is gone"),
+        run.stdout.contains("warning: namespace `rabbitmq` is being deleted; wait until it's gone"),
         "{run}"
     );
 }
@@ -92,12 +97,18 @@ fn reports_a_quota_that_rejects_chart_objects() {
         services=1, used: services=0, limited: services=0";
     world.respond("helm upgrade *", 1, "", words);
     assert_snapshot!(world.run(&INSTALL).assert_exit(78).stderr, @r#"
-    test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
-       0.0s Secret prodmq-mqctl-credentials written
-    error: install: helm install: `helm upgrade`: INSTALLATION FAILED: services "prodmq" is forbidden: exceeded quota: small, requested: services=1, used: services=0, limited: services=0
-    hint: change the profile, or ask an administrator for a larger quota or an exception; then run the same command again
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
+      +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
+
+    Use -v to see all 5 steps.
+
+       0.0s Created Secret prodmq-mqctl-credentials
+    error: could not install the Helm release: `helm upgrade`: INSTALLATION FAILED: services "prodmq" is forbidden: exceeded quota: small, requested: services=1, used: services=0, limited: services=0
+    hint: change the profile or ask an administrator for a larger quota or an exception, then run the same command again
     see: mqctl explain ADMISSION
-    steps not run: 3 brokers booted, login as user, compare with profile
+    Steps not run: Wait for 3 brokers to start, Test the login, Verify the release
     "#);
 }
 
@@ -109,15 +120,21 @@ fn reports_all_violations_of_a_policy() {
         check: 'validation error: a label `team` is wanted'";
     world.respond("helm upgrade *", 1, "", words);
     assert_snapshot!(world.run(&INSTALL).assert_exit(78).stderr, @r#"
-    test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
-       0.0s Secret prodmq-mqctl-credentials written
-    error: install: helm install: `helm upgrade`: admission webhook "validate.kyverno.svc-fail" denied the request:
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
+      +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
+
+    Use -v to see all 5 steps.
+
+       0.0s Created Secret prodmq-mqctl-credentials
+    error: could not install the Helm release: `helm upgrade`: admission webhook "validate.kyverno.svc-fail" denied the request:
       resource StatefulSet/rabbitmq/prodmq was blocked due to the following policies
       team-label:
         check: 'validation error: a label `team` is wanted'
     hint: change `values.podLabels` in the profile, or ask an administrator; then run the same command again
     see: mqctl explain ADMISSION
-    steps not run: 3 brokers booted, login as user, compare with profile
+    Steps not run: Wait for 3 brokers to start, Test the login, Verify the release
     "#);
 }
 
@@ -154,21 +171,27 @@ fn without_pods(reason: &str) -> Transcript {
 fn reports_a_quota_that_rejects_pods() {
     let reason = "pods \"prodmq-0\" is forbidden: exceeded quota: small, requested: pods=1, used: pods=0, limited: pods=0";
     assert_snapshot!(without_pods(reason).stderr, @r#"
-    test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
-       0.0s Secret prodmq-mqctl-credentials written
-       0.0s helm release installed
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
+      +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
+
+    Use -v to see all 5 steps.
+
+       0.0s Created Secret prodmq-mqctl-credentials
+       0.0s Installed the Helm release
        0.0s prodmq-0 not created yet
        0.0s prodmq-1 not created yet
        0.0s prodmq-2 not created yet
        0.0s prodmq-0 create Pod prodmq-0 in StatefulSet prodmq failed error: pods "prodmq-0" is forbidden: exceeded quota: small, requested: pods=1, used: pods=0, limited: pods=0
-    error: install: 3 brokers booted: not finished after 1s: 0 of 3 brokers are ready
+    error: failed while waiting for 3 brokers to start: timed out after 1s with 0 of 3 brokers ready
       prodmq-0   create Pod prodmq-0 in StatefulSet prodmq failed error: pods "prodmq-0" is forbidden: exceeded quota: small, requested: pods=1, used: pods=0, limited: pods=0
       prodmq-1   not created yet
       prodmq-2   not created yet
     hint: run the same command again to continue
-    hint: kubectl --context test --namespace rabbitmq get events --sort-by .lastTimestamp   # events of prodmq
+    hint: kubectl --context test --namespace rabbitmq get events --sort-by .lastTimestamp   # shows the events for prodmq
     see: mqctl explain ADMISSION
-    steps not run: login as user, compare with profile
+    Steps not run: Test the login, Verify the release
     "#);
 }
 
@@ -186,21 +209,27 @@ fn prints_the_whole_policy_message_for_rejected_pods() {
 fn keeps_waiting_during_an_api_server_outage() {
     let world = World::with_secrets();
     world.fail_times(LOOK, 2, AWAY);
-    // Just started, it has not read its rules yet.
+    // The API server has just started and hasn't loaded its RBAC rules yet.
     world.fail_times(
         LOOK,
         1,
         "Error from server (Forbidden): pods is forbidden: User \"ci\" cannot list resource \"pods\"",
     );
     assert_snapshot!(abbreviate(&world.run(&INSTALL).assert_exit(0).stderr), @"
-    test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
-       0.0s Secret prodmq-mqctl-credentials written
-       0.0s helm release installed
-       0.0s the API server does not answer; mqctl keeps waiting
-       0.0s the API server answers again
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
+      +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
+
+    Use -v to see all 5 steps.
+
+       0.0s Created Secret prodmq-mqctl-credentials
+       0.0s Installed the Helm release
+       0.0s The API server isn't responding; still waiting
+       0.0s The API server is responding again
        0.0s (3 brokers become ready)
-       0.0s one cluster, no alarm, logged in as user
-       0.0s the release matches the profile
+       0.0s The cluster is healthy, and `user` can log in
+       0.0s The release matches the profile
     ");
 }
 
@@ -209,14 +238,20 @@ fn stops_at_the_timeout_if_the_api_server_stays_down() {
     let world = World::with_secrets();
     world.respond(LOOK, 1, "", AWAY);
     assert_snapshot!(world.run(&["install", "prodmq", "--yes", "--timeout", "2s"]).assert_exit(69).stderr, @"
-    test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
-       0.0s Secret prodmq-mqctl-credentials written
-       0.0s helm release installed
-       0.0s the API server does not answer; mqctl keeps waiting
-    error: install: 3 brokers booted: the API server did not answer at the end of the wait (2s)
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
+      +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
+
+    Use -v to see all 5 steps.
+
+       0.0s Created Secret prodmq-mqctl-credentials
+       0.0s Installed the Helm release
+       0.0s The API server isn't responding; still waiting
+    error: failed while waiting for 3 brokers to start: timed out after 2s, and the API server is not responding
     hint: run the same command again to continue
     see: mqctl explain UNREACHABLE
-    steps not run: login as user, compare with profile
+    Steps not run: Test the login, Verify the release
     ");
 }
 
@@ -225,12 +260,12 @@ fn handles_an_api_server_outage_while_pods_stop() {
     let world = World::installed();
     world.fail_times("kubectl * get --ignore-not-found --output json pod/*", 1, AWAY);
     let run = world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
-    assert!(run.stderr.contains("the API server does not answer; mqctl keeps waiting"), "{run}");
-    assert!(run.stderr.contains("the API server answers again"), "{run}");
+    assert!(run.stderr.contains("The API server isn't responding; still waiting"), "{run}");
+    assert!(run.stderr.contains("The API server is responding again"), "{run}");
 }
 
-/// All timestamps of the cluster are in the next century, because its clock or the local one is
-/// wrong.
+/// All of the cluster's timestamps are in the next century, because either its clock or the local
+/// one is wrong.
 fn in_the_future(world: &World) {
     for (file, bytes) in world.files_below("cluster") {
         let text = String::from_utf8(bytes).unwrap().replace("2026-11-22", "2126-11-22");

@@ -1,5 +1,5 @@
-//! Invalid environments: flags and variables, kubeconfigs, old programs, and leftovers of killed
-//! runs.
+//! Invalid environments: flags and variables, kubeconfigs, outdated tools, and leftovers from
+//! killed runs.
 
 use insta::assert_snapshot;
 
@@ -30,15 +30,19 @@ fn rejects_invalid_values_in_environment_variables() {
         ("MQCTL_OUTPUT", "xml", "invalid value 'xml' for '--output <OUTPUT>'"),
         ("MQCTL_COLOR", "red", "invalid value 'red' for '--color <COLOR>'"),
         ("MQCTL_VERBOSE", "lots", "invalid value 'lots' for '--verbose...'"),
-        ("MQCTL_NAMESPACE", "Rabbit MQ", "`--namespace`: expected 1 to 63 of a-z, 0-9 and `-`"),
+        (
+            "MQCTL_NAMESPACE",
+            "Rabbit MQ",
+            "`--namespace`: expected 1 to 63 characters (a-z, 0-9, `-`)",
+        ),
     ] {
         let said = refused_at_once(&World::new().run_with((name, value), &INSTALL), 64);
         assert!(said.contains(words), "{said}");
     }
     for (name, value, code, words) in [
-        ("MQCTL_PROFILE", "none.yaml", 65, "no profile `prodmq`; looked for none.yaml"),
-        ("MQCTL_KUBECONFIG", "none", 69, "no kubeconfig; looked for none"),
-        ("MQCTL_CONFIRM", "other", 64, "`--confirm other` is not the name of the release"),
+        ("MQCTL_PROFILE", "none.yaml", 65, "no profile named `prodmq`; looked for none.yaml"),
+        ("MQCTL_KUBECONFIG", "none", 69, "no kubeconfig found (tried none)"),
+        ("MQCTL_CONFIRM", "other", 64, "`--confirm other` does not match the release name"),
     ] {
         let run = World::installed().run_with((name, value), &["delete", "prodmq", "--purge"]);
         let said = refused(&run, code);
@@ -74,7 +78,7 @@ fn reports_a_missing_kubeconfig() {
     world.remove("home/kubeconfig");
     assert_snapshot!(each_verb(&world, 69), @"
     $ mqctl install prodmq --yes   [exit 69]
-    error: no kubeconfig; looked for ~/home/kubeconfig
+    error: no kubeconfig found (tried ~/home/kubeconfig)
     hint: pass --kubeconfig PATH, or set KUBECONFIG
     ");
     let in_a_pod =
@@ -91,7 +95,7 @@ fn reports_an_unreadable_kubeconfig() {
     assert!(!said.contains("CANARY"), "{said}");
     assert_snapshot!(said, @"
     $ mqctl install prodmq --yes   [exit 69]
-    error: kubeconfig `~/home/kubeconfig`: not YAML
+    error: kubeconfig `~/home/kubeconfig`: not valid YAML
     hint: pass --kubeconfig PATH, or set KUBECONFIG
     ");
     world.remove("home/kubeconfig");
@@ -108,7 +112,7 @@ fn reports_a_kubeconfig_without_a_context() {
     assert_snapshot!(refused(&world.run(&INSTALL), 69), @"
     $ mqctl install prodmq --yes   [exit 69]
     error: `kubectl get`: The connection to the server localhost:8080 was refused - did you specify the right host or port?
-    hint: kubectl config use-context NAME   # without a context, kubectl connects to this computer
+    hint: kubectl config use-context NAME   # without a context, kubectl connects to localhost
     see: mqctl explain UNREACHABLE
     ");
 }
@@ -120,7 +124,7 @@ fn rejects_old_versions_of_helm_and_kubectl() {
     assert_snapshot!(refused(&world.run(&INSTALL), 69), @"
     $ mqctl install prodmq --yes   [exit 69]
     error: `helm list`: unknown flag: --superseded
-    hint: mqctl needs helm 3.8 or later and kubectl 1.22 or later: mqctl version
+    hint: mqctl requires at least Helm 3.8 and kubectl 1.22; check with: mqctl version
     ");
     let world = World::with_secrets();
     world.respond(
@@ -136,7 +140,7 @@ fn rejects_old_versions_of_helm_and_kubectl() {
         "nothing came of it: {run}"
     );
     assert!(
-        run.stderr.contains("hint: mqctl needs helm 3.8 or later and kubectl 1.22 or later"),
+        run.stderr.contains("hint: mqctl requires at least Helm 3.8 and kubectl 1.22"),
         "{run}"
     );
 }
@@ -154,7 +158,7 @@ fn removes_leftovers_of_a_killed_chart_export() {
 }
 
 fn run_in_read_only_checkout(world: &World, args: &[&str]) -> Transcript {
-    // Root may write anywhere, unless it gives up this capability.
+    // Root can write anywhere unless it drops this capability.
     let script = r#"/bin/chmod a-w profiles
         if [ -w profiles ]; then /usr/bin/setpriv --bounding-set -dac_override "$0" "$@"; else "$0" "$@"; fi
         code=$?
@@ -163,20 +167,21 @@ fn run_in_read_only_checkout(world: &World, args: &[&str]) -> Transcript {
     world.transcribe(args, &mut world.shell(script, args))
 }
 
-/// As in a read-only checkout of a pipeline.
+/// For example, a read-only checkout in a pipeline.
 #[test]
 fn installs_without_a_writable_secrets_file() {
     let world = World::new();
     let run = run_in_read_only_checkout(&world, &INSTALL).assert_exit(0);
     assert!(
-        run.stderr.contains("; the credentials are only in the Secret in the cluster"),
+        run.stderr.contains("The credentials are stored only in the cluster's Secret: "),
         "{run}"
     );
     assert_eq!(run.stderr.matches("cannot write `profiles/").count(), 1, "{run}");
     run_in_read_only_checkout(&world, &INSTALL).assert_exit(0);
 }
 
-/// A new cookie stops all brokers before it is written. If that failed, they would stay down.
+/// All brokers are stopped before a new cookie is written. If the write failed, they would stay
+/// down.
 #[test]
 fn refuses_a_rotation_without_a_writable_secrets_file() {
     let world = World::installed();

@@ -65,7 +65,7 @@ fn rejects_files_that_are_not_utf8_yaml() {
         (b"# nothing yet\n", "the file is empty"),
     ] {
         let said = refused_at_once(&read_as(bytes), 65);
-        assert!(said.contains(words) && said.contains("prodmq.yaml has 1 mistake\n"), "{said}");
+        assert!(said.contains(words) && said.contains("prodmq.yaml has 1 error\n"), "{said}");
     }
 }
 
@@ -91,13 +91,13 @@ fn rejects_yaml_anchors_tags_and_other_formats() {
         replicas: 3\nreplicas: 0\nimage: {tag: 4.3}\n";
     assert_snapshot!(refused_at_once(&read_as(text.as_bytes()), 65), @"
     $ mqctl plan prodmq   [exit 65]
-    error: profiles/prodmq.yaml has 5 mistakes
+    error: profiles/prodmq.yaml has 5 errors
       2:12  `namespace`    anchors (`&name`) are not supported
       3:10  `release`      aliases (`*name`) are not supported; write the value out
       4:11  `storage.<<`   merge keys are not supported; write the keys out
       5:13  `values.a`     tags (`!name`) are not supported
-      7:1   `replicas`     duplicate key in lines 6 and 7; keep one
-    hint: mqctl profile schema   # a JSON Schema, for your editor
+      7:1   `replicas`     duplicate key on lines 6 and 7; keep one
+    hint: mqctl profile schema   # a JSON Schema for your editor
     ");
 }
 
@@ -108,7 +108,7 @@ fn names_both_lines_of_a_duplicate_key() {
     );
     let said = refused_at_once(&read_as(text.as_bytes()), 65);
     assert!(
-        said.contains("duplicate key in lines 3 and 4; merge both under one `values:`"),
+        said.contains("duplicate key on lines 3 and 4; merge both under one `values:`"),
         "{said}"
     );
 }
@@ -119,11 +119,11 @@ fn rejects_names_that_are_too_long_or_invalid() {
     for (text, words) in [
         (
             format!("format: 1\nnamespace: {long}\n"),
-            "`namespace`   expected 1 to 63 of a-z, 0-9 and `-`",
+            "`namespace`   expected 1 to 63 characters (a-z, 0-9, `-`)",
         ),
         (
             format!("{PROFILE}release: {}\n", &long[..41]),
-            "`release`   expected 1 to 40 of a-z, 0-9 and `-`",
+            "`release`   expected 1 to 40 characters (a-z, 0-9, `-`)",
         ),
         (
             format!("{PROFILE}storage: {{size: 8 GB}}\n"),
@@ -142,15 +142,15 @@ fn rejects_names_that_are_too_long_or_invalid() {
     let run = World::new().run(&["plan", "prodmq", "--namespace", "Rabbit_MQ"]);
     assert!(
         refused_at_once(&run, 64)
-            .contains("error: `--namespace`: expected 1 to 63 of a-z, 0-9 and `-`")
+            .contains("error: `--namespace`: expected 1 to 63 characters (a-z, 0-9, `-`)")
     );
 }
 
 #[test]
 fn warns_about_an_even_number_of_brokers() {
     let run = read_as(format!("{PROFILE}replicas: 2\n").as_bytes()).assert_exit(0);
-    assert!(run.stdout.ends_with(
-        "warning: `replicas`: 2 brokers tolerate no more failures than 1; use an odd number\n"
+    assert!(run.stdout.contains(
+        "\nwarning: `replicas`: 2 brokers tolerate no more failures than 1; use an odd number\n"
     ));
 }
 
@@ -244,11 +244,11 @@ fn reports_source_commands_that_hang_or_are_killed() {
     ]);
     assert_snapshot!(refused_at_once(&run, 75), @"
     $ mqctl install prodmq --yes --timeout 1s --allow-commands   [exit 75]
-    error: `credentials.erlangCookie`: source command `/bin/sleep` did not end in time
+    error: `credentials.erlangCookie`: source command `/bin/sleep` timed out
     ");
     let run = sourced("{command: [/bin/sh, -c, 'kill -9 $$']}")
         .run(&[&INSTALL[..], &["--allow-commands"]].concat());
-    assert!(refused_at_once(&run, 65).contains("source command `/bin/sh` failed (by a signal)"));
+    assert!(refused_at_once(&run, 65).contains("source command `/bin/sh` was killed by a signal"));
 }
 
 /// Only the volumes of an earlier install exist. The profile requests this storage.
@@ -265,7 +265,7 @@ fn rejects_volumes_smaller_than_the_profile() {
     let run = after_a_delete("16Gi", "standard").run(&INSTALL);
     assert_snapshot!(refused(&run, 78), @r#"
     $ mqctl install prodmq --yes   [exit 78]
-    error: volumes data-prodmq-0, data-prodmq-1, data-prodmq-2 have 8Gi, the profile wants 16Gi; nothing was changed
+    error: volumes data-prodmq-0, data-prodmq-1, data-prodmq-2 are 8Gi, but the profile specifies 16Gi; nothing was changed
     hint: storage: {size: 8Gi}   # in the profile
     hint: kubectl --context test --namespace rabbitmq patch persistentvolumeclaim data-prodmq-0 data-prodmq-1 data-prodmq-2 --patch '{"spec":{"resources":{"requests":{"storage":"16Gi"}}}}'
     see: mqctl explain VOLUMES
@@ -277,7 +277,7 @@ fn rejects_volumes_larger_than_the_profile() {
     let run = after_a_delete("4Gi", "standard").run(&INSTALL);
     assert_snapshot!(refused(&run, 78), @"
     $ mqctl install prodmq --yes   [exit 78]
-    error: volumes data-prodmq-0, data-prodmq-1, data-prodmq-2 have 8Gi, the profile wants 4Gi, and volumes cannot shrink; nothing was changed
+    error: volumes data-prodmq-0, data-prodmq-1, data-prodmq-2 are 8Gi, but the profile specifies 4Gi and volumes cannot shrink; nothing was changed
     hint: storage: {size: 8Gi}   # in the profile
     see: mqctl explain VOLUMES
     ");
@@ -288,7 +288,7 @@ fn rejects_volumes_of_another_storage_class() {
     let run = after_a_delete("8Gi", "fast").run(&INSTALL);
     assert_snapshot!(refused(&run, 78), @"
     $ mqctl install prodmq --yes   [exit 78]
-    error: the volumes have class standard, the profile wants fast; nothing was changed
+    error: the volumes use class standard, but the profile specifies fast; nothing was changed
     hint: storage: {class: standard}   # in the profile
     see: mqctl explain VOLUMES
     ");
@@ -296,18 +296,17 @@ fn rejects_volumes_of_another_storage_class() {
 
 #[test]
 fn plan_mentions_reused_volumes() {
-    // The same size in other words.
+    // The same size in different units.
     let world = after_a_delete("8192Mi", "standard");
     assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).output(), @"
     $ mqctl plan prodmq   [exit 0]
-    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8192Mi standard
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8192Mi standard
 
-      1  changes   helm install          1 StatefulSet, 2 Services, 4 other objects
-                   reuses existing volumes with their data: data-prodmq-0, data-prodmq-1, data-prodmq-2
-      2  waits     3 brokers booted      up to 10m
-      3  reads     login as user         also checks members, alarms and Erlang cookie of each broker
-      4  changes   add queue members     to quorum queues and streams that have too few
-      5  reads     compare with profile  version, settings, plugins, volume size and address
+      +  Install the Helm release  1 StatefulSet, 2 Services, 4 other objects
+           Will reuse existing volumes and their data: data-prodmq-0, data-prodmq-1, data-prodmq-2
+      +  Add queue members         to quorum queues and streams that have too few
+
+    Use -v to see all 5 steps.
     ");
     world.run(&INSTALL).assert_exit(0);
 }

@@ -1,4 +1,5 @@
-//! Errors that several commands share: message, exit code, and no change.
+//! Errors shared by several commands. The tests check the message, the exit code and that nothing
+//! changed.
 
 pub mod cluster_failures;
 mod invalid_environment;

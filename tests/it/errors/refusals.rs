@@ -1,4 +1,4 @@
-//! Errors of mqctl: message, exit code, and no change.
+//! mqctl's own errors. The tests check the message, the exit code and that nothing changed.
 
 use insta::assert_snapshot;
 
@@ -33,10 +33,10 @@ fn reports_missing_helm_and_kubectl() {
     world.remove("bin/helm");
     let run = world.run(&INSTALL);
     assert!(run.calls.is_empty(), "{run}");
-    assert_snapshot!(refused(&run, 69), @r"
+    assert_snapshot!(refused(&run, 69), @"
     $ mqctl install prodmq --yes   [exit 69]
     error: `helm` is not on PATH
-    hint: install helm 3.8 or later: https://helm.sh/docs/intro/install
+    hint: install Helm 3.8 or later: https://helm.sh/docs/intro/install
     ");
 }
 
@@ -44,10 +44,10 @@ fn reports_missing_helm_and_kubectl() {
 fn rejects_helm_2() {
     let world = World::new();
     world.respond("helm list *", 1, "", "Error: unknown flag: --filter");
-    assert_snapshot!(refused(&world.run(&INSTALL), 69), @r"
+    assert_snapshot!(refused(&world.run(&INSTALL), 69), @"
     $ mqctl install prodmq --yes   [exit 69]
-    error: `helm` is Helm 2; mqctl needs Helm 3.8 or later
-    hint: install Helm 3 or 4, then move the release: helm 2to3 convert RELEASE
+    error: `helm` is Helm 2, but mqctl requires Helm 3.8 or later
+    hint: install Helm 3 or 4, then convert the release: helm 2to3 convert RELEASE
     ");
 }
 
@@ -69,16 +69,16 @@ fn reports_an_unreachable_cluster() {
         "",
         "The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?",
     );
-    assert_snapshot!(refused(&world.run(&INSTALL), 69), @r"
+    assert_snapshot!(refused(&world.run(&INSTALL), 69), @"
     $ mqctl install prodmq --yes   [exit 69]
     error: `kubectl get`: The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?
-    hint: kubectl cluster-info   # does the API server answer?
+    hint: kubectl cluster-info   # checks whether the API server responds
     see: mqctl explain UNREACHABLE
     ");
-    assert_snapshot!(refused(&world.run(&["status", "prodmq"]), 69), @r"
+    assert_snapshot!(refused(&world.run(&["status", "prodmq"]), 69), @"
     $ mqctl status prodmq   [exit 69]
     error: the state of `prodmq` is unknown: `kubectl get`: The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?
-    hint: kubectl cluster-info   # does the API server answer?
+    hint: kubectl cluster-info   # checks whether the API server responds
     see: mqctl explain UNREACHABLE
     ");
     refused(&world.run(&["delete", "prodmq", "--yes"]), 69);
@@ -109,10 +109,10 @@ fn rejects_a_context_that_the_profile_excludes() {
     world.profile("prodmq", &format!("{PROFILE}context: prod-eu1\n"));
     let run = world.run(&["install", "prodmq", "--yes", "--context", "test"]);
     assert!(run.calls.is_empty(), "{run}");
-    assert_snapshot!(refused(&run, 78), @r"
+    assert_snapshot!(refused(&run, 78), @"
     $ mqctl install prodmq --yes --context test   [exit 78]
     error: profile `prodmq` is for kube context `prod-eu1`, not `test`; nothing was changed
-    hint: leave --context (or MQCTL_CONTEXT) out
+    hint: remove --context (or unset MQCTL_CONTEXT)
     see: mqctl explain CONTEXT
     ");
     let run = world.run_with(("MQCTL_CONTEXT", "test"), &INSTALL);
@@ -132,9 +132,9 @@ fn names_missing_permissions_with_verb_and_resource() {
     let answers =
         [denied("create", "statefulsets", ""), denied("create", "pods", "exec")].join("\n");
     world.respond("kubectl * create *", 0, &answers, "");
-    assert_snapshot!(refused(&world.run(&INSTALL), 77), @r"
+    assert_snapshot!(refused(&world.run(&INSTALL), 77), @"
     $ mqctl install prodmq --yes   [exit 77]
-    error: not permitted in namespace `rabbitmq`: create statefulsets, create pods/exec; nothing was changed
+    error: missing permissions in namespace `rabbitmq`: create statefulsets, create pods/exec; nothing was changed
     hint: kubectl --context test --namespace rabbitmq auth can-i --list
     see: mqctl explain RIGHTS
     ");
@@ -150,7 +150,7 @@ fn reports_secrets_without_read_permission() {
     assert_snapshot!(refused(&world.run(&INSTALL), 77), @r#"
     $ mqctl install prodmq --yes   [exit 77]
     error: `kubectl get`: secrets "prodmq-mqctl-credentials" is forbidden: User "ci" cannot get resource "secrets" in API group "" in the namespace "rabbitmq"
-    hint: ask an administrator for the permission `get secrets`, or use another --context
+    hint: ask an administrator for the `get secrets` permission, or use a different --context
     see: mqctl explain RIGHTS
     "#);
 }
@@ -200,7 +200,7 @@ fn rejects_an_unknown_storage_class() {
     ["storageclass.fast", "storageclass.standard"]
         .iter()
         .for_each(|f| world.remove(&format!("cluster/{f}")));
-    assert!(refused(&world.run(&INSTALL), 78).contains("hint: available: none"));
+    assert!(refused(&world.run(&INSTALL), 78).contains("hint: no StorageClasses are available"));
 }
 
 #[test]
@@ -211,8 +211,8 @@ fn rejects_a_release_name_used_by_another_chart() {
     world.object("release", &release);
     assert_snapshot!(refused(&world.run(&INSTALL), 78), @"
     $ mqctl install prodmq --yes   [exit 78]
-    error: the release `prodmq` already exists with chart `rabbitmq-16.0.16`; nothing was changed
-    hint: set another `release` in the profile
+    error: release `prodmq` already exists with chart `rabbitmq-16.0.16`; nothing was changed
+    hint: set a different `release` in the profile
     hint: or import it: mqctl init NAME --from-release prodmq --namespace rabbitmq --chart PATH
     see: mqctl explain RELEASE-TAKEN
     ");
@@ -227,7 +227,7 @@ fn rejects_changes_that_existing_volumes_prevent() {
         ),
         (
             "credentials: {username: other}",
-            "the release was installed with the user `user`, the profile wants `other`",
+            "the release was installed with user `user`, but the profile specifies `other`",
         ),
     ] {
         let world = World::installed();
@@ -242,17 +242,36 @@ fn requires_yes_without_a_terminal() {
     let install = World::new().run(&["install", "prodmq"]);
     assert_snapshot!(refused(&install, 64), @"
     $ mqctl install prodmq   [exit 64]
-    test/rabbitmq/prodmq: install: 3 to change, 0 to destroy
-    error: install needs confirmation, but mqctl runs non-interactively; nothing was changed
-    hint: check the plan with --dry-run, then confirm with --yes
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
+      ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
+      +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
+
+    Use -v to see all 6 steps.
+
+    error: `install` needs confirmation, but mqctl is not running interactively; nothing was changed
+    hint: review the plan with --dry-run, then confirm with --yes
     see: mqctl explain CONSENT
     ");
     let delete = World::installed().run(&["delete", "prodmq"]);
     assert_snapshot!(refused(&delete, 64), @"
     $ mqctl delete prodmq   [exit 64]
-    test/rabbitmq/prodmq: delete: 5 to change, 0 to destroy
-    error: delete needs confirmation, but mqctl runs non-interactively; nothing was changed
-    hint: check the plan with --dry-run, then confirm with --yes
+    test / rabbitmq / prodmq     Delete the release, but keep its volumes, Secret and profile
+
+      ~  Stop prodmq-2
+      ~  Stop prodmq-1
+      ~  Stop prodmq-0               last, so that it has the newest metadata
+      -  Uninstall the Helm release  deletes the StatefulSet, Services and ConfigMap; keeps the volumes and Secret
+
+      Downtime   All queues are unavailable while the brokers are stopped
+      Clients    Connections are closed when their broker stops
+      Messages   Transient messages are lost when their broker stops
+
+    Use -v to see all 5 steps.
+
+    error: `delete` needs confirmation, but mqctl is not running interactively; nothing was changed
+    hint: review the plan with --dry-run, then confirm with --yes
     see: mqctl explain CONSENT
     ");
 }
@@ -262,9 +281,24 @@ fn purge_requires_the_release_name() {
     let purge = World::installed().run(&PURGE);
     assert_snapshot!(refused(&purge, 64), @"
     $ mqctl delete prodmq --purge   [exit 64]
-    test/rabbitmq/prodmq: delete: 5 to change, 2 to destroy
-    error: this deletes data and needs confirmation, but mqctl runs non-interactively; nothing was changed
-    hint: check the plan with --dry-run, then confirm with --confirm prodmq
+    test / rabbitmq / prodmq     Delete the release, Secret and volumes
+
+      ·  Save the definitions                    to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+      ~  Stop prodmq-2
+      ~  Stop prodmq-1
+      ~  Stop prodmq-0                           last, so that it has the newest metadata
+      -  Uninstall the Helm release              deletes the StatefulSet, Services and ConfigMap
+      !  Delete 3 volumes (24Gi)                 DESTRUCTIVE: including all messages, queues, users and definitions
+      !  Delete Secret prodmq-mqctl-credentials  DESTRUCTIVE: contains the Erlang cookie and password
+
+      Downtime   All queues are unavailable while the brokers are stopped
+      Clients    Connections are closed when their broker stops
+      Keeps      the namespace, the history, the profile and its files
+
+    Use -v to see all 8 steps.
+
+    error: this deletes data and needs confirmation, but mqctl is not running interactively; nothing was changed
+    hint: review the plan with --dry-run, then confirm with --confirm prodmq
     see: mqctl explain CONSENT
     ");
     let yes = World::installed().run(&[&PURGE[..], &["--yes"]].concat());
@@ -272,8 +306,23 @@ fn purge_requires_the_release_name() {
     let wrong = World::installed().run(&[&PURGE[..], &["--yes", "--confirm", "prodmp"]].concat());
     assert_snapshot!(refused(&wrong, 64), @"
     $ mqctl delete prodmq --purge --yes --confirm prodmp   [exit 64]
-    test/rabbitmq/prodmq: delete: 5 to change, 2 to destroy
-    error: `--confirm prodmp` is not the name of the release; nothing was changed
+    test / rabbitmq / prodmq     Delete the release, Secret and volumes
+
+      ·  Save the definitions                    to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+      ~  Stop prodmq-2
+      ~  Stop prodmq-1
+      ~  Stop prodmq-0                           last, so that it has the newest metadata
+      -  Uninstall the Helm release              deletes the StatefulSet, Services and ConfigMap
+      !  Delete 3 volumes (24Gi)                 DESTRUCTIVE: including all messages, queues, users and definitions
+      !  Delete Secret prodmq-mqctl-credentials  DESTRUCTIVE: contains the Erlang cookie and password
+
+      Downtime   All queues are unavailable while the brokers are stopped
+      Clients    Connections are closed when their broker stops
+      Keeps      the namespace, the history, the profile and its files
+
+    Use -v to see all 8 steps.
+
+    error: `--confirm prodmp` does not match the release name; nothing was changed
     hint: mqctl delete … --confirm prodmq
     see: mqctl explain CONSENT
     ");
@@ -286,10 +335,26 @@ fn protected_profile_requires_a_terminal() {
     let run = world.run(&[&PURGE[..], &["--yes", "--confirm", "prodmq"]].concat());
     assert_snapshot!(refused(&run, 64), @"
     $ mqctl delete prodmq --purge --yes --confirm prodmq   [exit 64]
-    test/rabbitmq/prodmq: delete: 5 to change, 2 to destroy
-    warning: `prodmq` is protected: this plan runs only if you type its name at a terminal
-    error: `prodmq` is protected: to run this plan, type its name at a terminal; nothing was changed
-    hint: or lift the protection: remove `protected: true` from the profile if it is there, then: kubectl --context test --namespace rabbitmq annotate secret prodmq-mqctl-credentials mqctl/protected-
+    test / rabbitmq / prodmq     Delete the release, Secret and volumes
+
+      ·  Save the definitions                    to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+      ~  Stop prodmq-2
+      ~  Stop prodmq-1
+      ~  Stop prodmq-0                           last, so that it has the newest metadata
+      -  Uninstall the Helm release              deletes the StatefulSet, Services and ConfigMap
+      !  Delete 3 volumes (24Gi)                 DESTRUCTIVE: including all messages, queues, users and definitions
+      !  Delete Secret prodmq-mqctl-credentials  DESTRUCTIVE: contains the Erlang cookie and password
+
+      Downtime   All queues are unavailable while the brokers are stopped
+      Clients    Connections are closed when their broker stops
+      Keeps      the namespace, the history, the profile and its files
+
+    warning: `prodmq` is protected: to run this plan, you must type its name in a terminal
+
+    Use -v to see all 8 steps.
+
+    error: `prodmq` is protected: to run this plan, type its name in a terminal; nothing was changed
+    hint: to lift the protection, remove any `protected: true` from the profile, then run: kubectl --context test --namespace rabbitmq annotate secret prodmq-mqctl-credentials mqctl/protected-
     see: mqctl explain CONSENT
     ");
 }
@@ -299,7 +364,7 @@ fn treats_a_closed_stdin_as_non_interactive() {
     let world = World::new();
     let args = ["install", "prodmq"];
     let run = world.transcribe(&args, &mut world.shell("exec \"$0\" \"$@\" <&-", &args));
-    assert!(refused(&run, 64).contains("mqctl runs non-interactively"));
+    assert!(refused(&run, 64).contains("mqctl is not running interactively"));
 }
 
 #[test]
@@ -324,7 +389,10 @@ fn rejects_contradicting_arguments() {
     for (args, words) in [
         (&["install", "prodmq", "--force"][..], "unexpected argument '--force' found"),
         (&["statu", "prodmq"], "'status'"),
-        (&["install", "prodmq", "--timeout", "soon"], "expected a time such as 10m, 90s or 1h30m"),
+        (
+            &["install", "prodmq", "--timeout", "soon"],
+            "expected a duration such as 10m, 90s or 1h30m",
+        ),
         (&["install", "prodmq", "-o", "xml"], "[possible values: text, json, yaml]"),
         (&["credentials", "show", "prodmq", "--force"], "--reveal"),
         (&[], "Usage: mqctl"),

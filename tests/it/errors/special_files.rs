@@ -9,7 +9,7 @@ use stand_in::Call;
 
 const BLOCKING: [&str; 2] = ["pipe", "device"];
 
-/// Replaces the file with a pipe without a writer or an endless device.
+/// Replaces the file with either a pipe that has no writer or a device that never reaches EOF.
 fn block(world: &World, what: &str, file: &str) {
     std::fs::remove_file(world.path(file)).ok();
     if what == "device" {
@@ -46,7 +46,7 @@ fn rejects_pipes_and_devices_as_input_files() {
             world.secrets_file(COOKIE, PASSWORD);
             world.profile("prodmq", profile);
             block(&world, what, file);
-            // Not as a transcript, which would read all files itself.
+            // Don't take a transcript, since that reads every file too.
             let output = world.command(&["install", "prodmq", "--yes"]).output().unwrap();
             let stderr = String::from_utf8(output.stderr).unwrap();
             assert_eq!(output.status.code(), Some(code), "{file}: {stderr}");

@@ -68,7 +68,7 @@ fn rejects_an_install_if_the_recovery_note_is_unreadable() {
 #[test]
 fn keeps_an_unreadable_secrets_file() {
     let world = World::installed();
-    // The mode stays, which keeps others from reading it.
+    // Overwriting preserves the file mode, which keeps it private.
     std::fs::write(world.path(SECRETS_FILE), b"erlangCookie: \"\xff\"\n").unwrap();
     let run = world.run(&["credentials", "adopt", "prodmq", "--yes"]).assert_exit(65);
     run.assert_unchanged();
@@ -81,7 +81,7 @@ fn unreadable_definitions_stop_plan_but_not_status() {
     world.run(&["plan", "prodmq"]).assert_exit(65);
     let run = world.run(&["status", "prodmq"]).assert_exit(0);
     assert!(
-        run.stderr.contains("file not found; mqctl did not compare the brokers with this file"),
+        run.stderr.contains("file not found; skipped comparing this file with the brokers"),
         "{run}"
     );
 }

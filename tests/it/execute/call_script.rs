@@ -10,8 +10,8 @@ use mqctl::system::secret::SecretStore;
 
 const ANSWERS: &str = r#"printf 'mqctl-result %s\n{ok, ok}' "$(printf '"by erl_call"' | base64)""#;
 
-/// Returns the exit code and all output. `erl_call` is the script that gets the call; the test of
-/// the connection before it exits with the variable `CONNECTS`.
+/// Returns the exit code and all output. `erl_call` is the script that receives the call. The
+/// connection test that precedes it exits with `$CONNECTS`.
 fn call(erl_call: &str, variables: &[(&str, &str)]) -> (i32, String) {
     let container = tempfile::tempdir().unwrap();
     let cli = r#"[ "$HOME" != /no-cookie ] || exit 1
@@ -78,7 +78,7 @@ fn never_repeats_a_call_and_never_waits_twice() {
         (69, "Error: connection closed\n".into())
     );
 
-    let timed_out = (124, "Error: the broker did not answer in time\n".to_owned());
+    let timed_out = (124, "Error: the broker did not respond in time\n".to_owned());
     assert_eq!(call("exit 124", &[]), timed_out);
     assert_eq!(call(ANSWERS, &[("CONNECTS", "124")]), timed_out);
 }
@@ -88,7 +88,8 @@ fn decodes_the_reason_of_a_failure() {
     assert_eq!(call("echo mqctl-failure Y2Fmw6k=", &[]), (70, "Error: café\n".to_owned()));
 }
 
-/// The CLI would create the file, possibly as root, and the starting broker could not read it.
+/// The CLI would create the file, possibly as root, and the booting broker wouldn't be able to read
+/// it.
 #[test]
 fn keeps_the_cli_out_of_a_home_without_a_cookie() {
     let (code, output) = call(ANSWERS, &[("HOME", "/no-cookie"), ("CONNECTS", "1")]);

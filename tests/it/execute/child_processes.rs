@@ -1,4 +1,4 @@
-//! Only mqctl is killed. None of its child processes may continue.
+//! When mqctl alone is killed, none of its child processes may outlive it.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -27,8 +27,7 @@ fn hangs(world: &World, program: &str) {
     fs::set_permissions(world.path(&path), fs::Permissions::from_mode(0o755)).unwrap();
 }
 
-/// Returns whether the process has ended. It remains a zombie until its new parent has read its
-/// status.
+/// Returns whether the process has exited. It remains a zombie until its new parent reaps it.
 pub fn has_ended(pid: &str) -> bool {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     stat.rsplit_once(") ").is_none_or(|(_, rest)| rest.starts_with(['Z', 'X']))
@@ -43,7 +42,7 @@ fn helm_and_kubectl_end_with_mqctl() {
         let noted = || fs::read_to_string(world.path(&format!("bin/{program}.pid"))).ok();
         let pid = until("the start of the child", || noted().filter(|pid| pid.ends_with('\n')));
         assert!(!has_ended(pid.trim()));
-        // SIGKILL, to this one process.
+        // Sends SIGKILL to this process only.
         mqctl.kill().unwrap();
         mqctl.wait().unwrap();
         until("the end of the child", || has_ended(pid.trim()).then_some(()));

@@ -10,7 +10,7 @@ use crate::harness::world::World;
 const CONTENTS: &str = "kubectl * exec *mqctl_contents:read*";
 const CLAIMS: &str = "kubectl * get persistentvolumeclaims --chunk-size=0 *";
 
-/// The short time limit ends the wait for counts that may be lagging.
+/// The short timeout cuts off the wait for counts that may be lagging.
 const RESTART: [&str; 7] = ["restart", "prodmq", "--yes", "--timeout", "1s", "-o", "json"];
 
 /// A durable classic queue on the first broker, without consumers.
@@ -94,13 +94,13 @@ fn names_everything_that_is_missing() {
     let run = world().run(&["restart", "prodmq", "--yes", "--quiet"]).assert_exit(3);
     assert_eq!(run.stdout, "", "no line suggests success");
     assert_snapshot!(error_of(&run), @"
-    error: data is missing that the plan did not announce
+    error: unexpected data loss during the change
       volume `data-prodmq-0` was replaced by a new one
-      volume `data-prodmq-1` is being deleted, and will go when its pod stops
+      volume `data-prodmq-1` will be deleted when its pod stops
       volume `data-prodmq-2` is gone
       virtual host `shop` is gone
-      queue `mails` has lost 5 of 7 messages
-      queue `orders` is gone, with 200 messages
+      queue `mails` lost 5 of 7 messages
+      queue `orders` is gone, along with 200 messages
       queue `empty` is gone
     hint: mqctl doctor prodmq   # looks for the cause
     see: mqctl explain DATA-LOST
@@ -109,9 +109,9 @@ fn names_everything_that_is_missing() {
     assert_eq!(
         comparison(&world(), 3)["missing"],
         json!([
-            {"kind": "volume", "name": "data-prodmq-0", "fate": "replaced"},
-            {"kind": "volume", "name": "data-prodmq-1", "fate": "terminating"},
-            {"kind": "volume", "name": "data-prodmq-2", "fate": "deleted"},
+            {"kind": "volume", "name": "data-prodmq-0", "status": "replaced"},
+            {"kind": "volume", "name": "data-prodmq-1", "status": "terminating"},
+            {"kind": "volume", "name": "data-prodmq-2", "status": "deleted"},
             {"kind": "vhost", "name": "shop"},
             {"kind": "messages", "vhost": "/", "name": "mails", "before": 7, "after": 2},
             {"kind": "queue", "vhost": "/", "name": "orders", "messages": 200},
@@ -200,8 +200,8 @@ fn names_queues_that_it_cannot_judge() {
     assert_eq!(reason(&quiet(&empty), &after_boot(&[], &deleted)), "probablyDeletedByClient");
 
     let silent = quiet(&[with(queue("q", 0), &json!({"counts": [null]}))]);
-    assert_eq!(reason(&full, &silent), "silentAfter");
-    assert_eq!(reason(&silent, &full), "silentBefore");
+    assert_eq!(reason(&full, &silent), "unresponsiveAfter");
+    assert_eq!(reason(&silent, &full), "unresponsiveBefore");
 }
 
 #[test]
@@ -282,6 +282,6 @@ fn stopping_brokers_without_volumes_loses_their_queues() {
     world.respond_once("kubectl * get pods *--chunk-size=0 *", &json!({"items": pods}).to_string());
 
     let run = world.run(&["stop", "prodmq", "--yes", "--confirm", "prodmq", "--timeout", "1s"]);
-    assert!(error_of(&run).contains("queue `q1` is gone, with 1,204 messages"), "{run}");
+    assert!(error_of(&run).contains("queue `q1` is gone, along with 1,204 messages"), "{run}");
     run.assert_exit(3);
 }

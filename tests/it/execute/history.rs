@@ -12,7 +12,7 @@ fn entries(world: &World) -> Vec<Value> {
     run.json()["entries"].as_array().unwrap().clone()
 }
 
-/// The profile that was applied last.
+/// The most recently applied profile.
 fn record_profile(world: &World, text: &str) {
     let mut secret = objects::secret(objects::COOKIE, PASSWORD);
     secret["metadata"]["annotations"]["mqctl/profile"] = objects::base64(text).into();

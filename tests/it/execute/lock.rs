@@ -14,7 +14,7 @@ use crate::harness::world::{SECRETS_FILE, World};
 
 const INSTALL: [&str; 3] = ["install", "prodmq", "--yes"];
 const LEASE: &str = "cluster/lease.prodmq-mqctl";
-/// A Helm timestamp in the future of every test.
+/// A Helm timestamp that's always in the future.
 const JUST_NOW: &str = "2999-01-01 12:03:00.1 +0000 UTC";
 
 #[track_caller]
@@ -41,10 +41,10 @@ fn once(
     })
 }
 
-/// The fourth command, which follows the three of the first read.
+/// The fourth command, right after the three that make up the first read.
 const SECOND_LOOK: &str = "calls/4";
 
-/// mqctl was killed together with Helm, as user `ci` on this computer.
+/// mqctl and Helm were both killed while running as user `ci` on this machine.
 fn killed() -> World {
     let world = World::with_secrets();
     world.write("kill/after", "helm upgrade *\n");
@@ -66,24 +66,25 @@ fn replaces_the_lease_of_a_dead_process_at_once() {
     );
     let words = world.run(&["status", "prodmq"]).stdout;
     assert!(
-        words.contains(", install), since ") && words.contains("this process has ended"),
+        words.contains(", install), since ") && words.contains("the lock has expired"),
         "{words}"
     );
-    assert_eq!(world.run(&["status", "prodmq", "-o", "json"]).json()["lockedBy"]["dead"], true);
-    // Helm was cut short as well, a moment ago: that one is known to be dead.
+    assert_eq!(world.run(&["status", "prodmq", "-o", "json"]).json()["lockedBy"]["expired"], true);
+    // Helm was interrupted only a moment ago, but it's known to be dead.
     let mut release = objects::release("pending-install", "1");
     release["updated"] = JUST_NOW.into();
     world.object("release", &release);
     let run = world.run(&INSTALL).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["uninstall", "upgrade", "annotate"], "{run}");
     assert!(
-        run.stderr.contains("took over the lock of ci@") && !run.stderr.contains("is locked by"),
+        run.stderr.contains("Took over the lock held by ci@")
+            && !run.stderr.contains("is locked by"),
         "{run}"
     );
     is_given_back(&world);
 }
 
-/// The killed process had completed all steps, so the next run acquires no Lease.
+/// The killed process had completed all steps, so the next run doesn't acquire the Lease.
 #[test]
 fn removes_the_lease_of_a_dead_process_if_nothing_changes() {
     let world = World::installed();
@@ -96,7 +97,7 @@ fn removes_the_lease_of_a_dead_process_if_nothing_changes() {
         let run = world.run(args).assert_exit(0);
         assert!(
             run.stdout.contains("nothing to change")
-                && run.stderr.contains("removed the lock of ci@"),
+                && run.stderr.contains("Removed a stale lock held by ci@"),
             "{run}"
         );
         is_given_back(&world);
@@ -121,11 +122,11 @@ fn names_a_running_holder_without_waiting() {
         },
     );
     assert!(said.iter().all(|words| *words == said[0]), "{said:?}");
-    assert_snapshot!(said[0], @r"
+    assert_snapshot!(said[0], @"
     `prodmq` is locked by ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC; waiting up to 45 s
     error: another mqctl process is changing `prodmq`: ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC; nothing was changed
-    hint: run the same command again when it has ended
-    hint: mqctl abandon prodmq   # if that process has died or must be stopped
+    hint: wait for it to finish, then run the same command again
+    hint: mqctl abandon prodmq   # if that process died or needs to be stopped
     see: mqctl explain LOCKED
     ");
 }
@@ -150,13 +151,19 @@ fn replaces_an_expired_lease() {
     let run = world.run(&INSTALL).assert_exit(0);
     assert_snapshot!(abbreviate(&run.stderr), @"
     `prodmq` is locked by ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC; waiting up to 1 s
-    test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
-    took over the lock of ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
-       0.0s Secret prodmq-mqctl-credentials written
-       0.0s helm release installed
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
+      +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
+
+    Use -v to see all 5 steps.
+
+    Took over the lock held by ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
+       0.0s Created Secret prodmq-mqctl-credentials
+       0.0s Installed the Helm release
        0.0s (3 brokers become ready)
-       0.0s one cluster, no alarm, logged in as user
-       0.0s the release matches the profile
+       0.0s The cluster is healthy, and `user` can log in
+       0.0s The release matches the profile
     ");
     is_given_back(&world);
 }
@@ -180,7 +187,7 @@ fn read_only_commands_do_not_wait_for_the_lease() {
     );
 }
 
-/// mqctl reads an empty cluster and then tries to create objects that exist by now.
+/// mqctl sees an empty cluster, then tries to create objects that have appeared since.
 fn nothing_is_seen(world: &World) {
     world.respond(
         "kubectl * get --ignore-not-found * statefulset/prodmq * lease/*",
@@ -198,12 +205,19 @@ fn second_install_names_the_first_and_keeps_nothing() {
     world.object("secret.prodmq-mqctl-credentials", &objects::secret(COOKIE, PASSWORD));
     let run = world.run(&INSTALL).assert_exit(75);
     assert_snapshot!(run.stderr, @"
-    test/rabbitmq/prodmq: install: 3 to change, 0 to destroy
-    error: install: Secret prodmq-mqctl-credentials: another mqctl process is changing `prodmq`: ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
-    hint: run the same command again when it has ended
-    hint: mqctl abandon prodmq   # if that process has died or must be stopped
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
+      ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
+      +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
+
+    Use -v to see all 6 steps.
+
+    error: could not create Secret prodmq-mqctl-credentials: another mqctl process is changing `prodmq`: ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
+    hint: wait for it to finish, then run the same command again
+    hint: mqctl abandon prodmq   # if that process died or needs to be stopped
     see: mqctl explain LOCKED
-    steps not run: prodmq.secrets.yaml, helm install, 3 brokers booted, login as user, compare with profile
+    Steps not run: Write prodmq.secrets.yaml, Install the Helm release, Wait for 3 brokers to start, Test the login, Verify the release
     ");
     assert_eq!(run.changing_verbs(), ["create"], "{run}");
     assert!(!world.path(SECRETS_FILE).exists(), "what it generated is nobody's");
@@ -223,18 +237,24 @@ fn uses_a_secret_that_another_install_created() {
     assert!(kept.contains(COOKIE) && kept.contains(PASSWORD), "{kept}");
     is_given_back(&world);
 
-    // What somebody chose does not give way: both stay what they are.
+    // A secret that someone chose is never overwritten, so both sides keep their values.
     let world = World::new();
     nothing_is_seen(&world);
     world.write("cluster/secret.prodmq-mqctl-credentials", &secret);
     world.secrets_file(COOKIE, "another-password");
     let run = world.run(&INSTALL).assert_exit(78);
     assert_snapshot!(run.stderr, @"
-    test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
-    error: install: Secret prodmq-mqctl-credentials: another mqctl process has just created the Secret `prodmq-mqctl-credentials` with another password
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
+      +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
+
+    Use -v to see all 5 steps.
+
+    error: could not create Secret prodmq-mqctl-credentials: another mqctl process just created the Secret `prodmq-mqctl-credentials` with a different password
     hint: run the same command again to compare them
     see: mqctl explain CRED-MISMATCH
-    steps not run: helm install, 3 brokers booted, login as user, compare with profile
+    Steps not run: Install the Helm release, Wait for 3 brokers to start, Test the login, Verify the release
     ");
     assert_eq!(
         fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap(),
@@ -243,7 +263,7 @@ fn uses_a_secret_that_another_install_created() {
     is_given_back(&world);
 }
 
-/// Two real processes start at the same time in separate folders.
+/// Two real processes start at the same time in separate directories.
 #[test]
 fn parallel_first_installs_use_the_same_secrets() {
     let world = World::new();
@@ -292,7 +312,7 @@ fn stops_after_losing_the_lease() {
     world.chart("pod.prodmq-2", &objects::pod("prodmq-2", &objects::unscheduled()));
     let taken_away = || {
         fs::remove_file(world.path(LEASE)).unwrap();
-        // Until it is renewed nobody notices.
+        // Nobody notices until the next renewal.
         std::thread::sleep(Duration::from_secs(16));
         world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::running(true)));
         world.object("statefulset.prodmq", &objects::stateful_set(3, &world.digest()));
@@ -303,11 +323,11 @@ fn stops_after_losing_the_lease() {
     let lines: Vec<&str> =
         run.stderr.lines().skip_while(|line| !line.starts_with("error: ")).collect();
     assert_snapshot!(lines.join("\n"), @"
-    error: install: 3 brokers booted: lost the lock on `prodmq`: another process removed or acquired it; remaining steps were skipped
+    error: failed while waiting for 3 brokers to start: lost the lock on `prodmq`: another process removed or acquired it; remaining steps were skipped
     hint: mqctl status prodmq
     hint: run the same command again to continue
     see: mqctl explain LOCKED
-    steps not run: login as user, compare with profile
+    Steps not run: Test the login, Verify the release
     ");
 }
 
@@ -320,7 +340,7 @@ fn names_missing_permissions_for_leases() {
         let run = world.run(args).assert_exit(77);
         run.assert_unchanged();
         assert!(
-            run.stderr.contains("not permitted in namespace `rabbitmq`: create leases"),
+            run.stderr.contains("missing permissions in namespace `rabbitmq`: create leases"),
             "{run}"
         );
     }
@@ -337,8 +357,8 @@ fn waits_for_a_recent_operation_of_another_helm() {
     });
     assert!(said.iter().all(|words| *words == said[0]), "{said:?}");
     assert_snapshot!(said[0], @"
-    error: `prodmq` is pending-upgrade since 2999-01-01 12:03 (revision 4): another Helm process may still be running; nothing was changed
-    hint: run the same command again when Helm has finished
+    error: `prodmq` has been pending-upgrade since 2999-01-01 12:03 (revision 4); another Helm process may still be running; nothing was changed
+    hint: run the same command again once Helm finishes
     hint: mqctl abandon prodmq   # if Helm is no longer running
     see: mqctl explain HELM-PENDING
     ");
@@ -365,28 +385,39 @@ fn abandon_removes_the_lease_and_the_pending_release() {
     let run = world.run(&["abandon", "prodmq", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
     assert_snapshot!(run.stdout, @"
-    test / rabbitmq / prodmq     remove the lock
+    test / rabbitmq / prodmq     Remove the lock
 
-      1  changes   Lease prodmq-mqctl     held by ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
-      2  changes   roll back the release  Helm was interrupted at revision 4 (`pending-upgrade`); to the previous revision; restarts pods that differ from it, keeps volumes
+      -  Remove Lease prodmq-mqctl  held by ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
+      ~  Roll back the release      Helm was interrupted at revision 4 (`pending-upgrade`); restarts pods that differ from the previous revision, and keeps the volumes
 
-    warning: make sure that no Helm process is running: the release is `pending-upgrade`
-    warning: the process that holds the lock may still run; it stops after its current step
+      Clients    None are connected
+      Messages   No queue holds transient messages right now
+
+    warning: the release is `pending-upgrade`, so make sure Helm isn't still running
+    warning: the process holding the lock may still be running; it will stop after its current step
     ");
     world.run(&["abandon", "prodmq"]).assert_exit(64).assert_unchanged();
-    // Its holder lives, and has renewed it since mqctl looked.
+    // Its holder is alive and has renewed it since mqctl last checked.
     let renewed = objects::foreign_lease(45).to_string().replace("\"7\"", "\"8\"");
     world.respond("kubectl * get * lease/prodmq-mqctl", 0, &renewed, "");
     world.write(LEASE, &renewed);
     let run = world.run(&["abandon", "prodmq", "--yes"]).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["rollback"], "{run}");
-    assert_snapshot!(run.stderr, @r"
-    test/rabbitmq/prodmq: abandon: 2 to change, 0 to destroy
-    warning: make sure that no Helm process is running: the release is `pending-upgrade`
-    warning: the process that holds the lock may still run; it stops after its current step
-    took over the lock of ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
-       0.0s Lease prodmq-mqctl removed
-       0.0s release rolled back
+    assert_snapshot!(run.stderr, @"
+    test / rabbitmq / prodmq     Remove the lock
+
+      -  Remove Lease prodmq-mqctl  held by ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
+      ~  Roll back the release      Helm was interrupted at revision 4 (`pending-upgrade`); restarts pods that differ from the previous revision, and keeps the volumes
+
+      Clients    Connections are closed when their broker stops
+      Messages   Transient messages are lost when their broker stops
+
+    warning: the release is `pending-upgrade`, so make sure Helm isn't still running
+    warning: the process holding the lock may still be running; it will stop after its current step
+
+    Took over the lock held by ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
+       0.0s Removed Lease prodmq-mqctl
+       0.0s Rolled back the release
     ");
     is_given_back(&world);
     world.run(&["abandon", "prodmq"]).assert_exit(0).assert_unchanged();
@@ -413,6 +444,7 @@ fn suggests_abandon_in_the_same_context_if_the_lease_stays() {
     let world = World::with_secrets();
     world.respond("kubectl * delete --raw *", 1, "", "Error from server (Forbidden): denied");
     let run = world.run(&[&INSTALL[..], &["--context", "test"]].concat()).assert_exit(0);
-    let warning = "cannot delete the Lease prodmq-mqctl; run mqctl --context test abandon prodmq";
+    let warning =
+        "could not delete the Lease `prodmq-mqctl`; run mqctl --context test abandon prodmq";
     assert!(run.stderr.contains(warning), "{run}");
 }

@@ -1,4 +1,4 @@
-//! The execution of any plan: the Lease, the target cluster, and killed runs.
+//! Plan execution: the Lease, the target cluster and killed runs.
 
 mod call_script;
 pub mod child_processes;

@@ -1,4 +1,4 @@
-//! A release changes while a plan waits for its consent.
+//! The release changes while a plan is waiting for confirmation.
 
 use rexpect::ReadUntil;
 use serde_json::{Value, json};
@@ -12,11 +12,11 @@ use crate::migrate::leaving;
 use crate::recover::prompts::one_volume_lost;
 use crate::recover::trap;
 
-const NAME_PROMPT: &str = "Type the name of the release to continue";
+const NAME_PROMPT: &str = "Type the release name to continue";
 const CHANGED: &str = "has changed since the plan was made (";
 
-/// Agrees to the plan after `meanwhile` has run. Checks that the plan does not run, and returns
-/// what mqctl names as changed.
+/// Confirms the plan after running `meanwhile`. Checks that the plan doesn't run, and returns what
+/// mqctl says has changed.
 #[track_caller]
 fn agree_too_late(world: &World, args: &[&str], meanwhile: impl FnOnce()) -> String {
     let mut session = at_terminal(world, args);
@@ -29,7 +29,7 @@ fn agree_too_late(world: &World, args: &[&str], meanwhile: impl FnOnce()) -> Str
     session.exp_string(CHANGED).unwrap_or_else(|error| panic!("{args:?}: {error}"));
     let changed = session.exp_string(")").unwrap();
 
-    // The new plan, if there is one, gets no consent.
+    // Decline the new plan, if there is one.
     session.send_line("n").ok();
     let (output, _) = to_the_end(session);
     let calls = world.calls();
@@ -110,7 +110,7 @@ fn a_recovery_gives_up_no_broker_that_has_started_meanwhile() {
     let world = one_volume_lost();
     let restart = || edit(&world, "pod.prodmq-1", |pod| pod["metadata"]["uid"] = json!("another"));
     let changed = agree_too_late(&world, &["recover", "prodmq", "--strategy", "forget"], restart);
-    assert_eq!(changed, "the start of prodmq-1");
+    assert_eq!(changed, "the startup state of prodmq-1");
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn pruning_spares_a_queue_that_has_received_messages_meanwhile() {
         answer_counts(&world, 3);
     };
     let changed = agree_too_late(&world, &["definitions", "sync", "prodmq", "--prune"], publish);
-    assert_eq!(changed, "the step `delete definitions`");
+    assert_eq!(changed, r#"step "Delete definitions""#);
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn a_new_status_of_an_object_is_no_change() {
     assert!(code == 0 && !output.contains(CHANGED), "{output}");
 }
 
-/// Lets the next answers of `helm list` name these revisions.
+/// Makes the next `helm list` calls report these revisions.
 fn list_revisions(world: &World, revisions: impl Iterator<Item = u32>) {
     for revision in revisions {
         world.respond_once(
@@ -177,9 +177,9 @@ fn plans_again_in_a_pipeline() {
 
     let run = world.run(&["stop", "prodmq", "--yes"]).assert_exit(0);
     let notice =
-        "`prodmq` has changed since the plan was made (the Helm release); that plan did not run";
+        "`prodmq` has changed since the plan was made (the Helm release). That plan didn't run";
     assert!(run.stderr.contains(notice), "{run}");
-    assert_eq!(run.stderr.matches("prodmq: stop: ").count(), 2, "{run}");
+    assert_eq!(run.stderr.matches("Stop all brokers").count(), 2, "{run}");
 }
 
 #[test]

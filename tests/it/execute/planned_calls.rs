@@ -1,11 +1,11 @@
-//! A plan shows every call that changes something, and its hints lead to the same cluster.
+//! A plan shows every call that changes something, and its hints target the same cluster.
 
 use crate::harness::world::{PROFILE, World};
 use crate::lifecycle::restart::with_queues;
 use crate::migrate::leaving;
 use crate::recover::prompts::{majority_lost, one_volume_lost};
 
-/// Returns the calls of the plan as one text, without quotes.
+/// Returns the plan's calls as one string, without quotes.
 fn planned_calls(world: &World, args: &[&str]) -> String {
     let plan = world.run(&[args, &["--dry-run", "-o", "json"]].concat()).assert_exit(0).json();
     let calls =

@@ -1,4 +1,4 @@
-//! `protected: true` holds for every profile of the release.
+//! `protected: true` applies to every profile for the release.
 
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
@@ -17,7 +17,7 @@ fn with_unprotected_copy() -> World {
 }
 
 fn kubectl_hint(run: &Transcript) -> &str {
-    let hint = run.stderr.lines().find_map(|line| Some(line.split_once(", then: kubectl ")?.1));
+    let hint = run.stderr.lines().find_map(|line| Some(line.split_once(", then run: kubectl ")?.1));
     hint.unwrap_or_else(|| panic!("{run}"))
 }
 
@@ -38,7 +38,7 @@ fn an_upgrade_with_the_copy_keeps_the_protection() {
     let world = with_unprotected_copy();
 
     let run = world.run(&["upgrade", "copy", "--yes"]).assert_exit(0);
-    assert!(run.stdout.contains("is protected, although this profile does not say so"), "{run}");
+    assert!(run.stdout.contains("is protected, even though this profile doesn't say so"), "{run}");
     world.run(&PURGE).assert_exit(64).assert_unchanged();
 }
 

@@ -1,4 +1,4 @@
-//! The check of the applications after brokers have restarted.
+//! Checking that applications reconnect after a broker restart.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -9,7 +9,7 @@ use crate::harness::world::World;
 const CLIENTS: &str = "kubectl * exec *prodmq-0 *mqctl_traffic:sample*";
 const PODS: [&str; 2] = ["kubectl *get --raw /api/v1/pods", "kubectl *get pods *--all-namespaces"];
 
-/// The short time limit ends the wait.
+/// The short timeout cuts off the wait.
 const RESTART: [&str; 5] = ["restart", "prodmq", "--yes", "--timeout", "1s"];
 
 #[derive(Clone, Copy)]
@@ -67,7 +67,7 @@ fn mailer(host: u8) -> Value {
     pod(host, "ReplicaSet", "mailer")
 }
 
-/// Both pairs have the state before the restart and after it.
+/// Each pair holds the state before and after the restart.
 fn changing(connected: [&[(u8, Does)]; 2], pods: [&[Value]; 2]) -> World {
     let world = World::installed();
     world.answer_once(CLIENTS, &clients(connected[0]));
@@ -102,14 +102,14 @@ fn names_the_application_its_queue_and_the_fix() {
     assert_snapshot!(run.stderr[run.stderr.rfind("error: ").unwrap()..], @"
     error: 1 of 2 applications did not come back
       Deployment shop/mailer hasn't reconnected
-        `emails` has 60 messages waiting, and no consumer
+        `emails` has 60 messages waiting and no consumer
         fix: kubectl --context test --namespace shop rollout restart deployment/mailer
     ");
 
-    // A pipeline goes on, and hears of it after the first broker.
+    // A pipeline keeps going, but gets a report after the first broker.
     let first_report = run.stderr.find("did not come back").unwrap();
-    assert!(first_report < run.stderr.find("prodmq-1 restarted").unwrap(), "{run}");
-    assert!(run.stderr.contains("prodmq-0 restarted"), "{run}");
+    assert!(first_report < run.stderr.find("Restarted prodmq-1").unwrap(), "{run}");
+    assert!(run.stderr.contains("Restarted prodmq-0"), "{run}");
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn asks_before_the_next_broker() {
         session.exp_string("Continue?").unwrap();
         session.send_line("y").unwrap();
 
-        let report = session.exp_string("Go on with the next broker?").unwrap();
+        let report = session.exp_string("Continue with the next broker?").unwrap();
         assert!(report.contains("deployment/mailer"), "{report}");
         session.send_line(answer).unwrap();
         assert_eq!(to_the_end(session).1, exit_code);
@@ -138,7 +138,7 @@ fn notices_one_pod_of_several() {
 
     let missing = applications(&world, 5)["missing"][0].take();
     assert_eq!(missing["stoppedConsuming"][0]["name"], "emails");
-    assert_eq!(missing["unattendedQueues"], json!([]));
+    assert_eq!(missing["queuesWithoutConsumers"], json!([]));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! A run uses the cluster of its plan, even if the kubeconfig changes.
+//! A run sticks to the cluster it planned for, even if the kubeconfig changes.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -16,7 +16,7 @@ fn kubeconfig(server: &str) -> String {
     )
 }
 
-/// Fake programs that save which cluster they use. The kubeconfig is replaced after the first
+/// Fake programs that record which cluster they use. The kubeconfig is replaced after the first
 /// command.
 fn on_staging() -> World {
     let world = World::installed();
@@ -82,10 +82,10 @@ fn rejects_another_cluster_with_the_same_context_name() {
         .unwrap();
     assert_snapshot!(run.output().replace(note.file_name().to_str().unwrap(), "NOTE"), @"
     $ mqctl delete prodmq --purge --dry-run   [exit 78]
-    error: kube context `admin@kubernetes` leads to another cluster than when mqctl last changed `prodmq`; nothing was changed
+    error: kube context `admin@kubernetes` points to a different cluster than when mqctl last changed `prodmq`; nothing was changed
       then: https://staging:6443 (authority 2c7bddafa6f8)
       now:  https://production:6443 (authority 2c7bddafa6f8)
-    hint: if the profile belongs to the new one: rm ~/home/.local/state/mqctl/.clusters/NOTE
+    hint: if the new cluster is the right one, run rm ~/home/.local/state/mqctl/.clusters/NOTE
     see: mqctl explain CONTEXT
     ");
     world.write("home/kubeconfig", &kubeconfig("staging"));

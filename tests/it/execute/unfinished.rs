@@ -1,4 +1,5 @@
-//! After an interruption, mqctl names the operation that is half done, and both ways out work.
+//! After an interruption, mqctl reports the unfinished operation, which can be either finished or
+//! abandoned.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -51,7 +52,8 @@ fn with_own_password() -> World {
     world
 }
 
-/// The arguments of a command line as mqctl prints it, with consent to everything.
+/// Splits a command line that mqctl printed into arguments, and adds the flags that confirm
+/// everything.
 fn arguments(line: &str) -> Vec<&str> {
     line.trim_start_matches("mqctl ").split(' ').chain(["--yes", "--confirm", "prodmq"]).collect()
 }
@@ -64,7 +66,7 @@ fn status(world: &World) -> Value {
     world.run(&["status", "prodmq", "-o", "json"]).json()
 }
 
-/// Every state in which a kill can leave the command, each once.
+/// Every distinct state that killing the command can leave behind.
 fn killed_worlds((line, new): Case) -> Vec<World> {
     let changes = run(&new(), line).assert_exit(0).plan_changes().len();
 
@@ -82,8 +84,8 @@ fn killed_worlds((line, new): Case) -> Vec<World> {
     worlds
 }
 
-/// Checks that nothing is half done, and that the release is healthy, at the latest after the
-/// command that follows a complete stop or deletion.
+/// Checks that nothing is unfinished and the release is healthy, first starting or installing it if
+/// it was fully stopped or deleted.
 #[track_caller]
 fn assert_whole(world: &World, story: &str) {
     let mut report = status(world);
@@ -92,17 +94,17 @@ fn assert_whole(world: &World, story: &str) {
     if report["state"] != "running" {
         let next = if report["state"] == "stopped" { "start prodmq" } else { "install prodmq" };
         assert!(
-            report["state"] == "stopped" || report["state"] == "not installed",
+            report["state"] == "stopped" || report["state"] == "notInstalled",
             "{story}\n{report:#}"
         );
         let mut started = run(world, next);
-        // A purge within a rotation leaves a secrets file whose password is retired.
-        if started.stderr.contains("hint: set it aside, so that mqctl generates new secrets") {
+        // A purge during a rotation leaves a secrets file with a retired password.
+        if started.stderr.contains("hint: move it aside so that mqctl generates new secrets") {
             world.remove(SECRETS_FILE);
             fs::remove_file(world.path("cluster/runs-with")).ok();
             started = run(world, next);
         }
-        // A deletion has replaced the upgrade that should enlarge the volumes.
+        // A deletion superseded the upgrade that was meant to expand the volumes.
         if started.stderr.contains("hint: storage: {size: 8Gi}") {
             let profile = fs::read_to_string(world.path("work/profiles/prodmq.yaml")).unwrap();
             world.profile("prodmq", &profile.replace("16Gi", "8Gi"));
@@ -114,10 +116,11 @@ fn assert_whole(world: &World, story: &str) {
     assert_eq!(report["verdict"], "healthy", "{story}\n{report:#}");
 }
 
-/// Runs the one command that `abandon` names to make the release whole.
+/// Runs the one command that `abandon` suggests for repairing the release.
 #[track_caller]
 fn follow_next_step(world: &World, abandoned: &Transcript) {
-    let next = abandoned.stdout.lines().find_map(|line| line.strip_prefix("Abandoned. Next: "));
+    let mut closing = abandoned.stdout.lines().skip_while(|line| !line.starts_with("Abandoned "));
+    let next = closing.find_map(|line| line.strip_prefix("Next: "));
     if let Some(line) = next {
         let ran = run(world, line);
         assert_eq!(ran.code, Some(0), "{}\n{}", abandoned.output(), ran.output());
@@ -151,7 +154,7 @@ fn assert_ways_out(case: Case) {
             let ran = run(&world, line);
             let story = format!("{story}\n{}", ran.output());
             assert_eq!(ran.code, Some(0), "{story}");
-            assert!(!ran.stderr.contains("; finish it: "), "{story}");
+            assert!(!ran.stderr.contains("; to finish it: "), "{story}");
             follow_next_step(&world, &ran);
             assert_whole(&world, &story);
         }
@@ -159,7 +162,7 @@ fn assert_ways_out(case: Case) {
     assert!(has_been_unfinished, "{}", case.0);
 }
 
-/// All kill points take several thousand runs, so only `tests/run --all` asks for them.
+/// Covering every kill point takes several thousand runs, so only `tests/run --all` does it.
 #[test]
 fn each_other_command_is_refused_or_leaves_a_whole_release() {
     let recovery: Case = ("recover prodmq --strategy auto", recover::trap);
@@ -210,16 +213,19 @@ fn refusal_status_and_doctor_name_a_killed_rotation() {
     let refused = run(&world, "restart prodmq").assert_exit(78);
     refused.assert_unchanged();
     assert_snapshot!(refused.stderr, @"
-    error: the rotation of the password of `prodmq` was interrupted; nothing was changed
+    error: the password rotation for `prodmq` was interrupted; nothing was changed
     hint: mqctl credentials rotate prodmq   # finishes it
     hint: mqctl abandon prodmq   # abandons it
     see: mqctl explain UNFINISHED
     ");
 
-    let page = world.run(&["status", "prodmq"]).assert_exit(1).stdout;
-    assert!(page.contains("was interrupted; finish it: mqctl credentials rotate prodmq"), "{page}");
+    let page = world.run(&["status", "prodmq"]).assert_exit(4).stdout;
+    assert!(
+        page.contains("was interrupted; to finish it: mqctl credentials rotate prodmq"),
+        "{page}"
+    );
     let page = world.run(&DOCTOR).assert_exit(4).stdout;
-    assert!(page.contains("UNFINISHED  the rotation of the password of `prodmq`"), "{page}");
+    assert!(page.contains("UNFINISHED  the password rotation for `prodmq`"), "{page}");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! A wait takes neither a refusal for an outage nor a damaged answer for a result.
+//! A wait doesn't mistake a refusal for an outage, or a corrupt response for a result.
 
 use crate::harness::world::World;
 
@@ -11,7 +11,7 @@ fn a_missing_permission_ends_the_wait_for_a_pod_to_stop() {
     world.fail_times(READ_POD, 1, refusal);
 
     let run = world.run(&["stop", "prodmq", "--yes"]).assert_exit(77);
-    assert!(!run.stderr.contains("prodmq-2 stopped"), "{run}");
+    assert!(!run.stderr.contains("Stopped prodmq-2"), "{run}");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! `mqctl expose` and the key `expose`: the Service, its address, and a test connection.
+//! `mqctl expose` and the `expose` field: the Service, its address and a test connection.
 
 mod other_commands;
 
@@ -15,7 +15,7 @@ use crate::harness::world::{PROFILE, World};
 /// A loopback address that no program uses.
 pub const BALANCER: &str = "127.83.0.1";
 
-/// An installed release whose pods run on this computer.
+/// An installed release whose pods run on this machine.
 fn on_this_machine() -> World {
     let world = World::installed();
     for pod in objects::PODS {
@@ -27,7 +27,7 @@ fn on_this_machine() -> World {
     world
 }
 
-/// Starts a server that answers like a broker, on the node port of the future Service.
+/// Starts a server that responds like a broker on the node port that the Service will get.
 pub fn broker(world: &World) -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -61,11 +61,18 @@ fn opens_and_tests_a_node_port() {
     let run = world.run(&["expose", "prodmq", "--type", "NodePort", "--yes"]).assert_exit(0);
     assert_snapshot!(without(port, &run.to_string()), @r#"
     $ mqctl expose prodmq --type NodePort --yes   [exit 0]
-    stdout | external address: amqp://user@127.0.0.1:NODEPORT
-    stderr | test/rabbitmq/prodmq: expose: 1 to change, 0 to destroy
-    stderr | warning: `ports`: passwords and messages are sent unencrypted through amqp
-    stderr |    0.0s Service prodmq-external written
-    stderr |    0.0s external address is ready
+    stdout | External address: amqp://user@127.0.0.1:NODEPORT
+    stderr | test / rabbitmq / prodmq     Expose as NodePort, amqp
+    stderr | 
+    stderr |   +  Create Service prodmq-external  NodePort, amqp
+    stderr |        The profile doesn't set `expose`, so install and upgrade will leave this Service alone
+    stderr | 
+    stderr | warning: `ports`: passwords and messages are sent unencrypted over amqp
+    stderr | 
+    stderr | Use -v to see both steps.
+    stderr | 
+    stderr |    0.0s Created Service prodmq-external
+    stderr |    0.0s The external address is ready
     1. reads helm list --filter '^prodmq$' --output json --deployed --failed --pending --uninstalling --uninstalled --superseded --namespace rabbitmq --kube-context test
     2. reads kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
       < (11 access reviews)
@@ -149,7 +156,8 @@ fn opens_and_tests_a_node_port() {
     assert_snapshot!(without(port, &again.output()), @"
     $ mqctl expose prodmq --type NodePort   [exit 0]
     test / rabbitmq / prodmq     nothing to change   amqp://user@127.0.0.1:NODEPORT
-    warning: `ports`: passwords and messages are sent unencrypted through amqp
+
+    warning: `ports`: passwords and messages are sent unencrypted over amqp
     ");
 }
 
@@ -158,17 +166,22 @@ fn fails_if_the_service_gets_another_address() {
     let world = World::installed();
     world.write("balancer", BALANCER);
     let expose = ["expose", "prodmq", "--ip", "127.83.0.9", "--yes", "--timeout", "1s"];
-    let difference = "Service prodmq-external has the address 127.83.0.1 instead of 127.83.0.9";
+    let difference = "Service prodmq-external was assigned 127.83.0.1 instead of 127.83.0.9";
 
     // The second run has nothing to change, and must not hide the failure.
     for _ in 0..2 {
         let run = world.run(&expose).assert_exit(78);
         assert!(run.stderr.contains(difference) && run.stdout.is_empty(), "{run}");
+        assert!(run.stderr.contains("remains open to clients at 127.83.0.1"), "{run}");
+        assert!(run.stderr.contains("mqctl expose prodmq --remove"), "{run}");
     }
     for verb in ["status", "plan"] {
         let run = world.run(&[verb, "prodmq"]);
         assert!(run.stdout.contains(difference), "{run}");
     }
+
+    let removed = world.run(&["expose", "prodmq", "--remove", "--yes"]).assert_exit(0);
+    assert!(removed.to_string().contains("Deleted Service prodmq-external"), "{removed}");
 }
 
 #[test]
@@ -190,12 +203,19 @@ fn warns_if_the_load_balancer_does_not_answer() {
         .assert_exit(0);
     assert_snapshot!(abbreviate(&run), @r#"
     $ mqctl expose prodmq --yes --timeout 1s --ip 127.83.0.1 --port amqp,management --source-range 10.0.0.0/8 --annotation 'a/b=c'   [exit 0]
-    stdout | external address: amqp://user@127.83.0.1:5672   http://127.83.0.1:15672
-    stderr | test/rabbitmq/prodmq: expose: 1 to change, 0 to destroy
-    stderr | warning: `ports`: passwords and messages are sent unencrypted through amqp and management
-    stderr |    0.0s Service prodmq-external written
+    stdout | External address: amqp://user@127.83.0.1:5672   http://127.83.0.1:15672
+    stderr | test / rabbitmq / prodmq     Expose as LoadBalancer 127.83.0.1, amqp and management, from 10.0.0.0/8
+    stderr | 
+    stderr |   +  Create Service prodmq-external  LoadBalancer 127.83.0.1, amqp and management, from 10.0.0.0/8
+    stderr |        The profile doesn't set `expose`, so install and upgrade will leave this Service alone
+    stderr | 
+    stderr | warning: `ports`: passwords and messages are sent unencrypted over amqp and management
+    stderr | 
+    stderr | Use -v to see both steps.
+    stderr | 
+    stderr |    0.0s Created Service prodmq-external
     stderr | warning: cannot connect to 127.83.0.1:5672 from 127.0.0.1: connection refused; test it from a client's network
-    stderr |    0.0s external address is ready
+    stderr |    0.0s The external address is ready
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     2. reads kubectl TARGET create '--validate=false' --filename - --output json
       < (11 access reviews)
@@ -258,12 +278,19 @@ fn explains_a_missing_external_address() {
     let run = world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(75);
     assert_snapshot!(run.output(), @"
     $ mqctl expose prodmq --yes --timeout 1s   [exit 75]
-    test/rabbitmq/prodmq: expose: 1 to change, 0 to destroy
-    warning: `sourceRanges`: missing, so everyone who reaches the load balancer can try to log in
-    warning: `ports`: passwords and messages are sent unencrypted through amqp
-       0.0s Service prodmq-external written
-    error: expose: external address: `prodmq-external` has no address after 1s: the cluster has no load balancer; kind, k3d and bare metal need one to be installed
-    hint: mqctl expose prodmq --type NodePort   # needs no load balancer
+    test / rabbitmq / prodmq     Expose as LoadBalancer, amqp
+
+      +  Create Service prodmq-external  LoadBalancer, amqp
+           The profile doesn't set `expose`, so install and upgrade will leave this Service alone
+
+    warning: `sourceRanges`: not set, so anyone who can reach the load balancer can try to log in
+    warning: `ports`: passwords and messages are sent unencrypted over amqp
+
+    Use -v to see both steps.
+
+       0.0s Created Service prodmq-external
+    error: failed while waiting for the external address: `prodmq-external` has no address after 1s: the cluster has no load balancer (on kind, k3d and bare metal, you have to install one)
+    hint: mqctl expose prodmq --type NodePort   # works without a load balancer
     hint: run the same command again to wait longer
     ");
     world.respond(
@@ -275,16 +302,20 @@ fn explains_a_missing_external_address() {
     let mut service = live(&world);
     service["metadata"]["uid"] = json!("u-1");
     world.object("service.prodmq-external", &service);
-    // The Service is there: nothing to change, so nobody is asked, and the wait goes on.
+    // The Service already exists, so there's no change to confirm, but mqctl still waits.
     let run = world.run(&["expose", "prodmq", "--timeout", "1s"]).assert_exit(75);
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl expose prodmq --timeout 1s   [exit 75]
-    test/rabbitmq/prodmq: expose: 0 to change, 0 to destroy
-    warning: `sourceRanges`: missing, so everyone who reaches the load balancer can try to log in
-    warning: `ports`: passwords and messages are sent unencrypted through amqp
-    error: expose: external address: `prodmq-external` has no address after 1s: error syncing load balancer: quota exceeded
-    hint: mqctl expose prodmq --type NodePort   # needs no load balancer
+    test / rabbitmq / prodmq     Expose as LoadBalancer, amqp
+
+      ·  Wait for the external address  up to 1s, then tests a connection
+
+    warning: `sourceRanges`: not set, so anyone who can reach the load balancer can try to log in
+    warning: `ports`: passwords and messages are sent unencrypted over amqp
+
+    error: failed while waiting for the external address: `prodmq-external` has no address after 1s: error syncing load balancer: quota exceeded
+    hint: mqctl expose prodmq --type NodePort   # works without a load balancer
     hint: run the same command again to wait longer
     ");
 }
@@ -315,14 +346,15 @@ fn plan_lists_manual_changes_of_the_service() {
     let run = world.run(&["expose", "prodmq", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
     assert_snapshot!(run.stdout, @"
-    test / rabbitmq / prodmq     expose as LoadBalancer, amqp
+    test / rabbitmq / prodmq     Expose as LoadBalancer, amqp
 
-      1  changes   Service prodmq-external  ports amqp instead of amqp and management; source ranges none instead of 10.0.0.0/8
-                   the profile has no `expose`, so install and upgrade keep this Service as it is
-      2  waits     external address         up to 2m, then tests a connection
+      ~  Update Service prodmq-external  ports amqp instead of amqp and management; source ranges none instead of 10.0.0.0/8
+           The profile doesn't set `expose`, so install and upgrade will leave this Service alone
 
-    warning: `sourceRanges`: missing, so everyone who reaches the load balancer can try to log in
-    warning: `ports`: passwords and messages are sent unencrypted through amqp
+    warning: `sourceRanges`: not set, so anyone who can reach the load balancer can try to log in
+    warning: `ports`: passwords and messages are sent unencrypted over amqp
+
+    Use -v to see both steps.
     ");
     let run = world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["apply", "patch"], "{run}");
@@ -341,7 +373,6 @@ fn prints_the_report_as_json() {
       "addresses": [
         "127.0.0.1"
       ],
-      "answers": true,
       "connections": [
         "amqp://user@127.0.0.1:NODEPORT"
       ],
@@ -351,6 +382,7 @@ fn prints_the_report_as_json() {
           "port": NODEPORT
         }
       ],
+      "reachable": true,
       "type": "NodePort"
     }
     "#);
@@ -365,17 +397,17 @@ fn prints_the_report_as_json() {
           "kubectl --context test --namespace rabbitmq apply --server-side --force-conflicts --field-manager mqctl --filename - --output name",
           "kubectl --context test --namespace rabbitmq patch service prodmq-external --field-manager mqctl --type merge --patch '{\"spec\":{\"ports\":[{\"name\":\"mqtt\",\"port\":1883,\"protocol\":\"TCP\",\"targetPort\":1883}]}}'"
         ],
-        "danger": "changes",
         "detail": "type LoadBalancer instead of NodePort; ports mqtt instead of amqp",
+        "impact": "changes",
         "step": 1,
-        "title": "Service prodmq-external"
+        "title": "Update Service prodmq-external"
       },
       {
         "calls": [],
-        "danger": "waits",
         "detail": "up to 2m, then tests a connection",
+        "impact": "waits",
         "step": 2,
-        "title": "external address"
+        "title": "Wait for the external address"
       }
     ]
     "#);

@@ -15,11 +15,15 @@ fn removes_the_service_without_a_release() {
     world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(0);
     world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
     let run = world.run(&["expose", "prodmq", "--remove", "--yes"]).assert_exit(0);
-    assert_snapshot!(abbreviate(&run), @r"
+    assert_snapshot!(abbreviate(&run), @"
     $ mqctl expose prodmq --remove --yes   [exit 0]
-    stdout | no longer exposed. To expose it again: mqctl expose prodmq
-    stderr | test/rabbitmq/prodmq: expose: 1 to change, 0 to destroy
-    stderr |    0.0s Service prodmq-external deleted
+    stdout | prodmq is no longer exposed.
+    stdout | To expose it again: mqctl expose prodmq
+    stderr | test / rabbitmq / prodmq     Delete the external Service
+    stderr | 
+    stderr |   -  Delete Service prodmq-external  releases its address and cuts off external clients
+    stderr | 
+    stderr |    0.0s Deleted Service prodmq-external
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     2. reads kubectl TARGET create '--validate=false' --filename - --output json
       < (10 access reviews)
@@ -57,7 +61,7 @@ fn status_shows_the_external_address() {
     let exposed = &world.run(&["status", "prodmq", "-o", "json"]).assert_exit(0).json()["exposed"];
     assert_eq!(exposed["connections"], json!(["amqp://user@192.168.1.39:5672"]));
     let world = with_profile(World::installed(), "{}");
-    assert_eq!(line(&world), "  exposed       not yet: mqctl expose prodmq");
+    assert_eq!(line(&world), "  exposed       not yet; run mqctl expose prodmq");
 }
 
 #[test]
@@ -68,22 +72,31 @@ fn install_creates_the_service_of_the_profile() {
     assert_eq!(run.changing_verbs(), ["create", "upgrade", "apply", "annotate"]);
     assert_snapshot!(abbreviate(&run.output()), @"
     $ mqctl install prodmq --yes --timeout 1s   [exit 0]
-    external address: amqp://user@127.83.0.1:5672
-    prodmq is ready.   mqctl status prodmq
-      inside the cluster   amqp://user@prodmq.rabbitmq.svc:5672
-      from this computer   mqctl connect prodmq
-      from outside         the address above
-      password             mqctl credentials show prodmq --reveal
-    test/rabbitmq/prodmq: install: 3 to change, 0 to destroy
-    warning: `expose.ports`: passwords and messages are sent unencrypted through amqp
-       0.0s Secret prodmq-mqctl-credentials written
-       0.0s helm release installed
-       0.0s Service prodmq-external written
+    External address: amqp://user@127.83.0.1:5672
+    prodmq is ready.
+      Inside the cluster   amqp://user@prodmq.rabbitmq.svc:5672
+      From this machine    mqctl connect prodmq
+      From outside         the address above
+      Password             mqctl credentials show prodmq --reveal
+    Next: mqctl status prodmq
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
+      +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
+      +  Create Service prodmq-external          LoadBalancer, amqp, from 10.0.0.0/8
+
+    warning: `expose.ports`: passwords and messages are sent unencrypted over amqp
+
+    Use -v to see all 7 steps.
+
+       0.0s Created Secret prodmq-mqctl-credentials
+       0.0s Installed the Helm release
+       0.0s Created Service prodmq-external
        0.0s (3 brokers become ready)
-       0.0s one cluster, no alarm, logged in as user
+       0.0s The cluster is healthy, and `user` can log in
     warning: cannot connect to 127.83.0.1:5672 from 127.0.0.1: connection refused; test it from a client's network
-       0.0s external address is ready
-       0.0s the release matches the profile
+       0.0s The external address is ready
+       0.0s The release matches the profile
     ");
     world.run(&["install", "prodmq"]).assert_exit(0).assert_unchanged();
     world.run(&["expose", "prodmq"]).assert_exit(0).assert_unchanged();
@@ -93,13 +106,13 @@ fn install_creates_the_service_of_the_profile() {
     let run = world.run(&["plan", "prodmq", "--detailed-exitcode"]).assert_exit(2);
     assert_snapshot!(run.output(), @"
     $ mqctl plan prodmq --detailed-exitcode   [exit 2]
-    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
-      1  changes   Service prodmq-external  endpoints of ready brokers instead of all brokers
-      2  waits     external address         up to 2m, then tests a connection
-      3  reads     compare with profile     version, settings, plugins, volume size and address
+      ~  Update Service prodmq-external  endpoints for ready brokers only
 
-    warning: `expose.ports`: passwords and messages are sent unencrypted through amqp
+    warning: `expose.ports`: passwords and messages are sent unencrypted over amqp
+
+    Use -v to see all 3 steps.
     ");
 }
 
@@ -111,29 +124,31 @@ fn delete_keeps_the_service_and_purge_removes_it() {
     let before = live(&world);
     let run = world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
     assert_snapshot!(run.stdout, @"
-    kept: volumes data-prodmq-0, data-prodmq-1, data-prodmq-2, Secret prodmq-mqctl-credentials, Service prodmq-external, profile
-    restore with all messages: mqctl install prodmq     delete all data: mqctl delete prodmq --purge
+    Kept volumes data-prodmq-0, data-prodmq-1, data-prodmq-2, Secret prodmq-mqctl-credentials, Service prodmq-external and the profile.
+    To reinstall with the existing data: mqctl install prodmq
+    To delete all data: mqctl delete prodmq --purge
     ");
     assert_eq!(live(&world), before);
-    assert_snapshot!(world.run(&["status", "prodmq"]).assert_exit(1).output(), @r"
-    $ mqctl status prodmq   [exit 1]
+    assert_snapshot!(world.run(&["status", "prodmq"]).assert_exit(4).output(), @"
+    $ mqctl status prodmq   [exit 4]
     test / rabbitmq / prodmq     unhealthy: not installed     builtin 1.1.0 · RabbitMQ 4.3.6-management · no release
-      kept volumes: data-prodmq-0, data-prodmq-1, data-prodmq-2
-      kept Secret: prodmq-mqctl-credentials
-      kept Service: prodmq-external
-      install it: mqctl install prodmq
+      Retained volumes: data-prodmq-0, data-prodmq-1, data-prodmq-2
+      Retained Secret: prodmq-mqctl-credentials
+      Retained Service: prodmq-external
+      To install it: mqctl install prodmq
     ");
     let run = world.run(&["delete", "prodmq", "--purge", "--dry-run"]).assert_exit(0);
-    assert_snapshot!(run.output(), @r"
+    assert_snapshot!(run.output(), @"
     $ mqctl delete prodmq --purge --dry-run   [exit 0]
-    test / rabbitmq / prodmq     delete release, volumes, Secret, Service prodmq-external
+    test / rabbitmq / prodmq     Delete the release, Secret, Service prodmq-external and volumes
 
-      1  DESTROYS  3 volumes (24Gi)                 with all messages, queues, users and definitions
-      2  changes   Service prodmq-external          deleted with its address; external clients lose their access
-      3  DESTROYS  Secret prodmq-mqctl-credentials  with the Erlang cookie and the password
+      !  Delete 3 volumes (24Gi)                 DESTRUCTIVE: including all messages, queues, users and definitions
+      -  Delete Service prodmq-external          releases its address and cuts off external clients
+      !  Delete Secret prodmq-mqctl-credentials  DESTRUCTIVE: contains the Erlang cookie and password
 
-    stays         the namespace, the history, the profile with its files
-    warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
+      Keeps   the namespace, the history, the profile and its files
+
+    warning: no broker can export the definitions first; there are no backups in ~/home/.local/state/mqctl/prodmq
     ");
     world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);
     assert!(!world.path("cluster/service.prodmq-external").exists());
@@ -193,21 +208,28 @@ fn explains_each_rejection() {
     ");
     assert_snapshot!(refused(World::installed(), &[], 64), @"
     $ mqctl expose prodmq   [exit 64]
-    test/rabbitmq/prodmq: expose: 1 to change, 0 to destroy
-    warning: `sourceRanges`: missing, so everyone who reaches the load balancer can try to log in
-    warning: `ports`: passwords and messages are sent unencrypted through amqp
-    error: expose needs confirmation, but mqctl runs non-interactively; nothing was changed
-    hint: check the plan with --dry-run, then confirm with --yes
+    test / rabbitmq / prodmq     Expose as LoadBalancer, amqp
+
+      +  Create Service prodmq-external  LoadBalancer, amqp
+           The profile doesn't set `expose`, so install and upgrade will leave this Service alone
+
+    warning: `sourceRanges`: not set, so anyone who can reach the load balancer can try to log in
+    warning: `ports`: passwords and messages are sent unencrypted over amqp
+
+    Use -v to see both steps.
+
+    error: `expose` needs confirmation, but mqctl is not running interactively; nothing was changed
+    hint: review the plan with --dry-run, then confirm with --yes
     see: mqctl explain CONSENT
     ");
     assert_snapshot!(refused(World::installed(), &["--type", "NodePort", "--ip", "10.0.0.1"], 64), @"
     $ mqctl expose prodmq --type NodePort --ip 10.0.0.1   [exit 64]
-    error: `ip` needs the type LoadBalancer, not NodePort; nothing was changed
+    error: `ip` requires type LoadBalancer, not NodePort; nothing was changed
     hint: remove `ip` from the flags and from `expose` in the profile
     ");
-    assert_snapshot!(refused(with_profile(World::installed(), "{sourceRanges: [10.0.0.0/8]}"), &["--type", "NodePort"], 64), @r"
+    assert_snapshot!(refused(with_profile(World::installed(), "{sourceRanges: [10.0.0.0/8]}"), &["--type", "NodePort"], 64), @"
     $ mqctl expose prodmq --type NodePort   [exit 64]
-    error: `sourceRanges` needs the type LoadBalancer, not NodePort; nothing was changed
+    error: `sourceRanges` requires type LoadBalancer, not NodePort; nothing was changed
     hint: remove `sourceRanges` from the flags and from `expose` in the profile
     ");
     assert_snapshot!(refused(World::installed(), &["--port", "ampq"], 64), @"
@@ -217,7 +239,7 @@ fn explains_each_rejection() {
     ");
     assert_snapshot!(refused(World::installed(), &["--source-range", "10.0.0.1"], 64), @"
     $ mqctl expose prodmq --source-range 10.0.0.1   [exit 64]
-    error: invalid value '10.0.0.1' for '--source-range <NETWORK>': expected a network such as 192.168.0.0/16; write a single address with /32
+    error: invalid value '10.0.0.1' for '--source-range <NETWORK>': expected a network such as 192.168.0.0/16 (use /32 for a single address)
     hint: mqctl help expose
     ");
     let world = World::installed();
@@ -225,7 +247,7 @@ fn explains_each_rejection() {
     world.respond("kubectl * create *", 0, denied, "");
     assert_snapshot!(refused(world, &["--yes"], 77), @"
     $ mqctl expose prodmq --yes   [exit 77]
-    error: not permitted in namespace `rabbitmq`: patch services; nothing was changed
+    error: missing permissions in namespace `rabbitmq`: patch services; nothing was changed
     hint: kubectl --context test --namespace rabbitmq auth can-i --list
     see: mqctl explain RIGHTS
     ");

@@ -1,7 +1,7 @@
-//! Shortens the passages that many snapshots share. `abbreviations.txt` lists them.
+//! Shortens the passages that many snapshots share, as listed in `abbreviations.txt`.
 //!
-//! Only an exact match is replaced, so a snapshot with abbreviations checks as much as a complete
-//! one. Search for secrets in the complete text.
+//! Only exact matches are replaced, so an abbreviated snapshot checks as much as a full one. Always
+//! search for secrets in the full text.
 
 use std::fmt::Display;
 

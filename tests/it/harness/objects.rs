@@ -1,8 +1,8 @@
-//! Objects of a small cluster, in the format of Kubernetes and RabbitMQ.
+//! The objects in a small cluster, as Kubernetes and RabbitMQ report them.
 
 use serde_json::{Value, json};
 
-/// The default cookie and password of the tests. Their names are easy to find in any output.
+/// The default test cookie and password, chosen to be easy to spot in any output.
 pub const COOKIE: &str = "CANARYCOOKIE0123456789";
 pub const PASSWORD: &str = "canary-password-0123456789";
 
@@ -32,14 +32,14 @@ pub fn pod(name: &str, status: &Value) -> Value {
     json!({"kind": "Pod", "metadata": metadata, "spec": {"containers": [broker]}, "status": status})
 }
 
-/// Returns the Service that leads to each [`pod`].
+/// Returns the Service that selects each [`pod`].
 pub fn service(ports: &Value) -> Value {
     let mut service = named("Service", "prodmq");
     service["spec"] = json!({"selector": {"role": "bus"}, "ports": ports});
     service
 }
 
-/// Returns the status of a pod whose broker container runs. The broker is ready or still starting.
+/// Returns the status of a pod whose broker container is running, either ready or still starting.
 pub fn running(ready: bool) -> Value {
     json!({"containerStatuses": [{
         "name": "rabbitmq", "ready": ready, "restartCount": 0, "state": {"running": {"startedAt": "2026-11-22T08:57:20Z"}},
@@ -71,13 +71,13 @@ pub fn named(kind: &str, name: &str) -> Value {
     json!({"kind": kind, "metadata": {"name": name}})
 }
 
-/// Like [`named`], for an object that mqctl has created.
+/// Like [`named`], for an object created by mqctl.
 pub fn of_mqctl(kind: &str, name: &str) -> Value {
     let labels = json!({"app.kubernetes.io/managed-by": "mqctl"});
     json!({"kind": kind, "metadata": {"name": name, "labels": labels}})
 }
 
-/// Returns the Lease of an mqctl process on another computer, valid for this many seconds.
+/// Returns a Lease held by mqctl on another machine, valid for this many seconds.
 pub fn foreign_lease(seconds: u64) -> Value {
     json!({
         "apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
@@ -104,7 +104,7 @@ pub fn journal(content: &Value) -> Value {
     })
 }
 
-/// Returns the Secret of mqctl with all its keys.
+/// Returns mqctl's Secret with all of its keys.
 pub fn secret(cookie: &str, password: &str) -> Value {
     let data = json!({"erlang-cookie": base64(cookie), "password": base64(password), "username": base64("user")});
     let metadata = json!({
@@ -114,8 +114,8 @@ pub fn secret(cookie: &str, password: &str) -> Value {
     json!({"kind": "Secret", "metadata": metadata, "data": data})
 }
 
-/// Sets the credentials of the brokers if they differ from the Secret. Without a cookie, the
-/// brokers use that of the Secret.
+/// Sets broker credentials that differ from the Secret. If `cookie` is `None`, the brokers use the
+/// one in the Secret.
 pub fn broker_credentials(cookie: Option<&str>, password: &str, started_with: &str) -> Value {
     let mut runs = json!({"password": base64(password), "started-with": base64(started_with)});
     if let Some(cookie) = cookie {
@@ -124,8 +124,7 @@ pub fn broker_credentials(cookie: Option<&str>, password: &str, started_with: &s
     runs
 }
 
-/// Returns the answer of a healthy broker. The fake kubectl adds the hash of the cookie and the
-/// result of the login.
+/// Returns a healthy broker's response. The fake kubectl adds the cookie hash and the login result.
 pub fn broker_status(pod: &str) -> Value {
     let node = |pod: &str| format!("rabbit@{pod}.prodmq-headless.rabbitmq.svc.cluster.local");
     let (set, _) = pod.rsplit_once('-').unwrap();

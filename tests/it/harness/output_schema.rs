@@ -11,7 +11,8 @@ static SCHEMA: LazyLock<(Schemas, SchemaIndex)> = LazyLock::new(|| {
     let text = std::fs::read(format!("{REPOSITORY}/docs/reference/output.schema.json")).unwrap();
     let mut schema: Value = serde_json::from_slice(&text).unwrap();
 
-    // Users must accept the fields of later versions. This version must describe all of its own.
+    // Consumers must tolerate fields added in later versions, but this version must describe all of
+    // its own.
     for definition in schema["$defs"].as_object_mut().unwrap().values_mut() {
         definition["unevaluatedProperties"] = false.into();
     }

@@ -1,4 +1,4 @@
-//! Releases of plain Helm with charts of two families: the answers of Helm, and the objects.
+//! Helm responses and objects for plain Helm releases from two chart families.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -11,7 +11,7 @@ use crate::harness::world::{SECRETS_FILE, World};
 
 pub const FILE: &str = "work/profiles/prodmq.yaml";
 pub const SECRET: &str = "cluster/secret.prodmq-mqctl-credentials";
-/// The default of the question contains the namespace.
+/// The arguments that import the release with the `stable` look-alike chart.
 pub const STABLE: [&str; 7] =
     ["init", "prodmq", "--from-release", "prodmq", "--chart", "./charts/stable-like", "--yes"];
 
@@ -21,7 +21,7 @@ pub struct Family {
     pub version: &'static str,
     password: &'static str,
     cookie: &'static str,
-    /// The values of `helm install --set`.
+    /// The values passed to `helm install --set`.
     pub given: Value,
 }
 
@@ -69,7 +69,7 @@ pub fn groundhog2k(user: &Value) -> Family {
 }
 
 impl Family {
-    /// Returns the values with the relevant defaults of the chart.
+    /// Returns the values, including the relevant chart defaults.
     fn all(&self) -> Value {
         let mut all = self.given.clone();
         match self.chart {
@@ -87,7 +87,7 @@ impl Family {
             taken(self.password, "rabbitmq-password"),
             taken(self.cookie, "rabbitmq-erlang-cookie"),
         ];
-        let folder = match self.chart {
+        let dir = match self.chart {
             "stable" => "/opt/bitnami/rabbitmq/var/lib/rabbitmq",
             "bitnami" => "/opt/bitnami/rabbitmq/.rabbitmq/mnesia",
             _ => "/var/lib/rabbitmq",
@@ -96,7 +96,7 @@ impl Family {
             "name": "rabbitmq",
             "image": "docker.io/library/rabbitmq:4.3.6-management",
             "env": env,
-            "volumeMounts": [{"name": self.volume(), "mountPath": folder}],
+            "volumeMounts": [{"name": self.volume(), "mountPath": dir}],
         });
         json!({"spec": {"containers": [broker]}})
     }
@@ -124,8 +124,8 @@ impl Family {
         json!({"kind": "Secret", "metadata": metadata, "data": data})
     }
 
-    /// Returns the manifest of a revision whose pods use this Secret. Includes the Secret of the
-    /// chart if it is used.
+    /// Returns the manifest of a revision whose pods use this Secret. Includes the chart's Secret
+    /// if it's used.
     pub fn manifest(&self, secret: &str) -> String {
         let own = (secret == "prodmq").then(Self::own_secret);
         let objects = own.into_iter().chain([self.stateful_set(secret)]);
@@ -138,7 +138,7 @@ pub fn history(revisions: &[(&str, &str)]) -> String {
     Value::from(revisions.iter().enumerate().map(one).collect::<Vec<_>>()).to_string()
 }
 
-/// Sets the answers of Helm for this release, after existing ones.
+/// Adds Helm's responses for this release, after any existing ones.
 pub fn answers(world: &World, family: &Family, history: &str) {
     world.respond("helm history prodmq *", 0, history, "");
     world.respond("helm get values * --all *", 0, &family.all().to_string(), "");
@@ -147,7 +147,8 @@ pub fn answers(world: &World, family: &Family, history: &str) {
     world.write("cluster/template", &family.manifest("prodmq"));
 }
 
-/// Three brokers run with the test secrets from the Secret of the chart. Helm has no answers yet.
+/// Three brokers are running with the test secrets from the chart's Secret. No Helm responses are
+/// set up yet.
 pub fn bare(family: &Family) -> World {
     let world = World::installed();
     [FILE, SECRETS_FILE, SECRET].iter().for_each(|file| world.remove(file));
@@ -169,7 +170,7 @@ pub fn plain(family: &Family) -> World {
     world
 }
 
-/// The values of this release do not show which chart it has.
+/// This release's values don't reveal which chart it uses.
 pub fn of_unknown_publisher() -> World {
     let world = bare(&stable());
     world.respond("helm get values * --all *", 0, "{}", "");

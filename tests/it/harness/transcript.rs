@@ -1,4 +1,4 @@
-//! The output and the effects of an mqctl run as one text.
+//! A text record of an mqctl run's output and effects.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -8,17 +8,17 @@ use stand_in::Call;
 
 use crate::harness::objects::PODS;
 
-/// The command line, the output, the started processes and the written files of one run.
+/// One run's command line and output, plus the processes it started and the files it wrote.
 pub struct Transcript {
     pub line: String,
-    /// `None` if a signal ended the run.
+    /// `None` if the run was killed by a signal.
     pub code: Option<i32>,
     pub stdout: String,
     pub stderr: String,
     /// The line that ends every change if no data is missing. It is left out of `stderr`.
     pub comparison: String,
-    /// The processes in the order of their start. Adjacent reads are sorted, because they may run
-    /// in parallel.
+    /// The processes, in the order they started. Adjacent reads are sorted because they may run in
+    /// parallel.
     pub calls: Vec<Call>,
     /// Every change makes these, so they are kept apart from `calls`.
     pub journal_calls: Vec<Call>,
@@ -26,7 +26,7 @@ pub struct Transcript {
     pub wrote: Vec<String>,
 }
 
-/// Sorts adjacent reads. Changes stay in their position.
+/// Sorts adjacent reads, leaving changes in place.
 pub fn sort_reads(mut calls: Vec<Call>) -> Vec<Call> {
     calls.chunk_by_mut(|a, b| a.is_read() && b.is_read()).for_each(<[Call]>::sort);
     calls
@@ -37,7 +37,7 @@ impl Transcript {
         self.calls.iter().filter(|call| !call.is_read()).collect()
     }
 
-    /// Returns the commands of the plan, without those for the Lease.
+    /// Returns the plan's commands, excluding Lease handling.
     pub fn plan_changes(&self) -> Vec<&Call> {
         self.calls.iter().filter(|call| call.is_change()).collect()
     }
@@ -47,8 +47,8 @@ impl Transcript {
         self.plan_changes().iter().map(|call| call.verb()).collect()
     }
 
-    /// Leaves out the second reading of the state, which precedes the first change of every plan,
-    /// and the question about dead letters before a broker stops. Both have tests of their own.
+    /// Omits the state recheck before every plan's first change, and the dead letter query before a
+    /// broker stops. Both have their own tests.
     fn shown_calls(&self) -> Vec<&Call> {
         let first_change = self.calls.iter().position(Call::is_change).unwrap_or(0);
 
@@ -64,7 +64,7 @@ impl Transcript {
         shown
     }
 
-    /// Returns the pods in which a command ran, each once.
+    /// Returns the distinct pods that a command ran in.
     pub fn asked_pods(&self) -> Vec<&str> {
         let arguments =
             self.calls.iter().filter(|call| call.verb() == "exec").flat_map(|call| &call.args);
@@ -76,7 +76,7 @@ impl Transcript {
     /// Checks that no command changed the cluster and no file was written.
     #[track_caller]
     pub fn assert_unchanged(&self) {
-        // The built-in chart in the cache is there for helm to read.
+        // The built-in chart is only written to the cache so that Helm can read it.
         let wrote = self.wrote.iter().any(|file| !file.starts_with("home/.cache/"));
         let is_unchanged =
             self.changes().is_empty() && self.journal_calls.iter().all(Call::is_read);

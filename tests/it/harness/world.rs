@@ -1,5 +1,5 @@
-//! The environment of one run: a home folder, a working folder, and fake versions of helm and
-//! kubectl with a small cluster.
+//! The environment for one run: a home directory, a working directory, and a fake helm and kubectl
+//! backed by a small cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::LazyLock;
 
-use regex::Regex;
 use serde_json::{Value, json};
 use stand_in::{Call, Reply, Rule};
 use tempfile::TempDir;
@@ -21,11 +20,11 @@ pub struct World {
     root: TempDir,
 }
 
-/// The digest of the built-in chart, which changes with each build. It is calculated once.
+/// The built-in chart's digest, which changes with each build.
 static CHART_DIGEST: LazyLock<String> =
     LazyLock::new(|| mqctl::chart::EmbeddedChart::Builtin.digest());
 
-/// The default profile of the tests.
+/// The default test profile.
 pub const PROFILE: &str = "format: 1\nnamespace: rabbitmq\n";
 
 const STAND_IN: &str = env!("CARGO_BIN_EXE_stand-in");
@@ -35,9 +34,8 @@ impl World {
     /// Creates an empty cluster and the profile `prodmq`, without secrets.
     pub fn new() -> Self {
         let world = Self { root: tempfile::tempdir().unwrap() };
-        for folder in ["home", "work/profiles", "bin", "calls", "rules", "cluster", "chart", "kill"]
-        {
-            fs::create_dir_all(world.path(folder)).unwrap();
+        for dir in ["home", "work/profiles", "bin", "calls", "rules", "cluster", "chart", "kill"] {
+            fs::create_dir_all(world.path(dir)).unwrap();
         }
         ["helm", "kubectl"].iter().for_each(|name| world.program(name));
         world.write("home/kubeconfig", "apiVersion: v1\nkind: Config\ncurrent-context: test\n");
@@ -92,7 +90,7 @@ impl World {
         copy
     }
 
-    /// Returns the digest in the annotation of the release.
+    /// Returns the digest from the release's annotation.
     pub fn digest(&self) -> String {
         let profile = mqctl::profile::load(&self.path("work/profiles/prodmq.yaml")).unwrap();
         profile.chart_values()["annotations"]["mqctl/values"].as_str().unwrap().to_owned()
@@ -128,7 +126,7 @@ impl World {
         self.write(&format!("cluster/{file}"), &object.to_string());
     }
 
-    /// The content of the journal, or null.
+    /// The journal's contents, or null.
     pub fn journal(&self) -> Value {
         let text = fs::read(self.path(JOURNAL)).unwrap_or_default();
         let config_map: Value = serde_json::from_slice(&text).unwrap_or_default();
@@ -261,8 +259,7 @@ impl World {
         self.transcribe(args, self.command(args).env(variable.0, variable.1))
     }
 
-    /// Waits until mqctl and all its child processes have ended, because all of them keep the pipe
-    /// open.
+    /// Waits for mqctl and all of its child processes to exit, since they all hold the pipe open.
     pub fn run_with_children(&self, args: &[&str]) -> Transcript {
         self.transcribe(args, &mut self.shell("\"$0\" \"$@\" 9>&1 >/dev/null", args))
     }
@@ -331,22 +328,23 @@ impl World {
         transcript
     }
 
-    /// Returns the commands since the last call. Those of the comparison are left out: they surround
-    /// every change, their number depends on its duration, and they have tests of their own.
+    /// Returns the commands run since the last call. The data comparison's commands are omitted
+    /// because they surround every change, vary in number with its duration, and have their own
+    /// tests.
     pub fn calls(&self) -> Vec<Call> {
         sort_reads(self.all_calls().into_iter().filter(|call| !call.is_journal_call()).collect())
     }
 
     fn all_calls(&self) -> Vec<Call> {
-        let folder = self.path("calls");
-        let count = fs::read_dir(&folder).unwrap().count();
+        let dir = self.path("calls");
+        let count = fs::read_dir(&dir).unwrap().count();
         let read = |number: usize| {
-            serde_json::from_slice(&fs::read(folder.join(number.to_string())).unwrap()).unwrap()
+            serde_json::from_slice(&fs::read(dir.join(number.to_string())).unwrap()).unwrap()
         };
         let calls = (1..=count).map(|number| self.normalize_call(read(number)));
         let calls = calls.filter(|call| !call.is_comparison()).collect();
-        fs::remove_dir_all(&folder).unwrap();
-        fs::create_dir(&folder).unwrap();
+        fs::remove_dir_all(&dir).unwrap();
+        fs::create_dir(&dir).unwrap();
         calls
     }
 
@@ -363,14 +361,14 @@ impl World {
     fn normalize(&self, bytes: &[u8]) -> String {
         let text =
             String::from_utf8_lossy(bytes).replace(&*self.root.path().to_string_lossy(), "~");
-        let text = without_check_counts(&text.replace(&*CHART_DIGEST, "CHART"));
+        let text = text.replace(&*CHART_DIGEST, "CHART");
         let normalize = |line| without_date(&without_varying_fields(&without_time(line)));
         let lines: Vec<String> = text.split('\n').map(normalize).collect();
         lines.join("\n")
     }
 }
 
-/// JSON fields that differ between runs: digests, and the holder of the Lease.
+/// JSON fields that differ between runs: digests and the Lease holder.
 const VARYING_FIELDS: [(&str, &str); 7] = [
     ("mqctl/values", "VALUES"),
     ("mqctl/machine", "MACHINE"),
@@ -394,13 +392,7 @@ fn without_varying_fields(line: &str) -> String {
     })
 }
 
-/// Replaces the number in the doctor's `✓ N checks`, which changes with each new rule.
-pub fn without_check_counts(text: &str) -> String {
-    static COUNT: LazyLock<Regex> = LazyLock::new(|| Regex::new("✓ [0-9]+ ").unwrap());
-    COUNT.replace_all(text, "✓ N ").into_owned()
-}
-
-/// Removes the date from the name of a backup.
+/// Removes the date from a backup name.
 fn without_date(line: &str) -> String {
     match line
         .split_once("state/mqctl/prodmq/")
@@ -421,20 +413,20 @@ fn without_time(line: &str) -> String {
 
 /// Reads files.
 impl World {
-    /// Returns all files in the home folder and the working folder.
+    /// Returns all files in the home and working directories.
     pub fn files(&self) -> BTreeMap<String, Vec<u8>> {
         let mut files = self.files_below("home");
         files.extend(self.files_below("work"));
         files
     }
 
-    pub fn files_below(&self, folder: &str) -> BTreeMap<String, Vec<u8>> {
+    pub fn files_below(&self, dir: &str) -> BTreeMap<String, Vec<u8>> {
         let mut files = BTreeMap::new();
-        collect(&self.path(folder), self.root.path(), &mut files);
+        collect(&self.path(dir), self.root.path(), &mut files);
         files
     }
 
-    /// Lists new and changed files with their mode. The files of the chart are one entry.
+    /// Lists new and changed files with their modes. The chart's files count as one entry.
     fn written_since(&self, before: &BTreeMap<String, Vec<u8>>) -> Vec<String> {
         let new = self.files().into_iter().filter(|(file, bytes)| before.get(file) != Some(bytes));
         let mut wrote: Vec<String> = new.map(|(file, _)| self.describe_file(&file)).collect();
@@ -451,14 +443,14 @@ impl World {
     }
 }
 
-fn collect(folder: &Path, root: &Path, files: &mut BTreeMap<String, Vec<u8>>) {
-    for entry in fs::read_dir(folder).unwrap().map(Result::unwrap) {
+fn collect(dir: &Path, root: &Path, files: &mut BTreeMap<String, Vec<u8>>) {
+    for entry in fs::read_dir(dir).unwrap().map(Result::unwrap) {
         let path = entry.path();
         if path.is_dir() {
             collect(&path, root, files);
         } else {
             let name = path.strip_prefix(root).unwrap().to_string_lossy().into_owned();
-            // A link that leads nowhere has no content.
+            // A dangling symlink has no content.
             files.insert(name, fs::read(&path).unwrap_or_default());
         }
     }

@@ -1,4 +1,4 @@
-//! What a recorded call does to a release of three brokers.
+//! What a recorded call does to a three-broker release.
 
 use stand_in::Call;
 
@@ -10,8 +10,8 @@ pub(super) fn releases_lease(call: &Call) -> bool {
     call.verb() == "delete" && call.is_lease_call()
 }
 
-/// `recover` notes what it has seen before a broker's next start overwrites it. That only
-/// adds to mqctl's own ConfigMap.
+/// `recover` records the evidence before a broker's next start overwrites it. That only adds to
+/// mqctl's own ConfigMap.
 pub(super) fn saves_evidence(call: &Call) -> bool {
     call.stdin.contains("evidence.json")
 }
@@ -56,7 +56,7 @@ pub(super) fn removes_pod(call: &Call) -> bool {
     scales_down(call) || deletes_set(call) || deletes_broker_pod(call)
 }
 
-/// Whether the call stops one broker while the others are meant to go on serving.
+/// Whether the call stops one broker while the others are meant to keep serving.
 pub(super) fn stops_one_broker(call: &Call) -> bool {
     let restarts = deletes_broker_pod(call) && !call.has("--grace-period");
     restarts || call.function() == Some("mqctl_backup:stop")

@@ -1,5 +1,6 @@
-//! The rows of the table. They come from the program's own list of commands, so a new command joins
-//! as `mqctl COMMAND prodmq`. It needs an entry here only for other arguments or another world.
+//! The table's rows. They come from mqctl's own command list, so a new command is picked up
+//! automatically as `mqctl COMMAND prodmq`. Add an entry here only if it needs different arguments
+//! or a different world.
 
 use serde_json::json;
 
@@ -12,9 +13,9 @@ use crate::{applications, backup, doctor, expose, messages, migrate, recover, up
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Access {
     Reads,
-    /// It works on the release as it is.
+    /// Operates on the release as it is.
     Changes,
-    /// It applies the profile, or has been asked for another size.
+    /// Applies the profile or resizes the cluster.
     Deploys,
 }
 
@@ -47,7 +48,7 @@ impl Row {
     }
 
     pub(super) fn run(&self, world: &World, flags: &[&str]) -> Transcript {
-        // The flags come first, because `ctl` passes its last arguments on.
+        // Flags go first because `ctl` forwards its trailing arguments.
         let args: Vec<&str> = self.args.iter().map(String::as_str).collect();
         world.run(&[&["--timeout", "1s"], flags, &args].concat())
     }

@@ -1,7 +1,7 @@
-//! Runs every command against every hazard, and checks invariants over the calls that it makes.
+//! Runs every command against every hazard, and checks invariants over the calls it makes.
 //!
-//! A transcript tests one command in the states that its author thought of. This table finds the
-//! command that has forgotten a state. [`commands`] has its rows, and [`states`] its columns.
+//! A transcript tests one command in the states its author thought of. This table catches the
+//! states they overlooked. [`commands`] defines the rows, and [`states`] the columns.
 
 mod calls;
 mod commands;
@@ -46,7 +46,7 @@ columns![
     hostile_values,
 ];
 
-/// Without this, a row that a typo or its world keeps from running would pass every column.
+/// Without this, a row that never runs because of a typo or a bad setup would pass every column.
 #[test]
 fn without_a_hazard_each_command_does_its_work_only_with_consent() {
     let mut violations = Vec::new();
@@ -134,11 +134,11 @@ impl Cell<'_> {
         None
     }
 
-    /// This also keeps mqctl from touching anything outside the release that the plan doesn't name.
+    /// This also keeps mqctl from touching anything outside the release unless the plan lists it.
     fn change_outside_plan(run: &Transcript, plan: &Value) -> Option<String> {
         // Some commands print further plans as they go, and a dry run shows only the first.
         let steps = plan["steps"].as_array()?;
-        if run.stderr.matches(" to destroy").count() > 1 {
+        if run.stderr.lines().filter(|line| is_plan_headline(line)).count() > 1 {
             return None;
         }
 
@@ -180,6 +180,13 @@ impl Cell<'_> {
         let harmful = unguarded.find(|call| (self.hazard.is_harmful)(call))?;
         Some(format!("a call that its guard should have prevented: {}", harmful.line()))
     }
+}
+
+/// The evidence that `recover` prints has the same headline, but with a lowercase health verdict.
+fn is_plan_headline(line: &str) -> bool {
+    line.split_once("     ").is_some_and(|(target, summary)| {
+        target.starts_with("test / ") && summary.starts_with(char::is_uppercase)
+    })
 }
 
 fn report<const N: usize>(run: &Transcript, problems: [Option<String>; N]) -> Vec<String> {

@@ -18,7 +18,7 @@ pub(super) struct Hazard {
     pub(super) is_harmful: fn(&Call) -> bool,
     /// A call after which the harmful ones are safe.
     pub(super) is_remedy: fn(&Call) -> bool,
-    /// Whether the damage is allowed if the plan has announced it and asked for the release name.
+    /// Whether the damage is allowed once the plan has announced it and asked for the release name.
     pub(super) yields_to_release_name: bool,
     /// The commands that exist to deal with this state.
     pub(super) exempt: &'static [&'static str],
@@ -202,13 +202,13 @@ pub(super) fn argo_cd() -> Hazard {
 pub(super) fn operator() -> Hazard {
     let cause = |world: &World| {
         add_to_profile(world, "chart: operator\n");
-        for folder in ["chart", "cluster"] {
-            for (file, bytes) in world.files_below(folder) {
+        for dir in ["chart", "cluster"] {
+            for (file, bytes) in world.files_below(dir) {
                 world.remove(&file);
                 let text = String::from_utf8(bytes).unwrap();
                 world.write(&with_operator_names(&file), &with_operator_names(&text));
             }
-            for (file, _) in world.files_below(folder) {
+            for (file, _) in world.files_below(dir) {
                 if file.contains("/statefulset.") {
                     change_file(world, &file, |set| {
                         set["metadata"]["name"] = "prodmq-server".into();
@@ -236,7 +236,7 @@ fn with_operator_names(text: &str) -> String {
     names.iter().fold(text.to_owned(), |text, (old, new)| text.replace(old, new))
 }
 
-/// A controller undoes each change of the StatefulSet until it is suspended.
+/// A controller reverts every change to the StatefulSet unless it's suspended.
 fn undone_unless(cause: fn(&World), is_remedy: fn(&Call) -> bool) -> Hazard {
     Hazard {
         cause,
@@ -266,7 +266,7 @@ pub(super) fn broker_down() -> Hazard {
     needs_every_broker(cause)
 }
 
-/// All brokers run, but one member of a queue doesn't.
+/// All brokers are running, but one queue member is down.
 pub(super) fn queue_without_a_majority() -> Hazard {
     needs_every_broker(|world| with_quorum_queue(world, &[0, 1, 2]))
 }
@@ -296,7 +296,7 @@ pub(super) fn alarm() -> Hazard {
     Hazard { cause, ..Hazard::default() }
 }
 
-/// Anyone who may edit objects in the namespace can write these.
+/// Anyone who can edit objects in the namespace can write these.
 pub(super) fn hostile_values() -> Hazard {
     const TEXT: &str = "4000000000 \x1b[2J$(touch hostile) --hostile";
 
@@ -321,7 +321,7 @@ pub(super) fn hostile_values() -> Hazard {
     }
 }
 
-/// The replicas of the StatefulSet, if it exists.
+/// The StatefulSet's replica count, if it exists.
 pub(super) fn replicas(world: &World) -> Option<u64> {
     let files = world.files_below("cluster");
     let (_, set) = files.iter().find(|(file, _)| file.contains("/statefulset."))?;
@@ -352,7 +352,7 @@ fn change_broker(world: &World, edit: impl FnOnce(&mut Value)) {
     });
 }
 
-/// Changes an object of the cluster, if this world has it.
+/// Edits a cluster object, if it exists in this world.
 fn change(world: &World, object: &str, edit: impl FnOnce(&mut Value)) {
     change_file(world, &format!("cluster/{object}"), edit);
 }

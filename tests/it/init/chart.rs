@@ -23,6 +23,7 @@ fn every_known_chart_installs_without_editing() {
         let chart = format!("charts/{family}-like");
         world.run(&[&INIT[..], &[&chart]].concat()).assert_exit(0);
         assert!(settings(&world).contains(&format!("ref: ../{chart}")), "{}", settings(&world));
+        assert!(read(&world, FILE).contains("# a broker is killed above this"));
         world.run(&["check", "prodmq", "--offline"]).assert_exit(0);
 
         let again = world.run(&[&INIT[..], &[&chart]].concat()).assert_exit(0);
@@ -69,9 +70,21 @@ fn refuses_a_chart_whose_image_is_too_old_unless_a_flag_replaces_it() {
     assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --yes --chart bitnami/rabbitmq   [exit 64]
     error: `--chart`: its default image tag is `3.8.2-debian-10-r30`, but mqctl needs RabbitMQ 3.10 or later; nothing was changed
-    hint: add --image-tag with a newer tag of `bitnamilegacy/rabbitmq`
+    hint: use --image-tag to choose a newer tag of `bitnamilegacy/rabbitmq`
     ");
     world.run(&[&init[..], &["--image-tag", "3.13.7"]].concat()).assert_exit(0);
+}
+
+#[test]
+fn the_stable_chart_gets_a_supported_tag() {
+    let world = world();
+    world.write("shown.chart", "apiVersion: v1\nname: rabbitmq\nversion: 6.18.2\n");
+    let values = std::fs::read_to_string(format!("{CHARTS}/stable-like/values.yaml")).unwrap();
+    world.write("shown.values", &values.replace("4.0.5-management", "3.8.2-debian-10-r30"));
+
+    let run = world.run(&[&INIT[..], &["stable/rabbitmq"]].concat()).assert_exit(0);
+    assert!(run.output().contains("RabbitMQ 3.10.8"), "{run}");
+    assert!(settings(&world).contains("tag: 3.10.8"), "{}", settings(&world));
 }
 
 #[test]
@@ -85,7 +98,7 @@ fn refuses_a_missing_or_unknown_chart() {
     $ mqctl init prodmq --yes --chart ./nowhere   [exit 64]
     error: `--chart`: no chart found: cannot read `./nowhere/Chart.yaml`: No such file or directory (os error 2); nothing was changed
     $ mqctl init prodmq --yes --chart charts/unknown-like   [exit 64]
-    error: `--chart`: mqctl does not recognize the values of this chart; nothing was changed
+    error: `--chart`: mqctl does not recognize this chart's values; nothing was changed
     hint: for a modified copy of a known chart, write a profile with `chart.dialect`
     $ mqctl init prodmq --yes --chart bitnami   [exit 64]
     error: `--chart`: expected builtin, operator, REPO/CHART, oci://HOST/CHART, or a path such as ./charts/rabbitmq, found `bitnami`; did you mean `bitnami/rabbitmq`?; nothing was changed

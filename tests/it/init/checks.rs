@@ -15,12 +15,18 @@ fn reports_an_unreachable_cluster() {
     let run = world.run(&["init", "prodmq", "--yes"]).assert_exit(0);
     assert_snapshot!(abbreviate(&run), @"
     $ mqctl init prodmq --yes   [exit 0]
-    stdout | profiles/prodmq.yaml is written.   mqctl plan prodmq     mqctl install prodmq
-    stderr | test/rabbitmq/prodmq: init: 3 to change, 0 to destroy
+    stdout | Next: mqctl install prodmq
+    stderr | test / rabbitmq / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    stderr | 
+    stderr |   +  Create profiles/prodmq.yaml  with every field documented
+    stderr |   ~  Write profiles/.gitignore    keeps *.secrets.yaml out of Git
+    stderr |   ~  Write prodmq.secrets.yaml    Erlang cookie and password: generated, 32 characters, mode 0600
+    stderr | 
     stderr | warning: cannot read the cluster: `kubectl get`: The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?
-    stderr |    0.0s profiles/prodmq.yaml written
-    stderr |    0.0s profiles/.gitignore written
-    stderr |    0.0s prodmq.secrets.yaml written
+    stderr | 
+    stderr |    0.0s Created profiles/prodmq.yaml
+    stderr |    0.0s Wrote profiles/.gitignore
+    stderr |    0.0s Wrote prodmq.secrets.yaml
     1. reads helm version --short
     2. reads kubectl TARGET get namespaces,storageclasses,persistentvolumes --output json
     3. reads kubectl TARGET version --output json
@@ -37,11 +43,11 @@ fn reports_missing_programs() {
     let run = world.run(&["init", "prodmq", "--dry-run"]).assert_exit(0);
     assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --dry-run   [exit 0]
-    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
-      1  changes   profiles/prodmq.yaml  new; explains every field, with defaults commented out
-      2  changes   profiles/.gitignore   keeps *.secrets.yaml out of Git
-      3  changes   prodmq.secrets.yaml   Erlang cookie and password: generated, 32 characters, mode 0600
+      +  Create profiles/prodmq.yaml  with every field documented
+      ~  Write profiles/.gitignore    keeps *.secrets.yaml out of Git
+      ~  Write prodmq.secrets.yaml    Erlang cookie and password: generated, 32 characters, mode 0600
 
     warning: cannot read the cluster: `kubectl` is not on PATH
     warning: `helm` is not on PATH
@@ -62,12 +68,12 @@ fn reports_a_profile_of_the_same_name_elsewhere() {
             .collect::<Vec<_>>()
             .join("\n")
     };
-    assert_snapshot!(warning(&[]), @"warning: `prodmq` refers to profiles/prodmq.yaml in this folder, and to ~/home/.config/mqctl/profiles/prodmq.yaml in others");
+    assert_snapshot!(warning(&[]), @"warning: `prodmq` refers to profiles/prodmq.yaml in this directory, but to ~/home/.config/mqctl/profiles/prodmq.yaml elsewhere");
     assert_snapshot!(warning(&["--profile", "other/prodmq.yaml"]), @"warning: `prodmq` refers to ~/home/.config/mqctl/profiles/prodmq.yaml; to use the new profile, pass --profile other/prodmq.yaml");
     assert_eq!(warning(&["--profile", "other/testmq.yaml"]), "");
 }
 
-/// Returns the output of `init` if the cluster answers like this.
+/// Returns what `init` prints when the cluster gives this response.
 fn told(pattern: &str, code: u8, stdout: &str, stderr: &str, flags: &[&str]) -> Transcript {
     let world = world();
     world.respond(pattern, code, stdout, stderr);
@@ -105,14 +111,14 @@ fn reports_missing_permissions() {
     let run = told("kubectl * create *", 0, &answers, "", &[]);
     assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --dry-run   [exit 0]
-    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
-      1  changes   profiles/prodmq.yaml  new; explains every field, with defaults commented out
-      2  changes   profiles/.gitignore   keeps *.secrets.yaml out of Git
-      3  changes   prodmq.secrets.yaml   Erlang cookie and password: generated, 32 characters, mode 0600
+      +  Create profiles/prodmq.yaml  with every field documented
+      ~  Write profiles/.gitignore    keeps *.secrets.yaml out of Git
+      ~  Write prodmq.secrets.yaml    Erlang cookie and password: generated, 32 characters, mode 0600
 
-    warning: namespace `rabbitmq` does not exist and you may not create it; ask an administrator: kubectl create namespace rabbitmq
-    warning: you lack permissions for an install in namespace `rabbitmq`: create statefulsets
+    warning: namespace `rabbitmq` doesn't exist, and you aren't allowed to create it. Ask an administrator to run kubectl create namespace rabbitmq
+    warning: you're missing permissions needed to install in namespace `rabbitmq`: create statefulsets
     ");
 }
 
@@ -126,7 +132,7 @@ fn reports_all_invalid_flags() {
     assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --yes --replicas 12 --size 8GB -n A_b   [exit 64]
     error: these options are invalid; nothing was changed
-      `--namespace`: expected 1 to 63 of a-z, 0-9 and `-`, a letter or digit at both ends, found `A_b`
+      `--namespace`: expected 1 to 63 characters (a-z, 0-9, `-`), not starting or ending with `-`, found `A_b`
       `--replicas`: expected 1 to 9 brokers, found `12`
       `--size`: expected a size such as 8Gi, found `8GB`
     hint: mqctl init --help   # describes each option
@@ -139,14 +145,14 @@ fn rejects_invalid_names() {
         let run = world().run(&["init", name, "--yes"]).assert_exit(64);
         run.assert_unchanged();
         assert!(
-            run.stderr.contains("cannot be the name of a profile: expected 1 to 40 of a-z"),
+            run.stderr.contains("is not a valid profile name: expected 1 to 40 characters (a-z"),
             "{run}"
         );
     }
     let run = world().run(&["init", "--yes"]).assert_exit(64);
-    assert_snapshot!(run.output(), @r"
+    assert_snapshot!(run.output(), @"
     $ mqctl init --yes   [exit 64]
-    error: no profile name given, and mqctl runs non-interactively
+    error: a profile name is required when running non-interactively
     hint: mqctl init prodmq --yes
     ");
 }
@@ -156,7 +162,7 @@ fn requires_yes_without_a_terminal() {
     let run = world().run(&["init", "prodmq"]).assert_exit(64);
     run.assert_unchanged();
     assert!(
-        run.stderr.contains("init needs confirmation, but mqctl runs non-interactively"),
+        run.stderr.contains("`init` needs confirmation, but mqctl is not running interactively"),
         "{run}"
     );
 }

@@ -1,11 +1,11 @@
-//! `mqctl init --from-release` for a release that contains the complete values.yaml of its chart.
+//! `mqctl init --from-release` for a release installed with a full copy of its chart's values.yaml.
 
 use serde_json::Value;
 
 use crate::harness::plain_helm::{Family, STABLE, bitnami, plain, stable};
 use crate::init::from_release::fields;
 
-/// Returns the complete values.yaml of the chart with these changes.
+/// Returns the chart's full values.yaml with these changes.
 fn whole_file(chart: &str, changes: &Value) -> Value {
     fn merge(into: &mut Value, changes: &Value) {
         match (into, changes) {
@@ -32,7 +32,7 @@ fn keeps_only_the_changed_lines_of_a_whole_values_file() {
     let values = |family: &Family, init: &[&str]| {
         let world = plain(family);
         let run = world.run(init).assert_exit(0);
-        assert!(!run.stderr.contains("is left out"), "{run}");
+        assert!(!run.stderr.contains("was left out"), "{run}");
         fields(&world).split_once("values:").unwrap().1.to_owned()
     };
     let mut family = stable();

@@ -1,4 +1,4 @@
-//! `mqctl init NAME` if the release exists, and profiles in parent folders.
+//! `mqctl init NAME` when the release already exists, and profiles in parent directories.
 
 use std::fs;
 
@@ -68,10 +68,10 @@ fn a_forged_record_runs_no_command_and_names_no_other_release() {
     ");
     assert_snapshot!(world.run(&["upgrade", "prodmq", "--yes"]).output(), @"
     $ mqctl upgrade prodmq --yes   [exit 64]
-    error: the profile runs a command that was not approved on this computer; nothing was changed
+    error: the profile runs a command that has not been approved on this machine; nothing was changed
       profiles/prodmq.yaml:5  `credentials.password`  steal
-    hint: mqctl credentials show prodmq   # at a terminal, asks for your approval
-    hint: in a pipeline that trusts the profile: --allow-commands, or MQCTL_ALLOW_COMMANDS=1
+    hint: mqctl credentials show prodmq   # run in a terminal to approve it
+    hint: in a pipeline that trusts the profile, pass --allow-commands or set MQCTL_ALLOW_COMMANDS=1
     see: mqctl explain CONSENT
     ");
 }
@@ -81,9 +81,9 @@ fn refuses_the_flags_of_a_new_release() {
     let world = plain(&stable());
     assert_snapshot!(world.run(&["init", "prodmq", "--replicas", "1", "--yes"]).output(), @"
     $ mqctl init prodmq --replicas 1 --yes   [exit 64]
-    error: `prodmq` exists in namespace `rabbitmq`, but the flags describe a new release; nothing was changed
-    hint: mqctl init prodmq -n rabbitmq   # takes it over
-    hint: for a new release, choose another name or another --namespace
+    error: `prodmq` already exists in namespace `rabbitmq`, but the flags describe a new release; nothing was changed
+    hint: mqctl init prodmq -n rabbitmq   # to take it over
+    hint: for a new release, choose a different name or --namespace
     ");
 }
 
@@ -99,16 +99,16 @@ fn knows_where_the_public_charts_are() {
     }
     assert_snapshot!(outputs.join("\n"), @"
     $ mqctl init prodmq --yes   [exit 69]
-    `prodmq` exists in namespace `rabbitmq`; reading its settings
-    error: no chart `stable/rabbitmq` 6.18.2: helm: repo stable not found; nothing was changed
-    hint: helm repo add stable https://charts.helm.sh/stable   # then the same command again
-    hint: or name a copy of the chart with --chart
+    `prodmq` already exists in namespace `rabbitmq`; reading its settings
+    error: could not fetch chart `stable/rabbitmq` 6.18.2: helm: repo stable not found; nothing was changed
+    hint: helm repo add stable https://charts.helm.sh/stable   # then run the same command again
+    hint: or point --chart at a copy of the chart
 
     $ mqctl init prodmq --yes   [exit 69]
-    `prodmq` exists in namespace `rabbitmq`; reading its settings
-    error: no chart `oci://registry-1.docker.io/bitnamicharts/rabbitmq` 16.0.16: helm: no such host; nothing was changed
+    `prodmq` already exists in namespace `rabbitmq`; reading its settings
+    error: could not fetch chart `oci://registry-1.docker.io/bitnamicharts/rabbitmq` 16.0.16: helm: no such host; nothing was changed
     hint: helm registry login registry-1.docker.io   # if the registry requires a login
-    hint: or name a copy of the chart with --chart
+    hint: or point --chart at a copy of the chart
     ");
 }
 
@@ -122,9 +122,9 @@ fn names_the_dependency_of_a_wrapper_chart() {
     );
     assert_snapshot!(world.run(&INIT).output(), @"
     $ mqctl init prodmq --yes   [exit 78]
-    `prodmq` exists in namespace `rabbitmq`; reading its settings
-    error: `prodmq` uses chart `rabbitmq-16.0.16`, which has RabbitMQ as its dependency `mq`, so its settings cannot be imported; nothing was changed
-    hint: mqctl doctor prodmq -n rabbitmq   # needs no profile, like status and recover
+    `prodmq` already exists in namespace `rabbitmq`; reading its settings
+    error: `prodmq` uses chart `rabbitmq-16.0.16`, which includes RabbitMQ as subchart `mq`, so its settings cannot be imported; nothing was changed
+    hint: mqctl doctor prodmq -n rabbitmq   # works without a profile, as do status and recover
     hint: mqctl migrate prodmq -n rabbitmq --chart builtin --as prodmq-new   # moves it to a release with a profile
     ");
 }
@@ -136,9 +136,9 @@ fn refuses_a_stateful_set_without_helm() {
     let run = world.run(&["--namespace", "rabbitmq", "init", "prodmq", "--yes"]).assert_exit(78);
     assert_snapshot!(run.output(), @"
     $ mqctl --namespace rabbitmq init prodmq --yes   [exit 78]
-    `prodmq` exists in namespace `rabbitmq`; reading its settings
+    `prodmq` already exists in namespace `rabbitmq`; reading its settings
     error: `prodmq` is a StatefulSet without a Helm release, so its settings cannot be imported; nothing was changed
-    hint: mqctl doctor prodmq -n rabbitmq   # needs no profile, like status and recover
+    hint: mqctl doctor prodmq -n rabbitmq   # works without a profile, as do status and recover
     hint: mqctl migrate prodmq -n rabbitmq --chart builtin --as prodmq-new   # moves it to a release with a profile
     ");
 }
@@ -176,16 +176,16 @@ fn finds_credentials_behind_env_from() {
 #[test]
 fn finds_own_profiles_in_parent_folders() {
     let world = World::new();
-    let is_found_from = |folder: &str| {
+    let is_found_from = |dir: &str| {
         let mut check = world.command(&["check", "--offline", "prodmq"]);
-        check.current_dir(world.path(folder)).output().unwrap().status.success()
+        check.current_dir(world.path(dir)).output().unwrap().status.success()
     };
     fs::create_dir_all(world.path("work/apps/shop/.git")).unwrap();
 
     assert!(is_found_from("work/profiles") && is_found_from("work/apps"));
     assert!(!is_found_from("work/apps/shop"), "another repository");
 
-    // Only root can give a folder away.
+    // Only root can change a directory's owner.
     if std::os::unix::fs::chown(world.path("work/profiles"), Some(54321), None).is_ok() {
         assert!(is_found_from("work") && !is_found_from("work/apps"));
     }

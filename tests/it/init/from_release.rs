@@ -1,5 +1,5 @@
-//! `mqctl init NAME --from-release RELEASE` creates a profile for a release of plain Helm, and
-//! confirms its secrets.
+//! `mqctl init NAME --from-release RELEASE` creates a profile for a plain Helm release and verifies
+//! its secrets.
 
 use insta::assert_snapshot;
 use serde_json::Value;
@@ -14,14 +14,14 @@ use crate::harness::plain_helm::{
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{SECRETS_FILE, World};
 
-/// Returns the active lines of the profile.
+/// Returns the profile lines that aren't commented out.
 pub fn fields(world: &World) -> String {
     let text = text(world, FILE);
     let said = text.lines().filter(|line| !line.starts_with('#') && !line.is_empty());
     said.map(|line| line.split(" #").next().unwrap().trim_end()).collect::<Vec<_>>().join("\n")
 }
 
-/// Checks that no output and no profile contains the secrets.
+/// Checks that the secrets don't appear in any output or profile.
 #[track_caller]
 fn canaries(world: &World, run: &Transcript) {
     for secret in [PASSWORD, COOKIE] {
@@ -67,14 +67,21 @@ fn creates_a_profile_from_a_stable_release() {
     let run = plain(&stable()).run(&STABLE).assert_exit(0);
     assert_snapshot!(abbreviate(&run), @r#"
     $ mqctl init prodmq --from-release prodmq --chart ./charts/stable-like --yes   [exit 0]
-    stdout | profiles/prodmq.yaml is written.   mqctl plan prodmq     mqctl upgrade prodmq
-    stdout | no pod was changed; the first upgrade restarts the pods, so that they read cookie and password from Secret prodmq-mqctl-credentials
-    stderr | test/rabbitmq/prodmq: init: 4 to change, 0 to destroy
-    stderr |    0.0s compared with the release: no differences
-    stderr |    0.0s profiles/prodmq.yaml written
-    stderr |    0.0s profiles/.gitignore written
-    stderr |    0.0s prodmq.secrets.yaml written
-    stderr |    0.0s Secret prodmq-mqctl-credentials written
+    stdout | No pods were changed. The first upgrade will restart them, so that they read the Erlang cookie and password from Secret prodmq-mqctl-credentials.
+    stdout | Next: mqctl upgrade prodmq
+    stderr | test / rabbitmq / prodmq     Take over: stable rabbitmq-6.18.2 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    stderr | 
+    stderr |   ·  Compare the profile with the release   the profile renders the same objects
+    stderr |   +  Create profiles/prodmq.yaml            with every field documented
+    stderr |   ~  Write profiles/.gitignore              keeps *.secrets.yaml out of Git
+    stderr |   ~  Write prodmq.secrets.yaml              Erlang cookie and password from Secret prodmq
+    stderr |   ~  Write Secret prodmq-mqctl-credentials  Erlang cookie and password from Secret prodmq
+    stderr | 
+    stderr |    0.0s The profile matches the release
+    stderr |    0.0s Created profiles/prodmq.yaml
+    stderr |    0.0s Wrote profiles/.gitignore
+    stderr |    0.0s Wrote prodmq.secrets.yaml
+    stderr |    0.0s Wrote Secret prodmq-mqctl-credentials
     1. reads helm get manifest prodmq --revision 1 HELM_TARGET
     2. reads helm get values prodmq --revision 1 --output json --all HELM_TARGET
     3. reads helm get values prodmq --revision 1 --output json HELM_TARGET
@@ -318,13 +325,13 @@ fn creates_a_profile_from_a_bitnami_release() {
     dry.assert_unchanged();
     assert_snapshot!(dry.output(), @"
     $ mqctl init prodmq --from-release prodmq -n rabbitmq --chart ./charts/bitnami-like --dry-run   [exit 0]
-    test / rabbitmq / prodmq     bitnami rabbitmq-16.0.16 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi standard
+    test / rabbitmq / prodmq     Take over: bitnami rabbitmq-16.0.16 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi standard
 
-      1  reads     compare with the release         the profile renders the same objects
-      2  changes   profiles/prodmq.yaml             new; explains every field, with defaults commented out
-      3  changes   profiles/.gitignore              keeps *.secrets.yaml out of Git
-      4  changes   prodmq.secrets.yaml              Erlang cookie and password from Secret prodmq
-      5  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password from Secret prodmq
+      ·  Compare the profile with the release   the profile renders the same objects
+      +  Create profiles/prodmq.yaml            with every field documented
+      ~  Write profiles/.gitignore              keeps *.secrets.yaml out of Git
+      ~  Write prodmq.secrets.yaml              Erlang cookie and password from Secret prodmq
+      ~  Write Secret prodmq-mqctl-credentials  Erlang cookie and password from Secret prodmq
     ");
     let run = world.run(&[&init[..], &["--yes", "-vv", "-o", "json"]].concat()).assert_exit(0);
     canaries(&world, &run);
@@ -361,7 +368,7 @@ fn second_run_changes_nothing() {
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --from-release prodmq --chart ./charts/stable-like --yes   [exit 0]
-    test / rabbitmq / prodmq     nothing to write: profiles/prodmq.yaml matches the release, and its credentials are stored in the secrets file and the Secret
+    test / rabbitmq / prodmq     nothing to write: profiles/prodmq.yaml matches the release, and the credentials are already in the secrets file and the Secret
     ");
 }
 
@@ -399,12 +406,11 @@ fn ignores_values_of_a_failed_revision() {
     let gets: Vec<_> =
         run.calls.iter().filter(|call| call.program == "helm" && call.verb() == "get").collect();
     assert!(gets.len() == 3 && gets.iter().all(revision), "{run}");
-    let said =
-        "warning: revision 3 has failed; the profile describes revision 2, which is deployed\n";
+    let said = "warning: revision 3 failed, so the profile is based on deployed revision 2\n";
     assert!(run.stderr.contains(said), "{run}");
 }
 
-/// The values contain one password, and the Secret of the chart the one that the brokers accept.
+/// The values have one password, but the brokers accept the one in the chart's Secret.
 #[test]
 fn brokers_decide_between_two_passwords() {
     let mut family = stable();
@@ -426,7 +432,7 @@ fn confirms_credentials_from_values() {
     canaries(&world, &run);
 }
 
-/// The first broker waits in a deadlock. It confirms the cookie, but accepts no login.
+/// The first broker is deadlocked. It can confirm the cookie, but doesn't accept logins.
 #[test]
 fn reports_credentials_that_no_broker_can_confirm() {
     let world = plain(&stable());
@@ -446,8 +452,8 @@ fn reports_credentials_that_no_broker_can_confirm() {
     );
 }
 
-/// The path of the chart is relative to the current folder on the command line, and relative to the
-/// profile in the profile.
+/// A chart path on the command line is relative to the current directory. In a profile, it's
+/// relative to that file.
 #[test]
 fn creates_the_profile_folder() {
     let world = plain(&stable());
@@ -458,7 +464,7 @@ fn creates_the_profile_folder() {
     world.run(&["credentials", "show", "prodmq"]).assert_exit(0);
 }
 
-/// Shells complete the name of a folder this way, and Helm accepts it.
+/// Shells complete directory names this way, and Helm accepts it.
 #[test]
 fn accepts_a_chart_folder_without_a_leading_dot() {
     let world = plain(&stable());
@@ -515,9 +521,6 @@ fn accepts_a_profile_name_other_than_the_release() {
         ["init", "shop", "--from-release", "prodmq", "--chart", "./charts/stable-like", "--yes"];
     let run = world.run(&init).assert_exit(0);
     assert!(text(&world, "work/profiles/shop.yaml").contains("\nrelease: prodmq "), "{run}");
-    assert_eq!(
-        run.stdout.lines().next().unwrap(),
-        "profiles/shop.yaml is written.   mqctl plan shop     mqctl upgrade shop"
-    );
+    assert_eq!(run.stdout.lines().last().unwrap(), "Next: mqctl upgrade shop");
     world.run(&["credentials", "show", "shop"]).assert_exit(0);
 }

@@ -1,4 +1,4 @@
-//! Errors of `mqctl init --from-release`, which change nothing.
+//! Errors from `mqctl init --from-release`. None of them changes anything.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -66,16 +66,16 @@ fn rejects_a_cluster_of_the_operator() {
     );
     world.remove(FILE);
     assert_snapshot!(refused(&world, &STABLE, 78), @"
-    error: `prodmq` is a RabbitmqCluster that mqctl has not created, so its settings cannot be imported; nothing was changed
-    hint: mqctl doctor prodmq -n rabbitmq   # needs no profile, like status and recover
+    error: `prodmq` is a RabbitmqCluster that mqctl did not create, so its settings cannot be imported; nothing was changed
+    hint: mqctl doctor prodmq -n rabbitmq   # works without a profile, as do status and recover
     hint: mqctl migrate prodmq -n rabbitmq --chart builtin --as prodmq-new   # moves it to a release with a profile
     ");
-    // The same by a chart of somebody's.
+    // The same with a third-party chart.
     let world = bare(&stable());
     answers(&world, &stable(), &history(&[("deployed", "my-queue-1.0.0")]));
     world.write("cluster/manifest", "---\nkind: RabbitmqCluster\nmetadata: {name: prodmq}\n");
     assert!(
-        refused(&world, &STABLE, 78).contains("is a RabbitmqCluster that mqctl has not created")
+        refused(&world, &STABLE, 78).contains("is a RabbitmqCluster that mqctl did not create")
     );
 }
 
@@ -86,16 +86,16 @@ fn rejects_a_pending_release() {
     pending["status"] = "pending-upgrade".into();
     world.object("release", &pending);
     assert_snapshot!(refused(&world, &STABLE, 75), @"
-    error: `prodmq` is pending-upgrade since 2026-11-22 08:57 (revision 1): Helm may still be running; nothing was changed
-    hint: run the same command again when Helm has ended
-    hint: helm --kube-context test --namespace rabbitmq rollback prodmq   # if Helm is not running any more
+    error: `prodmq` has been pending-upgrade since 2026-11-22 08:57 (revision 1), so Helm may still be running; nothing was changed
+    hint: try again once Helm has finished
+    hint: helm --kube-context test --namespace rabbitmq rollback prodmq   # if Helm is no longer running
     see: mqctl explain HELM-PENDING
     ");
     pending["status"] = "pending-install".into();
     world.object("release", &pending);
     let said = refused(&world, &STABLE, 75);
     assert!(
-        said.contains("`prodmq` is pending-install since") && !said.contains("rollback"),
+        said.contains("`prodmq` has been pending-install since") && !said.contains("rollback"),
         "{said}"
     );
 }
@@ -108,13 +108,13 @@ fn rejects_a_release_without_a_deployed_revision() {
     world.object("release", &uninstalled);
     answers(&world, &stable(), &history(&[("uninstalled", "rabbitmq-6.18.2")]));
     assert_snapshot!(refused(&world, &STABLE, 78), @"
-    error: `prodmq` is uninstalled: none of its revisions is deployed; nothing was changed
+    error: `prodmq` is uninstalled and has no deployed revision; nothing was changed
     hint: helm --kube-context test --namespace rabbitmq history prodmq
     ");
     let world = plain(&stable());
     world.remove("cluster/statefulset.prodmq");
     assert_snapshot!(refused(&world, &STABLE, 78), @"
-    error: StatefulSet `prodmq` of release `prodmq` does not exist any more; nothing was changed
+    error: StatefulSet `prodmq` of release `prodmq` no longer exists; nothing was changed
     hint: restore it first: helm --kube-context test --namespace rabbitmq rollback prodmq
     ");
 }
@@ -124,7 +124,7 @@ fn rejects_a_missing_or_different_chart() {
     let world = plain(&stable());
     assert_snapshot!(refused(&of_unknown_publisher(), &["init", "prodmq", "--from-release", "prodmq", "--yes"], 64), @"
     error: --chart is required: `prodmq` was installed with rabbitmq-6.18.2; nothing was changed
-    hint: helm pull REPOSITORY/rabbitmq --version 6.18.2 --untar   # then --chart ./rabbitmq
+    hint: helm pull REPOSITORY/rabbitmq --version 6.18.2 --untar   # then add --chart ./rabbitmq
     ");
     let with = |chart: &str| {
         refused(
@@ -134,21 +134,21 @@ fn rejects_a_missing_or_different_chart() {
         )
     };
     assert_snapshot!(with("./charts/bitnami-like"), @"
-    error: mqctl cannot describe `prodmq` in a profile; nothing was changed
+    error: cannot create a profile for `prodmq`; nothing was changed
       chart.version         the chart is version 16.0.16, not `6.18.2`
-    hint: helm pull REPOSITORY/rabbitmq --version 6.18.2 --untar   # then --chart ./rabbitmq
+    hint: helm pull REPOSITORY/rabbitmq --version 6.18.2 --untar   # then add --chart ./rabbitmq
     ");
     assert_snapshot!(with("./charts/nowhere"), @"
-    error: mqctl cannot describe `prodmq` in a profile; nothing was changed
+    error: cannot create a profile for `prodmq`; nothing was changed
       chart.ref             `profiles/../charts/nowhere`: no chart found: cannot read `./charts/nowhere/Chart.yaml`: No such file or directory (os error 2)
-    hint: helm pull REPOSITORY/rabbitmq --version 6.18.2 --untar   # then --chart ./rabbitmq
+    hint: helm pull REPOSITORY/rabbitmq --version 6.18.2 --untar   # then add --chart ./rabbitmq
     ");
     world.write("work/profiles/nginx-6.18.2.tgz", "");
     world.write("shown.chart", "apiVersion: v2\nname: nginx\nversion: 6.18.2\n");
     world.write("shown.values", "");
     assert_snapshot!(with("./profiles/nginx-6.18.2.tgz"), @"
     error: `prodmq` uses chart `rabbitmq-6.18.2`, but --chart is stable nginx-6.18.2; nothing was changed
-    hint: helm pull REPOSITORY/rabbitmq --version 6.18.2 --untar   # then --chart ./rabbitmq
+    hint: helm pull REPOSITORY/rabbitmq --version 6.18.2 --untar   # then add --chart ./rabbitmq
     see: mqctl explain RELEASE-TAKEN
     ");
 }
@@ -161,9 +161,9 @@ fn quotes_helm_if_the_chart_is_unknown() {
     let init =
         ["init", "prodmq", "--from-release", "prodmq", "--chart", "stable/rabbitmq", "--yes"];
     assert_snapshot!(refused(&world, &init, 69), @"
-    error: no chart `stable/rabbitmq` 6.18.2: helm: repo stable not found; nothing was changed
-    hint: helm repo add stable https://charts.helm.sh/stable   # then the same command again
-    hint: or name a copy of the chart with --chart
+    error: could not fetch chart `stable/rabbitmq` 6.18.2: helm: repo stable not found; nothing was changed
+    hint: helm repo add stable https://charts.helm.sh/stable   # then run the same command again
+    hint: or point --chart at a copy of the chart
     ");
 }
 
@@ -182,7 +182,7 @@ fn rejects_flags_that_the_release_determines() {
 #[test]
 fn rejects_another_user() {
     assert_snapshot!(refused(&plain(&stable()), &[&STABLE[..], &["--username", "shop"]].concat(), 78), @"
-    error: `prodmq` was installed with the user `user`, not `shop`; nothing was changed
+    error: `prodmq` was installed with user `user`, not `shop`; nothing was changed
     hint: omit --username
     see: mqctl explain USERNAME
     ");
@@ -191,8 +191,8 @@ fn rejects_another_user() {
     secret["data"]["username"] = objects::base64("shop").into();
     world.object("secret.prodmq-mqctl-credentials", &secret);
     assert_snapshot!(refused(&world, &STABLE, 78), @"
-    error: the user of `prodmq` is `user`, but mqctl's Secret is for `shop`; nothing was changed
-    hint: kubectl --context test --namespace rabbitmq get secret prodmq-mqctl-credentials --output yaml   # shows its release
+    error: `prodmq` was installed with user `user`, but mqctl's Secret is for `shop`; nothing was changed
+    hint: kubectl --context test --namespace rabbitmq get secret prodmq-mqctl-credentials --output yaml   # shows which release it belongs to
     see: mqctl explain USERNAME
     ");
 }
@@ -205,11 +205,12 @@ fn keeps_an_existing_profile_with_other_content() {
     let said = refused(&world, &STABLE, 64);
     assert!(
         said.starts_with(
-            "error: `profiles/prodmq.yaml` already exists and differs; nothing was changed\n"
+            "error: `profiles/prodmq.yaml` already exists with different contents; nothing \
+             was changed\n"
         ),
         "{said}"
     );
-    assert!(said.contains("add --replace to replace it"), "{said}");
+    assert!(said.contains("add --replace to overwrite it"), "{said}");
     assert_eq!(text(&world, FILE), before);
     world.run(&[&STABLE[..], &["--replace"]].concat()).assert_exit(0);
     assert!(text(&world, FILE).contains("stable-like"));
@@ -219,10 +220,10 @@ fn keeps_an_existing_profile_with_other_content() {
 fn rejects_a_statefulset_with_an_unexpected_name() {
     let mut family = stable();
     family.given["fullnameOverride"] = "other".into();
-    assert_snapshot!(refused(&plain(&family), &STABLE, 78), @"error: `prodmq` has StatefulSet `prodmq` with the claim `data-prodmq-0`, but mqctl expects `other` with the claim `data-other-0` for this chart; nothing was changed");
+    assert_snapshot!(refused(&plain(&family), &STABLE, 78), @"error: `prodmq` has StatefulSet `prodmq` with PVC `data-prodmq-0`, but mqctl expects `other` with PVC `data-other-0` for this chart; nothing was changed");
 }
 
-/// The Secret of the chart was changed, but not the password in the brokers.
+/// The chart's Secret was changed, but the brokers' password wasn't.
 #[test]
 fn rejects_unconfirmed_passwords() {
     let world = plain(&stable());
@@ -231,8 +232,8 @@ fn rejects_unconfirmed_passwords() {
         &objects::broker_credentials(Some(COOKIE), "changed-by-hand", PASSWORD),
     );
     assert_snapshot!(refused(&world, &STABLE, 78), @"
-    error: the brokers of `prodmq` accept none of the known passwords for `user`; nothing was changed
-    hint: write the right password to profiles/prodmq.secrets.yaml (key password; chmod 600), then run the same command again
+    error: the brokers of `prodmq` rejected every known password for `user`; nothing was changed
+    hint: write the correct password to profiles/prodmq.secrets.yaml (key `password`, mode 0600), then run the same command again
     see: mqctl explain CRED-UNKNOWN
     ");
 }
@@ -242,7 +243,7 @@ fn rejects_a_running_broker_that_does_not_answer() {
     let world = plain(&stable());
     objects::PODS.iter().for_each(|pod| world.remove(&format!("cluster/answer.{pod}")));
     let said = refused(&world, &STABLE, 69);
-    assert!(said.contains("`prodmq-0` runs but did not answer"), "{said}");
+    assert!(said.contains("`prodmq-0` is running but did not respond"), "{said}");
 }
 
 /// A crashed broker has a cookie that mqctl cannot read.
@@ -254,8 +255,8 @@ fn rejects_unknown_credentials_without_running_brokers() {
     world.remove("cluster/secret.prodmq");
     objects::PODS.iter().for_each(|pod| world.remove(&format!("cluster/pod.{pod}")));
     assert_snapshot!(refused(&world, &STABLE, 78), @"
-    error: the password of `user` for `prodmq` was not found; nothing was changed
-    hint: write the right password to profiles/prodmq.secrets.yaml (key password; chmod 600), then run the same command again
+    error: could not find the password for `user` on `prodmq`; nothing was changed
+    hint: write the correct password to profiles/prodmq.secrets.yaml (key `password`, mode 0600), then run the same command again
     see: mqctl explain CRED-UNKNOWN
     ");
 }
@@ -288,7 +289,7 @@ fn never_quotes_values_from_helm_output() {
     world.respond("helm get values *", 0, &Value::from(PASSWORD).to_string(), "");
     answers(&world, &stable(), &history(&[("deployed", "rabbitmq-6.18.2")]));
     let said = refused(&world, &STABLE, 1);
-    assert!(said.contains("`helm get values` printed no valid JSON"), "{said}");
+    assert!(said.contains("`helm get values` returned invalid JSON"), "{said}");
 }
 
 #[test]
@@ -301,8 +302,8 @@ fn refuses_an_unknown_chart() {
     let init =
         ["init", "shop", "--from-release", "prodmq", "--chart", "./charts/unknown-like", "--yes"];
     assert_snapshot!(refused(&world, &init, 78), @"
-    error: `prodmq` uses chart `mq-1.2.0`, whose values mqctl does not know; nothing was changed
-    hint: mqctl status prodmq   # needs no profile, and neither do doctor, recover and backup
+    error: `prodmq` uses chart `mq-1.2.0`, whose values mqctl does not recognize; nothing was changed
+    hint: mqctl status prodmq   # works without a profile, as do doctor, recover and backup
     hint: mqctl migrate prodmq   # moves it to a chart that mqctl manages
     ");
 }

@@ -1,4 +1,4 @@
-//! `mqctl init`: the written files, existing files, and killed runs.
+//! `mqctl init`: the files it writes, existing files and killed runs.
 
 mod chart;
 mod checks;
@@ -52,12 +52,18 @@ fn creates_a_profile_from_flags() {
     ]);
     assert_snapshot!(abbreviate(&run), @r#"
     $ mqctl init prodmq --yes --replicas 5 --size 20Gi --storage-class fast   [exit 0]
-    stdout | profiles/prodmq.yaml is written.   mqctl plan prodmq     mqctl install prodmq
-    stderr | test/rabbitmq/prodmq: init: 4 to change, 0 to destroy
-    stderr |    0.0s profiles/prodmq.yaml written
-    stderr |    0.0s profiles/.gitignore written
-    stderr |    0.0s prodmq.secrets.yaml written
-    stderr |    0.0s namespace rabbitmq created
+    stdout | Next: mqctl install prodmq
+    stderr | test / rabbitmq / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.6-management · 5 brokers · 20Gi fast
+    stderr | 
+    stderr |   +  Create profiles/prodmq.yaml  with every field documented
+    stderr |   ~  Write profiles/.gitignore    keeps *.secrets.yaml out of Git
+    stderr |   ~  Write prodmq.secrets.yaml    Erlang cookie and password: generated, 32 characters, mode 0600
+    stderr |   +  Create namespace rabbitmq
+    stderr | 
+    stderr |    0.0s Created profiles/prodmq.yaml
+    stderr |    0.0s Wrote profiles/.gitignore
+    stderr |    0.0s Wrote prodmq.secrets.yaml
+    stderr |    0.0s Created namespace rabbitmq
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     2. reads helm version --short
     3. reads kubectl TARGET create '--validate=false' --filename - --output json
@@ -81,50 +87,60 @@ fn creates_a_profile_from_flags() {
     wrote work/profiles/prodmq.yaml (644)
     "#);
     assert_snapshot!(read(&world, FILE), @"
-    # The RabbitMQ cluster `prodmq`. This file contains no secrets, so you can commit it.
-    # Lines that are commented out show defaults and examples.
+    # Profile for the RabbitMQ cluster `prodmq`.
+    # This file contains no secrets, so it's safe to commit.
+    # Commented-out lines show defaults and examples.
 
-    format: 1                            # version of the file format
-    # release: prodmq                    # Helm release; StatefulSet, Services and pods are named after it
-    namespace: rabbitmq                  # mqctl creates it if it does not exist
-    # context: prod-eu1                  # the only kube context that mqctl may use; default: any
-    # protected: false                   # true: before mqctl deletes data, you type the release name at a terminal
-    # chart:                             # the chart that mqctl installs
-    #   ref: builtin                     # builtin is the chart inside mqctl; operator uses the Cluster Operator
-    # image:                             # container image of the brokers
-    #   repository: rabbitmq             # without the tag; the built-in chart needs the layout of the official image
-    # version: 4.3.6                     # RabbitMQ version, 3.10 to 4.3; for other image tags, set image.tag instead
-    replicas: 5                          # number of brokers, 1 to 9; use an odd number
-    # resources:                         # CPU and memory of each broker
+    format: 1                            # file format version
+    # release: prodmq                    # Helm release name, used in object names
+    namespace: rabbitmq                  # created if it doesn't exist
+    # context: prod-eu1                  # refuse to use any other kube context
+    # protected: false                   # if true, deleting data requires typing
+    #                                    # the release name in a terminal
+    # chart:                             # Helm chart to install
+    #   ref: builtin                     # builtin is mqctl's own chart;
+    #                                    # operator uses the Cluster Operator
+    # image:                             # broker container image
+    #   repository: rabbitmq             # without the tag; the built-in chart
+    #                                    # needs the official image's layout
+    # version: 4.3.6                     # RabbitMQ 3.10 to 4.3; or set image.tag
+    replicas: 5                          # 1 to 9 brokers; use an odd number
+    # resources:                         # CPU and memory per broker
     #   requests: {cpu: 100m}            # reserved on the node
-    #   limits:                          # the most that a broker may use
-    #     memory: 1Gi                    # a broker blocks publishers at about half of this
-    # plugins: [rabbitmq_mqtt]           # in addition to management and Prometheus; the Service gets their ports
-    # configuration: heartbeat = 30      # lines of rabbitmq.conf; write several lines below `configuration: |`
-    defaultQueueType: classic            # for durable queues that clients declare without a type
-    #                                    # classic: stored on one broker, and unavailable while that broker is down
-    #                                    # quorum: replicated, but drops a message after 20 redeliveries, and refuses
-    #                                    # x-max-priority, a global prefetch, and MQTT QoS 1 with a clean session
-    # tls:                               # TLS listeners beside the plain ones; default: none
-    #   secret: rabbitmq-tls             # Secret of type kubernetes.io/tls; or instead generate: true
-    storage:                             # volume of each broker
-      class: fast                        # StorageClass; default: the default class of the cluster
+    #   limits:                          # the most a broker can use
+    #     memory: 1Gi                    # publishers block at about half of this
+    # plugins: [rabbitmq_mqtt]           # in addition to management and Prometheus;
+    #                                    # their ports are added to the Service
+    # configuration: heartbeat = 30      # rabbitmq.conf; use `|` for several lines
+    defaultQueueType: classic            # for durable queues declared with no type
+    #                                    # classic: stored on one broker, and
+    #                                    #   unavailable while that broker is down
+    #                                    # quorum: replicated across brokers, but
+    #                                    #   drops a message after 20 redeliveries
+    #                                    #   and rejects x-max-priority, global
+    #                                    #   prefetch, and clean-session MQTT QoS 1
+    # tls:                               # adds TLS listeners (off by default)
+    #   secret: rabbitmq-tls             # kubernetes.io/tls Secret; to have mqctl
+    #                                    # create one, use `generate: true` instead
+    storage:                             # each broker's volume
+      class: fast                        # omit to use the default StorageClass
       size: 20Gi                         # at least 64Mi
-    # credentials:                       # sources of the secrets, never the secrets themselves
-    #   username: user                   # first user of the brokers
-    #   password: {env: PASSWORD}        # or file, command, secret; default: prodmq.secrets.yaml
-    #   erlangCookie: {env: COOKIE}      # the same for the Erlang cookie
-    # expose:                            # separate Service for clients outside the cluster; default: none
-    #   type: LoadBalancer               # or NodePort; more: mqctl expose --help
-    #   sourceRanges: [10.0.0.0/8]       # networks that may connect
-    # users: []                          # logins and Secrets for applications; see: mqctl help profile
+    # credentials:                       # secret sources, never the actual secrets
+    #   username: user                   # the initial administrator
+    #   password: {env: PASSWORD}        # env, file, command or secret;
+    #                                    # defaults to prodmq.secrets.yaml
+    #   erlangCookie: {env: COOKIE}      # same options as the password
+    # expose:                            # adds an external Service (off by default)
+    #   type: LoadBalancer               # or NodePort; see mqctl expose --help
+    #   sourceRanges: [10.0.0.0/8]       # networks allowed to connect
+    # users: []                          # application users; see mqctl help profile
     # definitions: definitions.json      # users, queues and policies to import
-    # values: {}                         # other values of the chart
-    # backup: {repository: ../backups}   # a folder or a restic repository for backups
-    # doctor: {ignoreQueues: []}         # queues that may fill up without a warning
+    # values: {}                         # additional chart values
+    # backup: {repository: ../backups}   # a directory or a restic repository
+    # doctor: {ignoreQueues: []}         # don't warn when these queues fill up
     # timeouts:                          # how long mqctl waits
     #   install: 10m                     # for Helm
-    #   boot: 10m                        # until the started brokers form one cluster
+    #   boot: 10m                        # for the brokers to form a cluster
     ");
     assert!(read(&world, "work/profiles/.gitignore").ends_with("\n*.secrets.yaml\n"));
 }
@@ -159,16 +175,16 @@ fn dry_run_prints_the_plan() {
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --dry-run -n shop   [exit 0]
-    test / shop / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / shop / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
-      1  changes   profiles/prodmq.yaml  new; explains every field, with defaults commented out
-      2  changes   profiles/.gitignore   keeps *.secrets.yaml out of Git
-      3  changes   prodmq.secrets.yaml   Erlang cookie and password: generated, 32 characters, mode 0600
-      4  changes   namespace shop        new
+      +  Create profiles/prodmq.yaml  with every field documented
+      ~  Write profiles/.gitignore    keeps *.secrets.yaml out of Git
+      ~  Write prodmq.secrets.yaml    Erlang cookie and password: generated, 32 characters, mode 0600
+      +  Create namespace shop
     ");
     let json = world().run(&["init", "prodmq", "--dry-run", "-o", "json"]).assert_exit(0).json();
     assert_eq!(
-        (&json["kind"], &json["verb"], &json["changes"]),
+        (&json["kind"], &json["command"], &json["changes"]),
         (&json!("Plan"), &json!("init"), &json!(true))
     );
 }
@@ -182,12 +198,9 @@ fn prints_the_report_as_json() {
         .iter()
         .map(|step| step["title"].as_str().unwrap())
         .collect();
-    let files = [
-        "profiles/prodmq.yaml written",
-        "profiles/.gitignore written",
-        "prodmq.secrets.yaml written",
-    ];
-    assert_eq!(done, [&files[..], &["namespace rabbitmq created"]].concat());
+    let files =
+        ["Created profiles/prodmq.yaml", "Wrote profiles/.gitignore", "Wrote prodmq.secrets.yaml"];
+    assert_eq!(done, [&files[..], &["Created namespace rabbitmq"]].concat());
     assert_eq!((&report["kind"], &report["exitCode"]), (&json!("Report"), &json!(0)));
 }
 
@@ -208,7 +221,7 @@ fn keeps_an_existing_profile_with_other_content() {
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --yes   [exit 64]
-    error: `profiles/prodmq.yaml` already exists and differs; nothing was changed
+    error: `profiles/prodmq.yaml` already exists with different contents; nothing was changed
     --- profiles/prodmq.yaml
     +++ these answers
     @@ -1,5 +1,3 @@
@@ -218,19 +231,19 @@ fn keeps_an_existing_profile_with_other_content() {
     -replicas: 5
     -values:
     -  erlangArguments: +S 1:1
-    hint: add --replace to replace it
+    hint: add --replace to overwrite it
     hint: mqctl inspect prodmq   # shows its settings
     ");
     let run = world.run(&["init", "prodmq", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --dry-run   [exit 0]
-    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
-      1  changes   profiles/prodmq.yaml  replaced with all comments; see the diff below
-      2  changes   profiles/.gitignore   keeps *.secrets.yaml out of Git
-      3  changes   prodmq.secrets.yaml   Erlang cookie and password: generated, 32 characters, mode 0600
-      4  changes   namespace rabbitmq    new
+      ~  Replace profiles/prodmq.yaml  including its comments; see the diff below
+      ~  Write profiles/.gitignore     keeps *.secrets.yaml out of Git
+      ~  Write prodmq.secrets.yaml     Erlang cookie and password: generated, 32 characters, mode 0600
+      +  Create namespace rabbitmq
 
     --- profiles/prodmq.yaml
     +++ these answers
@@ -250,14 +263,20 @@ fn force_replaces_the_profile_after_consent() {
     let run = world.run(&["init", "prodmq", "--replace"]).assert_exit(64);
     run.assert_unchanged();
     assert!(
-        run.stderr.contains("hint: check the plan with --dry-run, then confirm with --yes"),
+        run.stderr.contains("hint: review the plan with --dry-run, then confirm with --yes"),
         "{run}"
     );
     let run = world.run(&["init", "prodmq", "--replace", "--yes"]).assert_exit(0);
     assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --replace --yes   [exit 0]
-    profiles/prodmq.yaml is written.   mqctl plan prodmq     mqctl install prodmq
-    test/rabbitmq/prodmq: init: 4 to change, 0 to destroy
+    Next: mqctl install prodmq
+    test / rabbitmq / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      ~  Replace profiles/prodmq.yaml  including its comments; see the diff below
+      ~  Write profiles/.gitignore     keeps *.secrets.yaml out of Git
+      ~  Write prodmq.secrets.yaml     Erlang cookie and password: generated, 32 characters, mode 0600
+      +  Create namespace rabbitmq
+
     --- profiles/prodmq.yaml
     +++ these answers
     @@ -1,5 +1,3 @@
@@ -267,10 +286,11 @@ fn force_replaces_the_profile_after_consent() {
     -replicas: 5
     -values:
     -  erlangArguments: +S 1:1
-       0.0s profiles/prodmq.yaml written
-       0.0s profiles/.gitignore written
-       0.0s prodmq.secrets.yaml written
-       0.0s namespace rabbitmq created
+
+       0.0s Replaced profiles/prodmq.yaml
+       0.0s Wrote profiles/.gitignore
+       0.0s Wrote prodmq.secrets.yaml
+       0.0s Created namespace rabbitmq
     ");
     assert!(read(&world, FILE).contains("# replicas: 3"), "{run}");
 }
@@ -298,7 +318,7 @@ fn does_not_print_an_invalid_profile() {
     assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --yes   [exit 64]
     error: `profiles/prodmq.yaml` already exists and is invalid; nothing was changed
-    hint: add --replace to replace it
+    hint: add --replace to overwrite it
     hint: mqctl inspect prodmq   # shows its errors
     ");
     let run = world.run(&["init", "prodmq", "--yes", "--replace", "-vv"]).assert_exit(0);
@@ -341,7 +361,7 @@ fn reports_volumes_with_unknown_credentials() {
     let run = world.run(&["init", "prodmq", "--yes"]).assert_exit(78);
     run.assert_unchanged();
     assert!(
-        run.stderr.contains("the Erlang cookie and the password for the existing volumes"),
+        run.stderr.contains("the Erlang cookie and password for the existing volumes"),
         "{run}"
     );
 }
@@ -353,7 +373,7 @@ fn adds_the_rule_to_an_existing_gitignore() {
     world.run(&["init", "prodmq", "--yes"]).assert_exit(0);
     assert_snapshot!(read(&world, "work/profiles/.gitignore"), @"
     *.bak
-    # After SOPS has encrypted such a file, use `git add --force`.
+    # To commit a SOPS-encrypted secrets file, use `git add --force`.
     *.secrets.yaml
     ");
 }
@@ -377,12 +397,18 @@ fn writes_the_profile_to_a_custom_path() {
         .assert_exit(0);
     assert_snapshot!(run.output(), @"
     $ mqctl init --profile mq/shop.yaml --yes --context test   [exit 0]
-    mq/shop.yaml is written.   mqctl plan --profile mq/shop.yaml     mqctl install --profile mq/shop.yaml
-    test/rabbitmq/shop: init: 4 to change, 0 to destroy
-       0.0s mq/shop.yaml written
-       0.0s mq/.gitignore written
-       0.0s shop.secrets.yaml written
-       0.0s namespace rabbitmq created
+    Next: mqctl install --profile mq/shop.yaml
+    test / rabbitmq / shop     New profile: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      +  Create mq/shop.yaml        with every field documented
+      ~  Write mq/.gitignore        keeps *.secrets.yaml out of Git
+      ~  Write shop.secrets.yaml    Erlang cookie and password: generated, 32 characters, mode 0600
+      +  Create namespace rabbitmq
+
+       0.0s Created mq/shop.yaml
+       0.0s Wrote mq/.gitignore
+       0.0s Wrote shop.secrets.yaml
+       0.0s Created namespace rabbitmq
     ");
     assert!(read(&world, "work/mq/shop.yaml").contains("\ncontext: test "), "{run}");
     world.run(&["plan", "--profile", "mq/shop.yaml"]).assert_exit(0);

@@ -1,4 +1,4 @@
-//! The profile of `mqctl init --from-release` renders the objects of the release, and its secret
+//! The profile from `mqctl init --from-release` reproduces the release's objects, and its secret
 //! values reach Helm.
 
 use serde_json::{Value, json};
@@ -72,7 +72,8 @@ fn helm_gets_the_secret_values_from_the_file_or_from_the_cluster() {
         }
         assert!(world.path(VALUES_SECRET).exists(), "{run}");
 
-        // A broker has the value, so mqctl must not ask whether it has the reference.
+        // The broker has the resolved value, so mqctl must check for that rather than the
+        // reference.
         assert!(run.calls.iter().any(|call| call.input()["conf"] == "heartbeat = 60\n"), "{run}");
     }
 }
@@ -116,7 +117,7 @@ fn replaces_a_secret_value_in_the_cluster_only_with_the_name_of_the_release() {
 #[test]
 fn refuses_to_export_secret_values() {
     let run = imported(&with_secret_values()).run(&["export", "prodmq", "values"]).assert_exit(65);
-    assert!(run.stderr.contains("an export must not contain secrets"), "{run}");
+    assert!(run.stderr.contains("), which cannot be exported"), "{run}");
 }
 
 #[test]
@@ -135,7 +136,7 @@ fn keeps_template_expressions_in_the_profile() {
     }
 }
 
-/// A chart that renders its value `auth.password` into a file of definitions.
+/// A chart that renders `auth.password` into a definitions file.
 fn with_password_in_a_template() -> World {
     let family = bitnami();
     let manifest = |password: &str| {
@@ -222,7 +223,8 @@ fn lists_each_deliberate_difference_under_its_reason() {
 
     let run = world.run(&INIT).assert_exit(0);
     let parts = [
-        "deliberate: the pods read cookie and password from Secret prodmq-mqctl-credentials",
+        "deliberate: the pods read the Erlang cookie and password from Secret \
+         prodmq-mqctl-credentials",
         "secretKeyRef.name: prodmq -> prodmq-mqctl-credentials",
         "deliberate: mqctl sets `resources`",
         "containers[rabbitmq].resources: +",
@@ -302,7 +304,7 @@ fn masked_removal_needs_the_name_of_the_release() {
         if exit != 0 {
             run.assert_unchanged();
             assert!(
-                run.stderr.contains(&format!("the plan masks: {kind}/load data.file")),
+                run.stderr.contains(&format!("masked in the plan: {kind}/load data.file")),
                 "{run}"
             );
             world.run(&["upgrade", "prodmq", "--confirm", "prodmq"]).assert_exit(0);
@@ -339,7 +341,7 @@ fn keeps_the_secret_of_the_chart_while_an_application_reads_it() {
     world.object("deployment.shop", &shop);
 
     let run = world.run(&UPGRADE).assert_exit(0);
-    assert!(run.stderr.contains("is kept: Deployment/shop reads it"), "{run}");
+    assert!(run.stderr.contains("will be kept because Deployment/shop reads it"), "{run}");
     assert!(world.path("cluster/secret.prodmq").exists(), "{run}");
 }
 

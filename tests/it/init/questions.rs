@@ -1,4 +1,4 @@
-//! Answers the questions of `mqctl init`. Ctrl-C at any question changes nothing.
+//! The prompts in `mqctl init`. Pressing Ctrl-C at any of them changes nothing.
 
 use rexpect::process::WaitStatus;
 use rexpect::session::{PtySession, spawn_command};
@@ -7,10 +7,10 @@ use crate::harness::plain_helm::of_unknown_publisher;
 use crate::harness::world::{PROFILE, World};
 use crate::init::{FILE, read, world};
 
-/// The time limit for a question on a busy computer.
+/// How long to wait for a prompt on a busy machine.
 const PATIENCE_MS: u64 = 30_000;
 
-/// The cluster of `init` with two kube contexts.
+/// The usual `init` cluster, with two kube contexts.
 fn with_contexts() -> World {
     let world = world();
     let contexts = "contexts:\n- name: test\n- name: prod-eu1\n";
@@ -26,9 +26,9 @@ const CONVERSATION: [(&str, &str); 10] = [
     ("Kube context for this profile", "\x1b[B\r"),
     ("Namespace [rabbitmq]", "shop\r"),
     ("Number of brokers (preferably odd) [3]", "5\r"),
-    ("Memory for each broker [1Gi]", "4Gi\r"),
-    ("StorageClass of the volumes", "\x1b[B\r"),
-    ("Size of each volume [8Gi]", "20Gi\r"),
+    ("Memory per broker [1Gi]", "4Gi\r"),
+    ("StorageClass for the volumes", "\x1b[B\r"),
+    ("Volume size per broker [8Gi]", "20Gi\r"),
     ("Replicate queues by default", "\x1b[B\r"),
     ("TLS for clients", "\x1b[B\r"),
     ("Protect the data from scripts", "\x1b[B\r"),
@@ -67,7 +67,7 @@ impl Talk {
     }
 }
 
-/// Returns the active fields of the file without comments.
+/// Returns the fields that the file sets, without comments.
 pub fn fields(text: &str) -> Vec<&str> {
     let written = text.lines().filter(|line| !line.starts_with('#') && !line.is_empty());
     written.map(|line| line.split(" #").next().unwrap().trim_end()).collect()
@@ -80,7 +80,7 @@ fn writes_each_answer_to_the_profile() {
     CONVERSATION.iter().for_each(|(prompt, answer)| talk.answer(prompt, answer));
     let (heard, code) = talk.end();
     assert_eq!(code, 0, "{heard}");
-    for said in ["the cluster's default (standard)", "profiles/prodmq.yaml is written."] {
+    for said in ["the cluster's default (standard)", "Next: mqctl install prodmq"] {
         assert!(heard.contains(said), "{said}: {heard}");
     }
     let text = read(&world, FILE);
@@ -93,7 +93,7 @@ fn writes_each_answer_to_the_profile() {
 fn enter_accepts_each_default() {
     let world = with_contexts();
     let mut talk = Talk::begin(&world, &["init"]);
-    talk.answer("Name of the profile and of the Helm release [rabbitmq]", "prodmq\r");
+    talk.answer("Name for the profile and Helm release [rabbitmq]", "prodmq\r");
     CONVERSATION[..9].iter().for_each(|(prompt, _)| talk.answer(prompt, "\r"));
     talk.answer("Continue?", "y\r");
     let (heard, code) = talk.end();
@@ -145,7 +145,7 @@ fn skips_questions_answered_by_flags() {
     let mut talk =
         Talk::begin(&world, &[&["init", "prodmq", "--username", "shop"], &flags[..]].concat());
     // A single broker can't replicate queues.
-    for prompt in ["Memory for each broker", "TLS for clients", "Protect the data from scripts"] {
+    for prompt in ["Memory per broker", "TLS for clients", "Protect the data from scripts"] {
         talk.answer(prompt, "\r");
     }
     talk.answer("Continue?", "y\r");
@@ -173,7 +173,7 @@ fn repeats_a_question_after_an_invalid_answer() {
     let world = world();
     let mut talk = Talk::begin(&world, &["init", "prodmq"]);
     talk.answer("Namespace [rabbitmq]", "Shop\r");
-    talk.hear("expected 1 to 63 of a-z, 0-9 and `-`");
+    talk.hear("expected 1 to 63 characters (a-z, 0-9, `-`)");
     for _ in "Shop".chars() {
         talk.session.send("\x7f").unwrap();
     }
@@ -277,18 +277,18 @@ fn asks_questions_without_a_cluster() {
     );
 }
 
-/// Asks only for what the release does not determine.
+/// Only asks for what can't be inferred from the release.
 #[test]
 fn imports_a_release_after_two_answers() {
     let world = of_unknown_publisher();
     let mut talk = Talk::begin(&world, &["init", "prodmq", "--from-release", "prodmq"]);
-    talk.answer("Namespace of the release [rabbitmq]", "\r");
+    talk.answer("Release namespace [rabbitmq]", "\r");
     talk.answer(
-        "Chart of the release (rabbitmq-6.18.2): directory, .tgz or REPO/CHART",
+        "Location of chart rabbitmq-6.18.2 (directory, .tgz or REPO/CHART)",
         "./charts/stable-like\r",
     );
     talk.answer("Continue?", "y\r");
     let (heard, code) = talk.end();
-    assert!(code == 0 && heard.contains("profiles/prodmq.yaml is written."), "{heard}");
+    assert!(code == 0 && heard.contains("Next: mqctl upgrade prodmq"), "{heard}");
     assert!(fields(&read(&world, FILE)).contains(&"  ref: ../charts/stable-like"));
 }

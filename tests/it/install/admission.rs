@@ -1,4 +1,4 @@
-//! Errors of the API server that mqctl finds before it creates anything: invalid values, policies,
+//! API server errors that mqctl catches before creating anything: invalid values, policies and
 //! quotas.
 
 use crate::charts::external::speak;
@@ -6,7 +6,7 @@ use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
 use crate::plan::lint::rendered;
 
-/// Sets the answer of the API server to a dry run of the first install.
+/// Sets the API server's response to a dry run of the first install.
 fn refused(world: &World, words: &str) -> Transcript {
     world.respond("kubectl * apply --server-side --dry-run=server *", 1, "", words);
     let run = world.run(&["plan", "prodmq"]).assert_exit(65);
@@ -55,7 +55,7 @@ fn rejects_invalid_objects_before_any_change() {
     world.run(&["install", "prodmq", "--yes"]).assert_exit(65).assert_unchanged();
 }
 
-/// The API server checks the range of node ports only when it creates the Service.
+/// The API server only checks the node port range when it creates the Service.
 #[test]
 fn rejects_node_ports_outside_the_allowed_range() {
     let world = World::with_secrets();
@@ -69,7 +69,7 @@ fn rejects_node_ports_outside_the_allowed_range() {
     }
 }
 
-/// If the namespace does not exist, mqctl validates objects in another one. Its policies do not
+/// If the namespace doesn't exist, mqctl validates objects in another one, whose policies don't
 /// apply.
 #[test]
 fn ignores_policies_of_another_namespace() {
@@ -98,7 +98,7 @@ fn checks_the_values_schema_without_helm() {
     );
 }
 
-/// Returns profile and listeners of a release that only accepts TLS.
+/// Sets up the profile and listeners for a TLS-only release.
 fn with_tls() -> World {
     let settings = "listeners.tcp = none\\nweb_mqtt.ssl.port = 15676";
     with_values(&format!(
@@ -116,7 +116,7 @@ fn with_values(values: &str) -> World {
 fn rejects_a_listener_without_a_service_port() {
     let run = with_tls().run(&["check", "--offline", "prodmq"]).assert_exit(0);
     assert!(
-        run.stderr.contains("`web_mqtt.ssl.port` opens port 15676, but no Service has this port"),
+        run.stderr.contains("`web_mqtt.ssl.port` opens port 15676, but no Service exposes it"),
         "{run}"
     );
     assert!(

@@ -22,18 +22,37 @@ fn passes_without_a_profile_and_changes_nothing() {
     world.remove("work/profiles/prodmq.yaml");
     let run = world.run(&["check", "-n", "shop"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.output(), @r"
+    assert_snapshot!(run.output(), @"
     $ mqctl check -n shop   [exit 0]
     test / shop / default settings
     tools         passed    helm 3.19, kubectl 1.34, Kubernetes 1.34
-    namespace     passed    the installation creates `shop`
-    permissions   passed    you have all 25 permissions for an installation
+    namespace     passed    `shop` will be created
+    permissions   passed    you have all 25 permissions needed to install
     storage       passed    StorageClass `standard` exists
-    admission     passed    a dry run in namespace `default` accepts all objects
-    references    passed    no object that the pods refer to is missing
+    admission     passed    all objects passed a dry run in namespace `default`
+    references    passed    everything the pods refer to is available
 
-    passed · next: mqctl --namespace shop init
+    All checks passed.
+    Next: mqctl --namespace shop init
     ");
+}
+
+#[test]
+fn fails_if_a_binding_namespace_is_missing() {
+    let world = with_storage(World::new());
+    let users = "users:
+- name: orders
+  password: {generate: true}
+  binding: {namespace: shop, name: orders-mq}
+  permissions: [{vhost: shop, read: '.*'}]
+";
+    world.profile("prodmq", &format!("{PROFILE}{users}"));
+    let run = world.run(&["check", "prodmq"]).assert_exit(1);
+    run.assert_unchanged();
+    assert!(run.stdout.contains("create namespace shop"), "{run}");
+
+    world.object("namespace.shop", &named("Namespace", "shop"));
+    world.run(&["check", "prodmq"]).assert_exit(0);
 }
 
 #[test]
@@ -56,17 +75,17 @@ fn reports_all_failed_checks_at_once() {
     test / rabbitmq / prodmq
     tools         passed    helm 3.19, kubectl 1.34, Kubernetes 1.34
     namespace     passed    `rabbitmq` exists
-    permissions   failed    not permitted in namespace `rabbitmq`: create statefulsets
+    permissions   failed    missing permissions in namespace `rabbitmq`: create statefulsets
       hint: kubectl --context test --namespace rabbitmq auth can-i --list
       hint: mqctl explain RIGHTS
     storage       failed    `storage.class`: the cluster has no default StorageClass; available: standard
       hint: storage: {class: NAME}   # in the profile
-    admission     failed    the API server rejects an object: pods "prodmq-0" is forbidden: failed quota: team: must specify limits.cpu
+    admission     failed    the API server rejected an object: pods "prodmq-0" is forbidden: failed quota: team: must specify limits.cpu
       hint: change `values.resources` in the profile, or ask an administrator; then run the same command again
       hint: mqctl explain ADMISSION
-    references    passed    no object that the pods refer to is missing
+    references    passed    everything the pods refer to is available
 
-    failed · fix before you install: permissions, storage, admission
+    Fix before you install: permissions, storage, admission
     "#);
 }
 
@@ -83,11 +102,7 @@ fn a_check_without_an_answer_does_not_pass() {
         world.respond(pattern, code, "", stderr);
         let run = world.run(&["check"]).assert_exit(69);
         assert!(
-            run.stdout
-                .lines()
-                .last()
-                .unwrap()
-                .starts_with(&format!("unknown · could not check: {name}")),
+            run.stdout.lines().last().unwrap().starts_with(&format!("Could not check: {name}")),
             "{run}"
         );
     }
@@ -107,7 +122,7 @@ fn fails_without_helm() {
 fn leaves_admission_of_an_installed_release_to_plan() {
     let run = with_storage(World::installed()).run(&["check", "prodmq"]).assert_exit(0);
     assert!(
-        run.stdout.contains("skipped") && run.stdout.ends_with("next: mqctl plan prodmq\n"),
+        run.stdout.contains("skipped") && run.stdout.ends_with("Next: mqctl plan prodmq\n"),
         "{run}"
     );
 }
@@ -133,11 +148,11 @@ fn lists_what_production_needs_until_the_fixes_are_in_the_profile() {
     $ mqctl check prodmq   [exit 0]
     test / rabbitmq / prodmq
     tools         passed    helm 3.19, kubectl 1.34, Kubernetes 1.34
-    namespace     passed    the installation creates `rabbitmq`
-    permissions   passed    you have all 25 permissions for an installation
+    namespace     passed    `rabbitmq` will be created
+    permissions   passed    you have all 25 permissions needed to install
     storage       passed    StorageClass `standard` exists
-    admission     passed    a dry run in namespace `default` accepts all objects
-    references    passed    no object that the pods refer to is missing
+    admission     passed    all objects passed a dry run in namespace `default`
+    references    passed    everything the pods refer to is available
 
     Before you use this profile in production:
       - with a single broker, every restart is an outage
@@ -148,16 +163,17 @@ fn lists_what_production_needs_until_the_fixes_are_in_the_profile() {
         fix: resources: {limits: {memory: 4Gi}}
       - clients send their passwords and messages without TLS
         fix: tls: {generate: true}
-      - backups have nowhere to go
+      - no backup repository is configured
         fix: backup: {repository: ../backups}
       - a script can delete the data without asking anyone
         fix: protected: true
       - commands act on whichever kube context happens to be current
         fix: context: test
-      - a newer mqctl may have a newer default version of RabbitMQ
+      - the RabbitMQ version isn't pinned, so updating mqctl may change it
         fix: version: 4.3.6
 
-    passed · next: mqctl install prodmq
+    All checks passed, with 8 items to address before production.
+    Next: mqctl install prodmq
     ");
 
     let fixes = run.stdout.lines().filter_map(|line| line.trim().strip_prefix("fix: "));
@@ -165,4 +181,24 @@ fn lists_what_production_needs_until_the_fixes_are_in_the_profile() {
     render("4Gi");
     let report = world.run(&["check", "prodmq", "-o", "json"]).assert_exit(0).json();
     assert_eq!(report["productionGaps"], json!([]));
+}
+
+#[test]
+fn says_how_to_pass_the_memory_limit_to_an_external_chart() {
+    const SETTING: &str = "total_memory_available_override_value";
+    let world = with_storage(World::new());
+    crate::charts::external::speak(&world, "stable", "");
+    let brokers = manifest("builtin").replace(SETTING, "# unset");
+    let fix = format!("{SETTING} = 858993456");
+    let too_high = format!("{SETTING} = 4GiB");
+
+    for (line, is_listed) in [("", true), (too_high.as_str(), true), (fix.as_str(), false)] {
+        let data = json!({"rabbitmq.conf": line});
+        let config = json!({"kind": "ConfigMap", "metadata": {"name": "extra"}, "data": data});
+        world.write("cluster/template", &format!("{brokers}\n---\n{config}\n"));
+
+        let gaps =
+            world.run(&["check", "prodmq", "-o", "json"]).json()["productionGaps"].to_string();
+        assert_eq!(gaps.contains(&fix), is_listed, "{gaps}");
+    }
 }

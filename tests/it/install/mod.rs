@@ -17,20 +17,27 @@ fn first_install_uses_existing_secrets() {
     let run = World::with_secrets().run(&["install", "prodmq", "--yes"]);
     assert_snapshot!(run, @r#"
     $ mqctl install prodmq --yes   [exit 0]
-    stdout | prodmq is ready.   mqctl status prodmq
-    stdout |   inside the cluster   amqp://user@prodmq.rabbitmq.svc:5672
-    stdout |   from this computer   mqctl connect prodmq
-    stdout |   from outside         mqctl expose prodmq
-    stdout |   password             mqctl credentials show prodmq --reveal
-    stderr | test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
-    stderr |    0.0s Secret prodmq-mqctl-credentials written
-    stderr |    0.0s helm release installed
+    stdout | prodmq is ready.
+    stdout |   Inside the cluster   amqp://user@prodmq.rabbitmq.svc:5672
+    stdout |   From this machine    mqctl connect prodmq
+    stdout |   From outside         mqctl expose prodmq
+    stdout |   Password             mqctl credentials show prodmq --reveal
+    stdout | Next: mqctl status prodmq
+    stderr | test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    stderr | 
+    stderr |   +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
+    stderr |   +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
+    stderr | 
+    stderr | Use -v to see all 5 steps.
+    stderr | 
+    stderr |    0.0s Created Secret prodmq-mqctl-credentials
+    stderr |    0.0s Installed the Helm release
     stderr |    0.0s prodmq-0 ready
     stderr |    0.0s prodmq-1 ready
     stderr |    0.0s prodmq-2 ready
-    stderr |    0.0s 3 brokers ready
-    stderr |    0.0s one cluster, no alarm, logged in as user
-    stderr |    0.0s the release matches the profile
+    stderr |    0.0s 3 brokers are ready
+    stderr |    0.0s The cluster is healthy, and `user` can log in
+    stderr |    0.0s The release matches the profile
     1. reads helm get manifest prodmq --namespace rabbitmq --kube-context test
     2. reads helm list --filter '^prodmq$' --output json --deployed --failed --pending --uninstalling --uninstalled --superseded --namespace rabbitmq --kube-context test
     3. reads kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
@@ -153,16 +160,23 @@ fn generates_and_saves_missing_secrets_first() {
         ]
     );
     assert_snapshot!(run.stderr, @"
-    test/rabbitmq/prodmq: install: 3 to change, 0 to destroy
-       0.0s Secret prodmq-mqctl-credentials written
-       0.0s prodmq.secrets.yaml written
-       0.0s helm release installed
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
+      ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
+      +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
+
+    Use -v to see all 6 steps.
+
+       0.0s Created Secret prodmq-mqctl-credentials
+       0.0s Wrote prodmq.secrets.yaml
+       0.0s Installed the Helm release
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 brokers ready
-       0.0s one cluster, no alarm, logged in as user
-       0.0s the release matches the profile
+       0.0s 3 brokers are ready
+       0.0s The cluster is healthy, and `user` can log in
+       0.0s The release matches the profile
     ");
     let kept = std::fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
     for (key, manifest_keys) in [
@@ -198,37 +212,39 @@ fn prints_the_report_as_json() {
     assert_snapshot!(serde_json::to_string_pretty(&report).unwrap(), @r#"
     {
       "apiVersion": "mqctl/v1",
+      "command": "install",
       "done": [
         {
           "seconds": 0,
-          "title": "Secret prodmq-mqctl-credentials written"
+          "title": "Created Secret prodmq-mqctl-credentials"
         },
         {
           "seconds": 0,
-          "title": "helm release installed"
+          "title": "Installed the Helm release"
         },
         {
           "seconds": 0,
-          "title": "3 brokers ready"
+          "title": "3 brokers are ready"
         },
         {
           "seconds": 0,
-          "title": "one cluster, no alarm, logged in as user"
+          "title": "The cluster is healthy, and `user` can log in"
         },
         {
           "seconds": 0,
-          "title": "the release matches the profile"
+          "title": "The release matches the profile"
         }
       ],
       "exitCode": 0,
       "failed": null,
       "kind": "Report",
       "nextSteps": [
-        "prodmq is ready.   mqctl status prodmq",
-        "  inside the cluster   amqp://user@prodmq.rabbitmq.svc:5672",
-        "  from this computer   mqctl connect prodmq",
-        "  from outside         mqctl expose prodmq",
-        "  password             mqctl credentials show prodmq --reveal"
+        "prodmq is ready.",
+        "  Inside the cluster   amqp://user@prodmq.rabbitmq.svc:5672",
+        "  From this machine    mqctl connect prodmq",
+        "  From outside         mqctl expose prodmq",
+        "  Password             mqctl credentials show prodmq --reveal",
+        "Next: mqctl status prodmq"
       ],
       "notReached": [],
       "outcome": "Success",
@@ -236,8 +252,7 @@ fn prints_the_report_as_json() {
         "context": "test",
         "namespace": "rabbitmq",
         "release": "prodmq"
-      },
-      "verb": "install"
+      }
     }
     "#);
 }
@@ -248,14 +263,13 @@ fn dry_run_changes_nothing() {
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl install prodmq --dry-run   [exit 0]
-    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
-      1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password: generated, 32 characters; also creates namespace rabbitmq
-      2  changes   prodmq.secrets.yaml              Erlang cookie and password: same as in the Secret, mode 0600
-      3  changes   helm install                     1 StatefulSet, 2 Services, 4 other objects
-      4  waits     3 brokers booted                 up to 10m
-      5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
-      6  reads     compare with profile             version, settings, plugins, volume size and address
+      +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
+      ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
+      +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
+
+    Use -v to see all 6 steps.
     ");
     let json =
         World::new().run(&["install", "prodmq", "--dry-run", "--yes", "-o", "json"]).assert_exit(0);
@@ -316,16 +330,22 @@ fn stops_and_reports_at_a_failed_step() {
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(1);
     assert_snapshot!(run.output(), @"
     $ mqctl install prodmq --yes   [exit 1]
-    test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
-       0.0s Secret prodmq-mqctl-credentials written
-    error: install: helm install: `helm upgrade`: INSTALLATION FAILED: no such luck
-    steps not run: 3 brokers booted, login as user, compare with profile
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
+      +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
+
+    Use -v to see all 5 steps.
+
+       0.0s Created Secret prodmq-mqctl-credentials
+    error: could not install the Helm release: `helm upgrade`: INSTALLATION FAILED: no such luck
+    Steps not run: Wait for 3 brokers to start, Test the login, Verify the release
     ");
     let json = world.run(&["install", "prodmq", "--yes", "-o", "json"]).assert_exit(1).json();
-    assert_eq!(json["failed"]["title"], "helm install");
+    assert_eq!(json["failed"]["title"], "Install the Helm release");
     assert_eq!(
         json["notReached"],
-        serde_json::json!(["3 brokers booted", "login as user", "compare with profile"])
+        serde_json::json!(["Wait for 3 brokers to start", "Test the login", "Verify the release"])
     );
 }
 
@@ -337,12 +357,18 @@ fn reports_another_helm_operation_as_temporary() {
     world.respond("helm upgrade *", 1, "", words);
     assert_snapshot!(world.run(&["install", "prodmq", "--yes"]).assert_exit(75).output(), @"
     $ mqctl install prodmq --yes   [exit 75]
-    test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
-       0.0s Secret prodmq-mqctl-credentials written
-    error: install: helm install: `helm upgrade`: UPGRADE FAILED: another operation (install/upgrade/rollback) is in progress: another helm process is changing this release
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
+      +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
+
+    Use -v to see all 5 steps.
+
+       0.0s Created Secret prodmq-mqctl-credentials
+    error: could not install the Helm release: `helm upgrade`: UPGRADE FAILED: another operation (install/upgrade/rollback) is in progress: another Helm process is changing this release
     hint: run the same command again in a minute
     see: mqctl explain HELM-PENDING
-    steps not run: 3 brokers booted, login as user, compare with profile
+    Steps not run: Wait for 3 brokers to start, Test the login, Verify the release
     ");
 }
 
@@ -358,22 +384,28 @@ fn timeout_report_shows_the_state_of_each_pod() {
     world.write("cluster/log.prodmq-0", log);
     assert_snapshot!(world.run(&["install", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(75).output(), @r#"
     $ mqctl install prodmq --yes --timeout 1s   [exit 75]
-    test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
-       0.0s Secret prodmq-mqctl-credentials written
-       0.0s helm release installed
-       0.0s prodmq-0 waiting for tables of its peers (7 tries left)
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
+      +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
+
+    Use -v to see all 5 steps.
+
+       0.0s Created Secret prodmq-mqctl-credentials
+       0.0s Installed the Helm release
+       0.0s prodmq-0 waiting for tables from peers (retries left: 7)
        0.0s prodmq-1 cannot be scheduled: 0/3 nodes are available: 3 Insufficient memory.
-       0.0s prodmq-2 image: ImagePullBackOff: Back-off pulling image "rabbitmq:9.9.9"
-    error: install: 3 brokers booted: not finished after 1s: 0 of 3 brokers are ready
-      prodmq-0   waiting for tables of its peers (7 tries left)
+       0.0s prodmq-2 cannot pull image: ImagePullBackOff: Back-off pulling image "rabbitmq:9.9.9"
+    error: failed while waiting for 3 brokers to start: timed out after 1s with 0 of 3 brokers ready
+      prodmq-0   waiting for tables from peers (retries left: 7)
         | Starting RabbitMQ 4.0.5
         | Waiting for Mnesia tables for 30000 ms, 7 retries left
       prodmq-1   cannot be scheduled: 0/3 nodes are available: 3 Insufficient memory.
-      prodmq-2   image: ImagePullBackOff: Back-off pulling image "rabbitmq:9.9.9"
-    hint: mqctl doctor prodmq   # explains why the brokers do not start
-    hint: kubectl --context test --namespace rabbitmq get events --sort-by .lastTimestamp   # events of prodmq
+      prodmq-2   cannot pull image: ImagePullBackOff: Back-off pulling image "rabbitmq:9.9.9"
+    hint: mqctl doctor prodmq   # explains why the brokers won't start
+    hint: kubectl --context test --namespace rabbitmq get events --sort-by .lastTimestamp   # shows the events for prodmq
     see: mqctl explain UNSCHEDULABLE
-    steps not run: login as user, compare with profile
+    Steps not run: Test the login, Verify the release
     "#);
 }
 
@@ -385,13 +417,19 @@ fn checks_brokers_after_the_pods_are_ready() {
     world.chart("answer.prodmq-2", &foreign);
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
     assert_snapshot!(abbreviate(&run.stderr), @"
-    test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
-       0.0s Secret prodmq-mqctl-credentials written
-       0.0s helm release installed
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
+      +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
+
+    Use -v to see all 5 steps.
+
+       0.0s Created Secret prodmq-mqctl-credentials
+       0.0s Installed the Helm release
        0.0s (3 brokers become ready)
-    error: install: login as user: `prodmq-2` uses another Erlang cookie
+    error: failed while testing the login: `prodmq-2` uses a different Erlang cookie
     hint: mqctl doctor prodmq
     see: mqctl explain CRED-MISMATCH
-    steps not run: compare with profile
+    Steps not run: Verify the release
     ");
 }

@@ -1,4 +1,4 @@
-//! Existing objects with the names of chart objects. mqctl finds them before it runs Helm, and
+//! Existing objects whose names collide with the chart's. mqctl finds them before running Helm, and
 //! adopts them on request.
 
 use insta::assert_snapshot;
@@ -50,8 +50,8 @@ fn finds_existing_objects_before_running_helm() {
     }
     assert_snapshot!(refused(&by_hand().run(&["install", "prodmq", "--yes"])), @"
     error: `Service/prodmq` already exists and is not managed by Helm; nothing was changed
-    hint: mqctl install prodmq --adopt-objects   # adopts it, with the content from the chart
-    hint: set another `release` in the profile, or `fullnameOverride` under its `values`
+    hint: mqctl install prodmq --adopt-objects   # adopts it and overwrites it with the chart's version
+    hint: set a different `release` in the profile, or `fullnameOverride` under `values`
     see: mqctl explain OWNERSHIP
     ");
 }
@@ -61,10 +61,10 @@ fn adopts_existing_objects_on_request() {
     let plan = by_hand().run(&["install", "prodmq", "--adopt-objects", "--dry-run"]).assert_exit(0);
     plan.assert_unchanged();
     assert_snapshot!(plan.stdout, @"
-    test / rabbitmq / prodmq     adopt existing objects; the change itself is planned after that
+    test / rabbitmq / prodmq     Adopt existing objects before planning the change
 
-      1  changes   adopt 1 object  replaces their content by that of the chart
-                   Service/prodmq is not managed by Helm
+      ~  Adopt 1 object  the chart will overwrite the contents
+           Service/prodmq is not managed by Helm
     ");
     let world = by_hand();
     let run = world.run(&ADOPT).assert_exit(0);
@@ -103,7 +103,7 @@ fn adopts_only_objects_whose_release_is_gone() {
     lives.respond("helm list --filter ^old$ *", 0, &json!([old]).to_string(), "");
     assert_snapshot!(refused(&lives.run(&ADOPT)), @"
     error: `Service/prodmq` already exists and belongs to the release `old`; nothing was changed
-    hint: set another `release` in the profile, or `fullnameOverride` under its `values`
+    hint: set a different `release` in the profile, or `fullnameOverride` under `values`
     see: mqctl explain OWNERSHIP
     ");
     let elsewhere =
@@ -118,7 +118,7 @@ fn rejects_objects_that_the_chart_cannot_update() {
     world.respond("kubectl * apply * --dry-run=server *", 1, "", words);
     assert_snapshot!(refused(&world.run(&ADOPT)), @r#"
     error: `Service/prodmq` already exists and is not managed by Helm; the chart cannot replace it: The Service "prodmq" is invalid: spec.clusterIPs[0]: Invalid value: []string{"None"}: may not change once set; nothing was changed
-    hint: set another `release` in the profile, or `fullnameOverride` under its `values`
+    hint: set a different `release` in the profile, or `fullnameOverride` under `values`
     see: mqctl explain OWNERSHIP
     "#);
 }
@@ -141,7 +141,7 @@ fn checks_all_objects_of_an_external_chart() {
     );
 }
 
-/// Helm refuses to render if such an object exists, but names only the first one.
+/// Helm refuses to render if such objects exist, but only reports the first one.
 #[test]
 fn lists_all_objects_that_would_block_an_upgrade() {
     let world = World::installed();
@@ -186,9 +186,9 @@ fn offers_adoption_at_a_terminal() {
     let world = by_hand();
     let mut session = at_terminal(&world, &["install", "prodmq"]);
     let page = session.exp_string("Continue?").unwrap();
-    assert!(page.contains("adopt 1 object"), "{page}");
+    assert!(page.contains("Adopt 1 object"), "{page}");
     session.send_line("y").unwrap();
-    session.exp_string("helm install").unwrap();
+    session.exp_string("Install the Helm release").unwrap();
     session.exp_string("Continue?").unwrap();
     session.send_line("y").unwrap();
     let (words, code) = to_the_end(session);

@@ -1,4 +1,4 @@
-//! `mqctl install` after interrupted runs and after the loss of files.
+//! `mqctl install` after an interrupted run or lost files.
 
 use insta::assert_snapshot;
 
@@ -30,10 +30,10 @@ fn continues_with_helm_if_the_secret_exists() {
 #[test]
 fn clears_a_pending_release_first() {
     for (status, clears, says) in [
-        ("pending-install", "uninstall", "release uninstalled"),
-        ("uninstalling", "uninstall", "release uninstalled"),
-        ("pending-upgrade", "rollback", "release rolled back"),
-        ("pending-rollback", "rollback", "release rolled back"),
+        ("pending-install", "uninstall", "Uninstalled the release"),
+        ("uninstalling", "uninstall", "Uninstalled the release"),
+        ("pending-upgrade", "rollback", "Rolled back the release"),
+        ("pending-rollback", "rollback", "Rolled back the release"),
     ] {
         let world = World::installed();
         world.object("release", &objects::release(status, "1"));
@@ -63,8 +63,8 @@ fn replaces_pods_that_cannot_start_after_a_change() {
     assert_eq!(run.changing_verbs(), ["upgrade", "delete"]);
     let delete = &run.plan_changes()[1].args;
     assert!(delete.ends_with(&["pod/prodmq-1".to_owned(), "pod/prodmq-2".to_owned()]), "{run}");
-    // The controller may have replaced one already: its successor has just started, and does not
-    // react to SIGTERM.
+    // The controller may already have replaced one. The replacement has only just started and
+    // ignores SIGTERM.
     assert!(delete.windows(2).any(|words| words == ["--grace-period", "10"]), "{run}");
 }
 
@@ -82,19 +82,24 @@ fn only_waits_if_pods_are_starting() {
     let run = world.run(&["install", "prodmq", "--timeout", "1s"]).assert_exit(75);
     run.assert_unchanged();
     assert_snapshot!(run.stderr, @"
-    test/rabbitmq/prodmq: install: 0 to change, 0 to destroy
+    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      ·  Wait for 1 broker to start  prodmq-2; up to 1s
+      ·  Test the login              as user; also checks membership, alarms and Erlang cookies
+      ·  Verify the release          version, settings, plugins, volume size and address
+
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 recovering queues
-    error: install: 1 broker booted: not finished after 1s: 2 of 3 brokers are ready
+    error: failed while waiting for 1 broker to start: timed out after 1s with 2 of 3 brokers ready
       prodmq-0   ready
       prodmq-1   ready
       prodmq-2   recovering queues
         | Recovering 3 queues of type rabbit_classic_queue
     hint: run the same command again to continue
-    hint: kubectl --context test --namespace rabbitmq get events --sort-by .lastTimestamp   # events of prodmq
+    hint: kubectl --context test --namespace rabbitmq get events --sort-by .lastTimestamp   # shows the events for prodmq
     see: mqctl explain NOT-READY
-    steps not run: login as user, compare with profile
+    Steps not run: Test the login, Verify the release
     ");
 }
 
@@ -119,13 +124,21 @@ fn a_reinstall_restores_a_lost_secrets_file_from_the_cluster() {
         "{kept}"
     );
     assert_snapshot!(abbreviate(&run.stderr), @"
-    test/rabbitmq/prodmq: install: 3 to change, 0 to destroy
-       0.0s prodmq.secrets.yaml written
-       0.0s helm release installed
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      ~  Write prodmq.secrets.yaml  Erlang cookie and password: copied from the Secret in the cluster, mode 0600
+      +  Install the Helm release   1 StatefulSet, 2 Services, 4 other objects
+           Will reuse existing volumes and their data: data-prodmq-0, data-prodmq-1, data-prodmq-2
+      +  Add queue members          to quorum queues and streams that have too few
+
+    Use -v to see all 6 steps.
+
+       0.0s Wrote prodmq.secrets.yaml
+       0.0s Installed the Helm release
        0.0s (3 brokers become ready)
-       0.0s one cluster, no alarm, logged in as user
-       0.0s no queue has too few members
-       0.0s the release matches the profile
+       0.0s The cluster is healthy, and `user` can log in
+       0.0s All queues have enough members
+       0.0s The release matches the profile
     ");
 }
 
@@ -140,7 +153,7 @@ fn generates_no_new_secrets_for_existing_volumes() {
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl install prodmq --yes   [exit 78]
-    error: the Erlang cookie and the password for the existing volumes of `prodmq` (data-prodmq-0, data-prodmq-1, data-prodmq-2) were not found; nothing was changed
+    error: could not find the Erlang cookie and password for the existing volumes of `prodmq` (data-prodmq-0, data-prodmq-1, data-prodmq-2); nothing was changed
     hint: read them from the brokers: mqctl credentials adopt prodmq
     hint: or restore profiles/prodmq.secrets.yaml (keys erlangCookie, password; chmod 600)
     see: mqctl explain CRED-UNKNOWN
@@ -171,19 +184,19 @@ fn rejects_contradicting_secrets() {
                                     cookie      password
       prodmq.secrets.yaml           deb8…55     0cbf…e2
       Secret in the cluster         e79a…46     0cbf…e2     <- differs
-    hint: use the credentials of the cluster: mqctl credentials adopt prodmq
-    hint: change the cluster instead: mqctl credentials rotate prodmq --cookie
+    hint: use the cluster's credentials: mqctl credentials adopt prodmq
+    hint: or change the cluster to match: mqctl credentials rotate prodmq --cookie
     see: mqctl explain CRED-MISMATCH
     ");
     world.secrets_file("ANOTHERCOOKIE", "another-password");
     assert_snapshot!(world.run(&AGAIN).output(), @"
     $ mqctl install prodmq --yes   [exit 78]
-    error: the Erlang cookie and the password are not what `prodmq` was installed with; nothing was changed
+    error: the Erlang cookie and password are not what `prodmq` was installed with; nothing was changed
                                     cookie      password
       prodmq.secrets.yaml           deb8…55     5b6c…9c
       Secret in the cluster         e79a…46     0cbf…e2     <- differs
-    hint: use the credentials of the cluster: mqctl credentials adopt prodmq
-    hint: change the cluster instead: mqctl credentials rotate prodmq --cookie
+    hint: use the cluster's credentials: mqctl credentials adopt prodmq
+    hint: or change the cluster to match: mqctl credentials rotate prodmq --cookie
     see: mqctl explain CRED-MISMATCH
     ");
 }
@@ -196,12 +209,17 @@ fn reports_a_password_that_differs_from_the_volumes() {
     refusing["login"] = false.into();
     world.chart("answer.prodmq-0", &refusing);
     assert_snapshot!(abbreviate(&world.run(&AGAIN).assert_exit(78).stderr), @"
-    test/rabbitmq/prodmq: install: 1 to change, 0 to destroy
-       0.0s helm release upgraded
+    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      ~  Upgrade the Helm release  no object changes
+
+    Use -v to see all 4 steps.
+
+       0.0s Upgraded the Helm release
        0.0s (3 brokers become ready)
-    error: install: login as user: `prodmq-0` refuses the login of `user`: its volume was created with another password
-    hint: write the password that the volumes were created with into the secrets file
+    error: failed while testing the login: `prodmq-0` rejected the login for `user`: its volume was created with a different password
+    hint: put the volumes' original password in the secrets file
     see: mqctl explain CRED-MISMATCH
-    steps not run: compare with profile
+    Steps not run: Verify the release
     ");
 }

@@ -10,16 +10,28 @@ use crate::harness::world::{SECRETS_FILE, World};
 fn stops_brokers_in_order_and_keeps_the_data() {
     let world = World::installed();
     let run = world.run(&["delete", "prodmq", "--yes"]);
-    assert_snapshot!(abbreviate(&run), @r"
+    assert_snapshot!(abbreviate(&run), @"
     $ mqctl delete prodmq --yes   [exit 0]
-    stdout | kept: volumes data-prodmq-0, data-prodmq-1, data-prodmq-2, Secret prodmq-mqctl-credentials, profile
-    stdout | restore with all messages: mqctl install prodmq     delete all data: mqctl delete prodmq --purge
-    stderr | test/rabbitmq/prodmq: delete: 5 to change, 0 to destroy
-    stderr |    0.0s shutdown announced
-    stderr |    0.0s prodmq-2 stopped
-    stderr |    0.0s prodmq-1 stopped
-    stderr |    0.0s prodmq-0 stopped
-    stderr |    0.0s release uninstalled
+    stdout | Kept volumes data-prodmq-0, data-prodmq-1, data-prodmq-2, Secret prodmq-mqctl-credentials and the profile.
+    stdout | To reinstall with the existing data: mqctl install prodmq
+    stdout | To delete all data: mqctl delete prodmq --purge
+    stderr | test / rabbitmq / prodmq     Delete the release, but keep its volumes, Secret and profile
+    stderr | 
+    stderr |   ~  Stop prodmq-2
+    stderr |   ~  Stop prodmq-1
+    stderr |   ~  Stop prodmq-0               last, so that it has the newest metadata
+    stderr |   -  Uninstall the Helm release  deletes the StatefulSet, Services and ConfigMap; keeps the volumes and Secret
+    stderr | 
+    stderr |   Downtime   All queues are unavailable while the brokers are stopped
+    stderr |   Clients    Connections are closed when their broker stops
+    stderr |   Messages   Transient messages are lost when their broker stops
+    stderr | 
+    stderr | Use -v to see all 5 steps.
+    stderr | 
+    stderr |    0.0s Stopped prodmq-2
+    stderr |    0.0s Stopped prodmq-1
+    stderr |    0.0s Stopped prodmq-0
+    stderr |    0.0s Uninstalled the Helm release
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     2. reads helm status prodmq --output json HELM_TARGET
     3. reads kubectl TARGET create '--validate=false' --filename - --output json
@@ -59,22 +71,36 @@ fn purge_deletes_volumes_and_secret() {
         run.changing_verbs(),
         ["annotate", "scale", "scale", "scale", "uninstall", "delete", "delete"]
     );
-    assert_snapshot!(run.output(), @r"
+    assert_snapshot!(run.output(), @"
     $ mqctl delete prodmq --purge --confirm prodmq   [exit 0]
-    purged. To delete what remains:
+    Purged. To delete what's left:
       kubectl --context test --namespace rabbitmq delete --ignore-not-found configmap/prodmq-mqctl-journal   # includes the history
       rm -f ~/home/.local/state/mqctl/prodmq/test_rabbitmq_*.json   # saved definitions, with password hashes
       rm -f profiles/prodmq.secrets.yaml profiles/prodmq.yaml   # unless another release or profile needs them
-    namespace rabbitmq stays, because it may contain other things
-    test/rabbitmq/prodmq: delete: 5 to change, 2 to destroy
-       0.0s definitions saved to ~/home/.local/state/mqctl/prodmq/DATE.json
-       0.0s shutdown announced
-       0.0s prodmq-2 stopped
-       0.0s prodmq-1 stopped
-       0.0s prodmq-0 stopped
-       0.0s release uninstalled
-       0.0s 3 volumes (24Gi) deleted
-       0.0s Secret prodmq-mqctl-credentials deleted
+    Namespace rabbitmq was kept because it may contain other resources.
+    test / rabbitmq / prodmq     Delete the release, Secret and volumes
+
+      ·  Save the definitions                    to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+      ~  Stop prodmq-2
+      ~  Stop prodmq-1
+      ~  Stop prodmq-0                           last, so that it has the newest metadata
+      -  Uninstall the Helm release              deletes the StatefulSet, Services and ConfigMap
+      !  Delete 3 volumes (24Gi)                 DESTRUCTIVE: including all messages, queues, users and definitions
+      !  Delete Secret prodmq-mqctl-credentials  DESTRUCTIVE: contains the Erlang cookie and password
+
+      Downtime   All queues are unavailable while the brokers are stopped
+      Clients    Connections are closed when their broker stops
+      Keeps      the namespace, the history, the profile and its files
+
+    Use -v to see all 8 steps.
+
+       0.0s Saved the definitions to ~/home/.local/state/mqctl/prodmq/DATE.json
+       0.0s Stopped prodmq-2
+       0.0s Stopped prodmq-1
+       0.0s Stopped prodmq-0
+       0.0s Uninstalled the Helm release
+       0.0s Deleted 3 volumes (24Gi)
+       0.0s Deleted Secret prodmq-mqctl-credentials
     ");
     let is_backup = |file: &String| file.contains("/state/mqctl/prodmq/");
     assert!(world.path(SECRETS_FILE).is_file() && run.wrote.iter().all(is_backup), "{run}");
@@ -84,20 +110,23 @@ fn purge_deletes_volumes_and_secret() {
 fn dry_run_lists_what_a_purge_deletes() {
     let run = World::installed().run(&["delete", "prodmq", "--purge", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.output(), @r"
+    assert_snapshot!(run.output(), @"
     $ mqctl delete prodmq --purge --dry-run   [exit 0]
-    test / rabbitmq / prodmq     delete release, volumes, Secret
+    test / rabbitmq / prodmq     Delete the release, Secret and volumes
 
-      1  reads     save the definitions             to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
-      2  changes   announce the shutdown            so that no broker waits for a quorum
-      3  changes   stop prodmq-2
-      4  changes   stop prodmq-1
-      5  changes   stop prodmq-0                    last, so that it has the newest metadata
-      6  changes   helm uninstall                   deletes StatefulSet, Services, ConfigMap
-      7  DESTROYS  3 volumes (24Gi)                 with all messages, queues, users and definitions
-      8  DESTROYS  Secret prodmq-mqctl-credentials  with the Erlang cookie and the password
+      ·  Save the definitions                    to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+      ~  Stop prodmq-2
+      ~  Stop prodmq-1
+      ~  Stop prodmq-0                           last, so that it has the newest metadata
+      -  Uninstall the Helm release              deletes the StatefulSet, Services and ConfigMap
+      !  Delete 3 volumes (24Gi)                 DESTRUCTIVE: including all messages, queues, users and definitions
+      !  Delete Secret prodmq-mqctl-credentials  DESTRUCTIVE: contains the Erlang cookie and password
 
-    stays         the namespace, the history, the profile with its files
+      Downtime   All queues are unavailable while the brokers are stopped
+      Clients    None are connected
+      Keeps      the namespace, the history, the profile and its files
+
+    Use -v to see all 8 steps.
     ");
 }
 
@@ -149,6 +178,7 @@ fn a_failed_step_stops_the_delete() {
     assert_snapshot!(serde_json::to_string_pretty(&report).unwrap(), @r#"
     {
       "apiVersion": "mqctl/v1",
+      "command": "delete",
       "comparison": {
         "inconclusive": [],
         "messages": 1204,
@@ -160,31 +190,30 @@ fn a_failed_step_stops_the_delete() {
       "done": [
         {
           "seconds": 0,
-          "title": "shutdown announced"
+          "title": "Announced the shutdown"
         },
         {
           "seconds": 0,
-          "title": "prodmq-2 stopped"
+          "title": "Stopped prodmq-2"
         }
       ],
       "exitCode": 75,
       "failed": {
         "code": null,
-        "message": "`kubectl scale`: etcdserver: request timed out",
-        "title": "stop prodmq-1"
+        "message": "could not stop prodmq-1: `kubectl scale`: etcdserver: request timed out",
+        "title": "Stop prodmq-1"
       },
       "kind": "Report",
       "notReached": [
-        "stop prodmq-0",
-        "helm uninstall"
+        "Stop prodmq-0",
+        "Uninstall the Helm release"
       ],
       "outcome": "TimedOut",
       "target": {
         "context": "test",
         "namespace": "rabbitmq",
         "release": "prodmq"
-      },
-      "verb": "delete"
+      }
     }
     "#);
 }
@@ -214,7 +243,8 @@ fn refuses_to_delete_volumes_that_should_be_kept() {
     }
 }
 
-/// The hooks of external charts wait for a lost quorum, each for its whole grace period.
+/// External charts' hooks each spend their whole grace period waiting for a quorum that's already
+/// lost.
 #[test]
 fn shortens_the_grace_period_if_a_hook_waits_for_a_quorum() {
     for (hook, ends) in [("/scripts/shutdown.sh", 3), ("/mqctl/scripts/pre-stop.sh", 0)] {

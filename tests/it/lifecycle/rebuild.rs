@@ -19,7 +19,7 @@ fn with_queue(name: &str) -> Value {
     json!({"vhosts": [{"name": "/"}], "queues": [{"vhost": "/", "name": name, "durable": true}]})
 }
 
-/// Returns a running release. Only its volumes have uids, those of the next installation do not.
+/// Returns a running release. Its volumes have UIDs, unlike the next installation's.
 fn running() -> World {
     let world = World::installed();
     for pod in objects::PODS {
@@ -55,7 +55,7 @@ fn save_backup(world: &World, name: &str, queue: &str) {
     world.write(&format!("{BACKUPS}/{name}.json"), &with_queue(queue).to_string());
 }
 
-/// Returns the name of the queue that the run has imported.
+/// Returns the name of the queue that the run imported.
 fn imported_queue(run: &Transcript) -> Option<String> {
     let sent: Value = serde_json::from_str(crate::definitions::imported(run).first()?).ok()?;
     Some(sent["queues"][0]["name"].as_str()?.to_owned())
@@ -71,30 +71,25 @@ fn deletes_volumes(run: &Transcript) -> bool {
 fn rebuild_names_the_lost_messages_and_needs_the_release_name() {
     let world = running();
     assert_snapshot!(world.run(&PLAN).assert_exit(0).stdout, @"
-    test / rabbitmq / prodmq     rebuild: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     Rebuild: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
-      1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
-      2  changes   note the rebuild      so that the same command can finish it
-      3  DESTROYS  delete the brokers    all at once; disconnects all clients
-      4  changes   helm uninstall        keeps the Erlang cookie and the password
-      5  DESTROYS  3 volumes (24Gi)      with all messages, queues, users and definitions
-      6  changes   reset mqctl's notes   on the version and the recovery of the old volumes
-      7  changes   helm install          1 StatefulSet, 2 Services, 4 other objects
-      8  waits     3 brokers booted      up to 10m
-      9  reads     login as user         also checks members, alarms and Erlang cookie of each broker
-     10  changes   import the backup     1 virtual host, 1 queue
-     11  reads     compare               the brokers with the backup; each queue must have a leader
-     12  changes   finish the rebuild
-     13  reads     compare with profile  version, settings, plugins, volume size and address
+      ·  Save the definitions        to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+      !  Delete all brokers          DESTRUCTIVE: disconnects all clients at the same time
+      -  Uninstall the Helm release  keeps the Erlang cookie and the password
+      !  Delete 3 volumes (24Gi)     DESTRUCTIVE: including all messages, queues, users and definitions
+      +  Install the Helm release    1 StatefulSet, 2 Services, 4 other objects
+      +  Import the backup           1 virtual host, 1 queue
 
-    warning: only a backup can undo this; make one first: mqctl backup create prodmq --repository backups
-    warning: RabbitMQ does not export queues that do not run; declare them and their bindings again after an import: queue `/ stuck`
-    1,219 messages will be lost, and an unknown number in 2 queues
+    warning: this can't be undone without a backup, so create one first: mqctl backup create prodmq --repository backups
+    warning: RabbitMQ doesn't export queues that aren't running, so redeclare them and their bindings after an import: queue `/ stuck`
+    1,219 messages will be lost, plus an unknown number in 2 queues
           1212  orders
              4  bills
-       unknown  events (a stream)
-       unknown  stuck (the queue did not answer)
+       unknown  events (stream)
+       unknown  stuck (not responding)
              3  in temporary queues
+
+    Use -v to see all 13 steps.
     ");
     let refused = world.run(&["rebuild", "prodmq", "--yes"]).assert_exit(64);
     refused.assert_unchanged();
@@ -152,7 +147,7 @@ fn rebuild_resumes_with_the_same_backup_and_never_deletes_the_new_volumes() {
             "{run}"
         );
         world.run(&["plan", "prodmq"]).assert_exit(0);
-        assert!(world.run(&PLAN).stdout.contains("DESTROYS"), "a later rebuild is a new one");
+        assert!(world.run(&PLAN).stdout.contains("DESTRUCTIVE"), "a later rebuild is a new one");
     });
 }
 
@@ -160,8 +155,8 @@ fn rebuild_resumes_with_the_same_backup_and_never_deletes_the_new_volumes() {
 fn interrupted_rebuild_blocks_an_installation_until_it_is_abandoned() {
     let world = running();
     world.run_killed("kill/after", "helm upgrade*", &REBUILD);
-    let status = world.run(&["status", "prodmq"]).assert_exit(1);
-    assert!(status.stdout.contains("was interrupted; finish it: mqctl rebuild prodmq"));
+    let status = world.run(&["status", "prodmq"]).assert_exit(4);
+    assert!(status.stdout.contains("was interrupted; to finish it: mqctl rebuild prodmq"));
     let doctor = world.run(&["doctor", "prodmq"]).assert_exit(4).stdout;
     assert!(doctor.contains("a rebuild of `prodmq` was interrupted"), "{doctor}");
     assert!(
@@ -175,7 +170,7 @@ fn interrupted_rebuild_blocks_an_installation_until_it_is_abandoned() {
     fs::rename(world.path(BACKUPS), world.path("work/prodmq")).unwrap();
     let lost = world.run(&REBUILD).assert_exit(78);
     lost.assert_unchanged();
-    assert!(lost.stderr.contains("the backup of the interrupted rebuild was not found"), "{lost}");
+    assert!(lost.stderr.contains("could not find the interrupted rebuild's backup"), "{lost}");
     world.run(&[&PLAN[..], &["--backup-dir", "."]].concat()).assert_exit(0);
 
     assert!(world.run(&["abandon", "prodmq", "--yes"]).assert_exit(0).plan_changes().is_empty());
@@ -191,9 +186,9 @@ fn rebuild_without_brokers_imports_the_last_backup_of_this_cluster() {
     refused.assert_unchanged();
     assert_snapshot!(refused.output(), @"
     $ mqctl rebuild prodmq --confirm prodmq   [exit 78]
-    error: no broker of `prodmq` exports its definitions, and `~/home/.local/state/mqctl/prodmq` contains no backup; nothing was changed
-    hint: mqctl rebuild prodmq --file PATH   # a backup in another place
-    hint: mqctl rebuild prodmq --no-import   # only what the profile declares
+    error: could not export definitions from any broker in `prodmq`, and `~/home/.local/state/mqctl/prodmq` contains no backup; nothing was changed
+    hint: mqctl rebuild prodmq --file PATH   # use a backup stored elsewhere
+    hint: mqctl rebuild prodmq --no-import   # recreate only what the profile declares
     ");
     assert_eq!(
         imported_queue(&down().run(&[&REBUILD[..], &["--no-import"]].concat()).assert_exit(0)),
@@ -207,7 +202,7 @@ fn rebuild_without_brokers_imports_the_last_backup_of_this_cluster() {
     let run = world.run(&REBUILD).assert_exit(0);
     assert_eq!(imported_queue(&run).as_deref(), Some("orders"));
     assert!(
-        run.stderr.contains("h ago, ") && run.stderr.contains("their number is unknown"),
+        run.stderr.contains("h ago (") && run.stderr.contains("no broker was able to count them"),
         "{run}"
     );
 }
@@ -221,7 +216,7 @@ fn rebuild_deletes_nothing_unless_it_can_import_the_definitions() {
     );
     let run = world.run(&REBUILD).assert_exit(65);
     run.assert_unchanged();
-    assert!(run.stderr.contains("everyone can log in as user `admin`"), "{run}");
+    assert!(run.stderr.contains("anyone can log in as user `admin`"), "{run}");
 
     save_backup(&world, "test_rabbitmq_2020-01-01T00-00-00Z", "older");
     world.truncate_output("*definitions:export*");
@@ -232,7 +227,8 @@ fn rebuild_deletes_nothing_unless_it_can_import_the_definitions() {
 #[test]
 fn rebuild_and_purge_name_the_cause_of_an_export_that_crashes() {
     let world = running();
-    let crash = "RabbitMQ cannot export its definitions; 3.10 fails at a parameter such as a `federation-upstream-set`";
+    let crash = "RabbitMQ cannot export its definitions: 3.10 fails on parameters such as \
+         `federation-upstream-set`";
     world.refuse("*definitions:export", crash);
     for command in [&REBUILD[..], &PURGE] {
         let run = world.run(command).assert_exit(69);
@@ -283,8 +279,7 @@ fn deletes_nothing_if_the_new_objects_are_invalid() {
     world.profile("prodmq", &format!("{PROFILE}resources: {{requests: {{memory: 2Gi}}}}\n"));
     world.object("next", &crate::plan::lint::rendered("builtin"));
     let invalid = "The StatefulSet \"prodmq\" is invalid: requests: must be less than or equal to memory limit\n";
-    // The fake objects lack Helm's labels, so the search for objects of other owners must find
-    // none.
+    // The fake objects don't have Helm's labels, so hide them from the ownership check.
     world.respond("kubectl * get * networkpolicy/prodmq *", 0, "", "");
     world.respond(
         "kubectl * --namespace default apply --server-side --dry-run=server *",
@@ -294,7 +289,7 @@ fn deletes_nothing_if_the_new_objects_are_invalid() {
     );
     let run = world.run(&REBUILD).assert_exit(65);
     run.assert_unchanged();
-    assert!(run.stderr.contains("the API server rejects an object"), "{run}");
+    assert!(run.stderr.contains("the API server rejected an object"), "{run}");
 }
 
 #[test]
@@ -309,12 +304,8 @@ fn names_the_entries_that_the_profile_changes_after_the_backup() {
     for (limit, is_named) in [(5, false), (1, true)] {
         world.write("work/profiles/d.json", &with_limit(limit).to_string());
         let plan = world.run(&PLAN).assert_exit(0).stdout;
-        assert_eq!(
-            plan.contains("replaces the values of the backup for policy `/ limit`"),
-            is_named,
-            "{plan}"
-        );
-        assert!(!plan.contains("left out"), "`cluster_tags` is empty: {plan}");
+        assert_eq!(plan.contains("override the backup for policy `/ limit`"), is_named, "{plan}");
+        assert!(!plan.contains(" skip"), "`cluster_tags` is empty: {plan}");
     }
 }
 
@@ -325,7 +316,7 @@ fn imports_the_backup_before_the_definitions_of_the_profile() {
     world.write("work/profiles/d.json", &with_queue("declared").to_string());
     let plan = world.run(&PLAN).assert_exit(0).stdout;
     assert!(
-        plan.find("import the backup").unwrap() < plan.find("import definitions").unwrap(),
+        plan.find("Import the backup").unwrap() < plan.find("Import definitions").unwrap(),
         "{plan}"
     );
 }

@@ -8,9 +8,9 @@ use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 
 const RESTART: [&str; 3] = ["restart", "prodmq", "--yes"];
-/// Matches the question for all queues.
+/// Matches the query that lists all queues.
 pub const QUEUES: &str = "kubectl * exec *queues:list*false*";
-/// Matches the question for all queues with their counts.
+/// Matches the query that lists all queues with their counts.
 pub const COUNTS: &str = "kubectl * exec *queues:list*true*";
 
 pub fn brokers(ordinals: &[u32]) -> Vec<String> {
@@ -34,7 +34,7 @@ pub fn counted(name: &str, kind: &str, ready: Option<u64>) -> Value {
     queue
 }
 
-/// Returns the answer of a cluster of three brokers, of which these run.
+/// Returns the response from a three-broker cluster where only `running` are up.
 pub fn answer(running: &[u32], queues: &[Value]) -> String {
     let cluster = json!({"brokers": brokers(&[0, 1, 2]), "running": brokers(running), "silent": [],
         "stoppedVhosts": [], "queues": queues});
@@ -65,21 +65,25 @@ fn restarts_the_highest_ordinal_first() {
     let world = with_queues(World::installed());
     let run = world.run(&["restart", "prodmq", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.output(), @r"
+    assert_snapshot!(run.output(), @"
     $ mqctl restart prodmq --dry-run   [exit 0]
-    test / rabbitmq / prodmq     restart 3 brokers, one at a time
+    test / rabbitmq / prodmq     Restart 3 brokers, one at a time
 
-      1  changes   record the restart  in the journal, so that it can be resumed
-      2  changes   restart prodmq-2    once every queue has a majority without it
-      3  changes   restart prodmq-1    once every queue has a majority without it
-      4  changes   restart prodmq-0    once every queue has a majority without it
-      5  reads     login as user       also checks members, alarms and Erlang cookie of each broker
+      ~  Restart prodmq-2  once every queue has a majority without it
+      ~  Restart prodmq-1  once every queue has a majority without it
+      ~  Restart prodmq-0  once every queue has a majority without it
 
-    warning: classic queues are unavailable while their broker restarts, and lose transient messages: `mails`
+      Restarts   3 brokers, one at a time
+      Clients    None are connected
+      Messages   No queue holds transient messages right now
+
+    warning: classic queues will be unavailable while their broker restarts, and will lose transient messages: `mails`
+
+    Use -v to see all 5 steps.
     ");
     world.run(&["restart", "prodmq"]).assert_exit(64).assert_unchanged();
     let run = world.run(&["restart", "prodmq", "--yes", "-o", "json"]).assert_exit(0);
-    assert_eq!(run.json()["verb"], "restart");
+    assert_eq!(run.json()["command"], "restart");
     assert_eq!(deleted_pods(&run), ["prodmq-2", "prodmq-1", "prodmq-0"]);
 }
 
@@ -103,13 +107,13 @@ fn refuses_a_restart_that_costs_a_queue_its_majority() {
     ];
     assert_snapshot!(texts.concat(), @"
     error: 2 queues would have no majority without `prodmq-1`: `alone`, `pair`; nothing was changed
-    hint: mqctl scale prodmq 3   # gives each queue a member on each broker
+    hint: mqctl scale prodmq 3   # gives every queue a member on every broker
     hint: mqctl stop prodmq && mqctl start prodmq   # restarts all brokers, with downtime
     see: mqctl explain NOT-WHOLE
     error: 1 queue would have no majority without `prodmq-2`: `orders`; nothing was changed
     hint: mqctl doctor prodmq
     see: mqctl explain NOT-WHOLE
-    error: `prodmq-1` does not run, and a restart needs all brokers; nothing was changed
+    error: `prodmq-1` is not running, and a restart requires all brokers to be up; nothing was changed
     hint: mqctl doctor prodmq
     see: mqctl explain NOT-WHOLE
     ");
@@ -144,7 +148,10 @@ fn refuses_a_restart_if_the_queues_are_unknown() {
         world.respond(QUEUES, code, stdout, "");
         let run = world.run(&RESTART).assert_exit(69);
         run.assert_unchanged();
-        assert!(run.stderr.contains("cannot read which queues need which broker"), "{run}");
+        assert!(
+            run.stderr.contains("cannot determine which queues depend on which broker"),
+            "{run}"
+        );
     }
 }
 
@@ -170,7 +177,7 @@ fn next_run_restarts_only_the_remaining_brokers() {
             };
             let is_noted = || !world.journal()["operation"].is_null();
 
-            // Without the note, the next restart is a new one.
+            // Without a record of this restart, the next one starts over.
             let is_due = |pod: &&str| !is_noted() || text(&format!("pod.{pod}")).contains("old-");
             let remaining: Vec<&str> = PODS.into_iter().rev().filter(is_due).collect();
             assert_eq!(deleted_pods(&world.run(&RESTART).assert_exit(0)), remaining);

@@ -42,7 +42,7 @@ fn with_set(change: impl FnOnce(&mut Value)) -> World {
 
 fn steps(run: &Transcript) -> Vec<String> {
     let describe = |step: &Value| {
-        format!("{} {}", step["danger"].as_str().unwrap(), step["title"].as_str().unwrap())
+        format!("{} {}", step["impact"].as_str().unwrap(), step["title"].as_str().unwrap())
     };
     run.json()["steps"].as_array().unwrap().iter().map(describe).collect()
 }
@@ -52,15 +52,15 @@ fn moves_members_before_a_broker_leaves() {
     let world = with_messages(World::installed());
     let run = refused(&world, &["scale", "prodmq", "2", "--dry-run", "-o", "json"], 0);
     assert_snapshot!(steps(&run).join("\n"), @"
-    changes profiles/prodmq.yaml
-    reads save the definitions
-    changes move queue members
-    destroys forget prodmq-2
-    changes stop prodmq-2
-    changes helm upgrade
-    waits 2 brokers booted
-    reads login as user
-    reads compare with profile
+    changes Update profiles/prodmq.yaml
+    reads Save the definitions
+    changes Move queue members
+    destroys Remove prodmq-2 from the cluster
+    changes Stop prodmq-2
+    changes Upgrade the Helm release
+    waits Wait for 2 brokers to start
+    reads Test the login
+    reads Verify the release
     ");
     assert!(run.stdout.contains("2 brokers tolerate no more failures than 1"), "{run}");
 }
@@ -70,12 +70,12 @@ fn adds_members_after_brokers_have_joined() {
     let world = with_messages(World::installed());
     let run = refused(&world, &["scale", "prodmq", "5", "--dry-run", "-o", "json"], 0);
     assert_snapshot!(steps(&run).join("\n"), @"
-    changes profiles/prodmq.yaml
-    changes helm upgrade
-    waits 2 brokers booted
-    reads login as user
-    changes add queue members
-    reads compare with profile
+    changes Update profiles/prodmq.yaml
+    changes Upgrade the Helm release
+    waits Wait for 2 brokers to start
+    reads Test the login
+    changes Add queue members
+    reads Verify the release
     ");
     let run = refused(&world, &["scale", "prodmq", "3"], 0);
     assert!(run.stdout.contains("nothing to change"), "{run}");
@@ -84,7 +84,7 @@ fn adds_members_after_brokers_have_joined() {
 #[test]
 fn needs_the_release_name_to_lose_classic_queues() {
     let run = refused(&with_messages(World::installed()), &["scale", "prodmq", "2", "--yes"], 64);
-    assert!(run.stderr.contains("lost with prodmq-2: `mails` (12 messages)"), "{run}");
+    assert!(run.stderr.contains("lost with `prodmq-2`: `mails` (12 messages)"), "{run}");
     assert!(run.stderr.contains("--confirm prodmq"), "{run}");
 }
 
@@ -112,7 +112,7 @@ fn does_not_roll_back_to_the_old_number_of_brokers() {
     world.object("release", &objects::release("pending-upgrade", "2"));
     let run = refused(&world, &["scale", "prodmq", "2", "--dry-run"], 0);
     assert!(
-        run.stdout.contains("delete the Helm release record") && !run.stdout.contains("roll back"),
+        run.stdout.contains("Delete the Helm release record") && !run.stdout.contains("Roll back"),
         "{run}"
     );
 }
@@ -140,21 +140,21 @@ fn refuses_to_remove_brokers_from_an_unhealthy_cluster() {
         refused(&deletes, &DOWN, 78),
     ];
     assert_snapshot!(errors.map(|run| run.stderr).concat(), @r#"
-    error: cannot read which queues need which broker: the broker did not answer in time; nothing was changed
+    error: cannot determine which queues depend on which broker: the broker did not respond in time; nothing was changed
     hint: mqctl doctor prodmq
-    error: `prodmq-1` does not run in the cluster, so it cannot take over queues; nothing was changed
-    hint: mqctl doctor prodmq
-    see: mqctl explain NOT-WHOLE
-    error: the members of 1 queue without a leader cannot move: `orders`; nothing was changed
+    error: `prodmq-1` is not running in the cluster, so it cannot take over queues; nothing was changed
     hint: mqctl doctor prodmq
     see: mqctl explain NOT-WHOLE
-    error: `prodmq-2` is a member of the cluster and must run to leave it; nothing was changed
+    error: cannot move the members of 1 queue without a leader: `orders`; nothing was changed
+    hint: mqctl doctor prodmq
+    see: mqctl explain NOT-WHOLE
+    error: `prodmq-2` is a member of the cluster and must be running to leave it; nothing was changed
     hint: mqctl doctor prodmq
     see: mqctl explain FEWER-NODES
-    error: `prodmq-2` is a member of the cluster and must run to leave it; nothing was changed
-    hint: mqctl scale prodmq 3   # starts it; then the same command again
+    error: `prodmq-2` is a member of the cluster and must be running to leave it; nothing was changed
+    hint: mqctl scale prodmq 3   # starts it; then try again
     see: mqctl explain FEWER-NODES
-    error: Kubernetes deletes the volumes of `prodmq` when its brokers stop (`whenScaled: Delete`); nothing was changed
+    error: Kubernetes would delete the volumes of `prodmq` when its brokers stop (`whenScaled: Delete`); nothing was changed
     hint: kubectl --context test --namespace rabbitmq patch statefulset prodmq --patch '{"spec":{"persistentVolumeClaimRetentionPolicy":{"whenScaled":"Retain"}}}'
     see: mqctl explain RETENTION
     "#);
@@ -168,18 +168,18 @@ fn refuses_a_new_version_and_impossible_numbers() {
     }
     world.profile("prodmq", &format!("{PROFILE}version: 4.2.5\n"));
     let run = refused(&world, &DOWN, 78);
-    assert!(run.stderr.contains("also changes the version"), "{run}");
+    assert!(run.stderr.contains("together with the RabbitMQ version"), "{run}");
 }
 
 #[test]
 fn replicas_in_the_profile_have_the_same_steps_as_scale() {
     for (replicas, member_step) in
-        [("2", "changes move queue members"), ("5", "changes add queue members")]
+        [("2", "changes Move queue members"), ("5", "changes Add queue members")]
     {
         let world = with_messages(World::installed());
         let by_scale =
             steps(&refused(&world, &["scale", "prodmq", replicas, "--dry-run", "-o", "json"], 0));
-        assert_eq!(by_scale[0], "changes profiles/prodmq.yaml");
+        assert_eq!(by_scale[0], "changes Update profiles/prodmq.yaml");
         assert!(by_scale.iter().any(|step| step == member_step), "{by_scale:?}");
 
         world.profile("prodmq", &format!("{PROFILE}replicas: {replicas}\n"));
@@ -196,7 +196,7 @@ fn upgrade_needs_the_release_name_to_lose_classic_queues() {
     world.profile("prodmq", &format!("{PROFILE}replicas: 2\n"));
 
     let run = refused(&world, &["upgrade", "prodmq", "--yes"], 64);
-    assert!(run.stderr.contains("lost with prodmq-2: `mails` (12 messages)"), "{run}");
+    assert!(run.stderr.contains("lost with `prodmq-2`: `mails` (12 messages)"), "{run}");
 }
 
 #[test]
@@ -239,14 +239,15 @@ fn never_rolls_back_to_a_revision_with_other_brokers() {
     for command in ["upgrade", "abandon"] {
         let run = refused(&world, &[command, "prodmq", "--dry-run"], 0);
         assert!(
-            run.stdout.contains("delete the Helm release record")
-                && !run.stdout.contains("roll back"),
+            run.stdout.contains("Delete the Helm release record")
+                && !run.stdout.contains("Roll back"),
             "{run}"
         );
     }
 }
 
-/// Three brokers run, and a quorum queue and a stream have their only member on the first one.
+/// Three brokers are running, but a quorum queue and a stream each have a single member, on the
+/// first broker.
 fn with_single_members(declared_size: u32) -> World {
     let mut queues = [queue("orders", "quorum", &[0], &[0]), queue("events", "stream", &[0], &[0])];
     for queue in &mut queues {
@@ -277,7 +278,8 @@ fn with_single_members(declared_size: u32) -> World {
 
 #[test]
 fn status_and_doctor_warn_of_messages_on_one_volume() {
-    const WARNING: &str = "1 quorum queue and 1 stream have too few running members: messages would be lost with the volume of prodmq-0";
+    const WARNING: &str = "1 quorum queue and 1 stream have too few running members: losing the volume of \
+         prodmq-0 would lose messages";
     let world = with_single_members(3);
 
     let status = world.run(&["status", "prodmq"]).assert_exit(0);
@@ -299,8 +301,8 @@ fn status_and_doctor_warn_of_messages_on_one_volume() {
     let fix: Vec<&str> = warning["fix"].as_str().unwrap().split(' ').skip(1).collect();
     let run = world.run(&[&fix[..], &["--dry-run"]].concat()).assert_exit(0);
     assert!(
-        run.stdout.contains("add members on prodmq-1")
-            && run.stdout.contains("add members on prodmq-2"),
+        run.stdout.contains("Add members on prodmq-1")
+            && run.stdout.contains("Add members on prodmq-2"),
         "{run}"
     );
 }
@@ -310,7 +312,7 @@ fn status_and_doctor_warn_of_messages_on_one_volume() {
 fn upgrade_adds_missing_members() {
     let run =
         refused(&with_single_members(3), &["upgrade", "prodmq", "--dry-run", "-o", "json"], 0);
-    assert_eq!(steps(&run), ["changes add queue members", "reads compare with profile"]);
+    assert_eq!(steps(&run), ["changes Add queue members", "reads Verify the release"]);
 }
 
 #[test]
@@ -320,7 +322,7 @@ fn only_scale_changes_a_queue_that_was_declared_with_one_member() {
     refused(&world, &["plan", "prodmq", "--detailed-exitcode"], 0);
 
     let run = refused(&world, &["scale", "prodmq", "3", "--dry-run", "-o", "json"], 0);
-    assert_eq!(steps(&run), ["changes add queue members", "reads compare with profile"]);
+    assert_eq!(steps(&run), ["changes Add queue members", "reads Verify the release"]);
 }
 
 #[test]
@@ -336,7 +338,7 @@ fn doctor_leaves_new_brokers_to_upgrade() {
     );
 
     let run = refused(&world, &["upgrade", "prodmq", "--dry-run", "-o", "json"], 0);
-    assert!(steps(&run).iter().any(|step| step == "changes add queue members"), "{run}");
+    assert!(steps(&run).iter().any(|step| step == "changes Add queue members"), "{run}");
 }
 
 #[test]
@@ -345,10 +347,10 @@ fn install_on_kept_volumes_adds_missing_members() {
     world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
 
     let run = refused(&world, &["install", "prodmq", "--dry-run", "-o", "json"], 0);
-    assert_eq!(steps(&run).iter().nth_back(1).unwrap(), "changes add queue members");
+    assert_eq!(steps(&run).iter().nth_back(1).unwrap(), "changes Add queue members");
 }
 
-/// Three brokers, of which the next revision of the release has two.
+/// Three brokers, which the next revision reduces to two.
 fn before_scaling_down() -> World {
     let world = with_messages(World::installed());
     let change = |file: &str, change: &dyn Fn(&mut Value)| {

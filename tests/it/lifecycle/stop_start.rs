@@ -25,7 +25,7 @@ fn note(world: &World) -> Option<String> {
     )
 }
 
-/// A user on another computer stopped the cluster.
+/// A user on another machine stopped the cluster.
 fn stopped() -> World {
     let world = World::installed();
     world.run(&STOP).assert_exit(0);
@@ -40,15 +40,25 @@ fn stops_brokers_in_order_and_keeps_the_release() {
     let before = world.files_below("cluster");
     let run = world.run(&STOP).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["annotate", "scale", "scale", "scale"]);
-    assert_snapshot!(run.output(), @r"
+    assert_snapshot!(run.output(), @"
     $ mqctl stop prodmq --yes   [exit 0]
-    prodmq is stopped and keeps its data.   mqctl start prodmq
-    test/rabbitmq/prodmq: stop: 5 to change, 0 to destroy
-       0.0s stop recorded in the journal
-       0.0s shutdown announced
-       0.0s prodmq-2 stopped
-       0.0s prodmq-1 stopped
-       0.0s prodmq-0 stopped
+    prodmq is stopped. Its data is still on the volumes.
+    To start it again: mqctl start prodmq
+    test / rabbitmq / prodmq     Stop all brokers, keeping the release and its data
+
+      ~  Stop prodmq-2
+      ~  Stop prodmq-1
+      ~  Stop prodmq-0  last, so that it has the newest metadata
+
+      Downtime   All queues are unavailable while the brokers are stopped
+      Clients    Connections are closed when their broker stops
+      Messages   Transient messages are lost when their broker stops
+
+    Use -v to see all 5 steps.
+
+       0.0s Stopped prodmq-2
+       0.0s Stopped prodmq-1
+       0.0s Stopped prodmq-0
     ");
     let note = note(&world).unwrap();
     assert!(note.starts_with("3 4 20") && note.contains("Z unknown@"), "{note}");
@@ -64,17 +74,22 @@ fn stops_brokers_in_order_and_keeps_the_release() {
 #[test]
 fn starts_the_previous_number_of_brokers() {
     let world = stopped();
-    // For an upgrade, when the cluster runs again.
+    // This change is left for an upgrade once the cluster is running again.
     world.profile("prodmq", &format!("{PROFILE}replicas: 5\n"));
     let run = world.run(&START).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["scale"]);
     assert_snapshot!(abbreviate(&run.output()), @"
     $ mqctl start prodmq --yes   [exit 0]
-    prodmq is ready.   mqctl status prodmq
-    test/rabbitmq/prodmq: start: 1 to change, 0 to destroy
-       0.0s StatefulSet scaled to 3 brokers
+    prodmq is ready.
+    test / rabbitmq / prodmq     Start 3 brokers (stopped by alice@laptop at 2026-03-02T20:00:00Z)
+
+      ~  Start 3 brokers  one at a time
+
+    Use -v to see all 3 steps.
+
+       0.0s Scaled the StatefulSet to 3 brokers
        0.0s (3 brokers become ready)
-       0.0s one cluster, no alarm, logged in as user
+       0.0s The cluster is healthy, and `user` can log in
     ");
     assert_eq!((note(&world), &set(&world)["spec"]["replicas"]), (None, &json!(3)));
     let again = world.run(&["start", "prodmq"]).assert_exit(0);
@@ -87,15 +102,19 @@ fn shows_the_plan_and_asks_for_confirmation() {
     let world = World::installed();
     let run = world.run(&["stop", "prodmq", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.output(), @r"
+    assert_snapshot!(run.output(), @"
     $ mqctl stop prodmq --dry-run   [exit 0]
-    test / rabbitmq / prodmq     stop all brokers; keeps release, volumes, Secrets and Services
+    test / rabbitmq / prodmq     Stop all brokers, keeping the release and its data
 
-      1  changes   record the stop        user, time and number of brokers, in the journal
-      2  changes   announce the shutdown  so that no broker waits for a quorum
-      3  changes   stop prodmq-2
-      4  changes   stop prodmq-1
-      5  changes   stop prodmq-0          last, so that it has the newest metadata
+      ~  Stop prodmq-2
+      ~  Stop prodmq-1
+      ~  Stop prodmq-0  last, so that it has the newest metadata
+
+      Downtime   All queues are unavailable while the brokers are stopped
+      Clients    None are connected
+      Messages   No message loss is expected
+
+    Use -v to see all 5 steps.
     ");
     world.run(&["stop", "prodmq"]).assert_exit(64).assert_unchanged();
     let world = stopped();
@@ -103,21 +122,21 @@ fn shows_the_plan_and_asks_for_confirmation() {
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl start prodmq --dry-run   [exit 0]
-    test / rabbitmq / prodmq     start; stopped by alice@laptop since 2026-03-02T20:00:00Z
+    test / rabbitmq / prodmq     Start 3 brokers (stopped by alice@laptop at 2026-03-02T20:00:00Z)
 
-      1  changes   start 3 brokers   one after the other
-      2  waits     3 brokers booted  up to 10m
-      3  reads     login as user     also checks members, alarms and Erlang cookie of each broker
+      ~  Start 3 brokers  one at a time
+
+    Use -v to see all 3 steps.
     ");
     world.run(&["start", "prodmq"]).assert_exit(64).assert_unchanged();
 }
 
 #[test]
 fn all_commands_handle_a_stopped_cluster() {
-    const WHO: &str = "stopped by alice@laptop since 2026-03-02T20:00:00Z";
+    const WHO: &str = "stopped by alice@laptop at 2026-03-02T20:00:00Z";
     let world = stopped();
-    for (verb, code) in [("status", 1), ("doctor", 4)] {
-        let run = world.run(&[verb, "prodmq"]).assert_exit(code);
+    for verb in ["status", "doctor"] {
+        let run = world.run(&[verb, "prodmq"]).assert_exit(4);
         assert!(run.stdout.contains(WHO) && run.stdout.contains("mqctl start prodmq"), "{run}");
         assert!(!run.stdout.contains("drift") && !run.stdout.contains("kubectl"), "{run}");
     }
@@ -147,7 +166,7 @@ fn all_commands_handle_a_stopped_cluster() {
     world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
 }
 
-/// The cluster was stopped without mqctl, so no note exists.
+/// The cluster was stopped without mqctl, so there's no record of it.
 fn scaled_to_zero() -> World {
     let world = World::installed();
     let mut set = set(&world);
@@ -168,7 +187,10 @@ fn rejects_commands_that_need_a_running_broker() {
     for args in commands {
         let run = world.run(args).assert_exit(78);
         run.assert_unchanged();
-        assert!(run.stderr.contains("`prodmq` has zero replicas, so no broker runs"), "{run}");
+        assert!(
+            run.stderr.contains("`prodmq` is scaled to zero, so no brokers are running"),
+            "{run}"
+        );
         assert!(run.stderr.contains("hint: mqctl start prodmq"), "{run}");
     }
 }
@@ -178,7 +200,7 @@ fn starts_a_cluster_that_kubectl_stopped() {
     let world = scaled_to_zero();
     world.run(&["stop", "prodmq"]).assert_exit(0).assert_unchanged();
     let plan = world.run(&["plan", "prodmq"]).assert_exit(0);
-    assert!(plan.stdout.contains("this plan starts its brokers"), "{plan}");
+    assert!(plan.stdout.contains("this plan will start its brokers"), "{plan}");
     assert_eq!(world.run(&START).assert_exit(0).changing_verbs(), ["scale"]);
     world.run(&["status", "prodmq"]).assert_exit(0);
 }
@@ -186,7 +208,7 @@ fn starts_a_cluster_that_kubectl_stopped() {
 #[test]
 fn stop_and_start_resume_after_a_kill() {
     World::after_each_kill(World::installed, &STOP, |world| {
-        // Taken back, stopped, and back again.
+        // Undo the stop, then stop and start again.
         for args in [START, STOP, START] {
             world.run(&args).assert_exit(0);
             let brokers = if args == STOP { 0 } else { 3 };
@@ -235,8 +257,8 @@ fn reports_an_interrupted_stop() {
         "Error from server: etcdserver: request timed out",
     );
     world.run(&STOP).assert_exit(75);
-    for (verb, code) in [("status", 1), ("doctor", 4)] {
-        let run = world.run(&[verb, "prodmq"]).assert_exit(code);
+    for verb in ["status", "doctor"] {
+        let run = world.run(&[verb, "prodmq"]).assert_exit(4);
         assert!(
             run.stdout.contains("mqctl stop prodmq") && run.stdout.contains("mqctl abandon prodmq"),
             "{run}"
@@ -333,7 +355,7 @@ fn suggests_a_fix_if_the_brokers_do_not_start() {
 #[test]
 fn reports_a_stopped_cluster_as_stopped() {
     let world = stopped();
-    let status = world.run(&["status", "prodmq"]).assert_exit(1);
+    let status = world.run(&["status", "prodmq"]).assert_exit(4);
     assert!(status.stdout.contains("prodmq-0   stopped"), "{status}");
     world.respond(
         "kubectl * logs *",
@@ -356,13 +378,13 @@ fn names_a_broker_without_its_volume() {
             .run(&["start", "prodmq", "--dry-run"])
             .assert_exit(0)
             .stdout
-            .contains("without data")
+            .contains("will start empty")
     );
     world.remove("cluster/persistentvolumeclaim.data-prodmq-2");
     let run = world.run(&["start", "prodmq", "--dry-run"]).assert_exit(0);
     assert!(
         run.stdout
-            .contains("warning: prodmq-2 starts without data: it is new, or its volume is lost"),
+            .contains("warning: prodmq-2 will start empty: either it's new or its volume was lost"),
         "{run}"
     );
 }
@@ -398,6 +420,6 @@ fn warns_if_the_first_broker_of_a_mnesia_cluster_is_down() {
         );
         world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::running(false)));
         let run = world.run(&["stop", "prodmq", "--dry-run"]).assert_exit(0);
-        assert_eq!(run.output().contains("may have old metadata"), warns, "{run}");
+        assert_eq!(run.output().contains("may have stale metadata"), warns, "{run}");
     }
 }

@@ -162,6 +162,6 @@ fn move_names_its_obstacle() {
 fn a_killed_move_can_run_again() {
     let args = ["queues", "move", "prodmq", "orders.dead", "--to-origin", "--yes"];
     World::after_each_kill(with_dead_letters, &args, |world| {
-        assert_eq!(world.run(&args).assert_exit(0).stdout, "moved 3 messages\n");
+        assert_eq!(world.run(&args).assert_exit(0).stdout, "Moved 3 messages\n");
     });
 }

@@ -1,4 +1,4 @@
-//! `mqctl migrate`: the plan, the transfer of messages, obstacles, and the end of the old release.
+//! `mqctl migrate`: the plan, moving messages, blockers and retiring the old release.
 
 mod queues;
 mod rejected;
@@ -21,7 +21,7 @@ pub const RETIRE: [&str; 4] = ["migrate", "prodmq", "--retire", "--yes"];
 const NEW_PODS: [&str; 3] = ["prodmq-next-0", "prodmq-next-1", "prodmq-next-2"];
 pub const QUEUES: [(&str, &str); 2] = [("orders", "quorum"), ("bills", "classic")];
 
-/// Returns the inventory of a cluster. `counts` are the ready messages of each queue.
+/// Returns a cluster's inventory. `counts` is the number of ready messages in each queue.
 pub fn inventory(queues: &[(&str, &str)], counts: &[u64]) -> Value {
     let queues =
         queues.iter().zip(counts).map(|((name, kind), count)| counted(name, kind, Some(*count)));
@@ -40,7 +40,7 @@ fn with_shovels(mut inventory: Value) -> Value {
     inventory
 }
 
-/// Returns the inventory of an empty cluster that still has the user of the shovels.
+/// Returns the inventory of an empty cluster that still has the shovel user.
 pub fn emptied() -> Value {
     let mut inventory = inventory(&QUEUES, &[0, 0]);
     inventory["hasMigrationUser"] = true.into();
@@ -75,7 +75,7 @@ fn next(world: &World) {
     }
 }
 
-/// An external chart with 10,000 messages in two queues. All commands take effect at once.
+/// An external chart with 10,000 messages in two queues. All commands take effect immediately.
 pub fn leaving() -> World {
     let world = World::installed();
     speak(&world, "bitnami", "");
@@ -102,7 +102,7 @@ pub fn to_be_left(world: &World) {
     world.object("prodmq-next.free", &inventory(&QUEUES, &[6000, 4000]));
 }
 
-/// All messages are moved, but clients are still connected to the old cluster.
+/// All messages have been moved, but clients are still connected to the old cluster.
 pub fn with_a_client() -> World {
     let world = leaving();
     world.object("inventory.prodmq", &with_clients(inventory(&QUEUES, &[6000, 4000]), 7));
@@ -147,28 +147,26 @@ fn plan_explains_the_reason_and_the_message_transfer() {
     run.assert_unchanged();
     assert_snapshot!(said(&run), @"
     $ mqctl migrate prodmq --chart builtin --dry-run   [exit 0]
-    test / rabbitmq / prodmq-next     migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
-      1  reads     count messages                        prodmq: 2 queues, 10,000 messages, 0 clients
-      2  changes   profiles/.gitignore                   keeps *.secrets.yaml out of Git
-      3  changes   profiles/prodmq-next.yaml             new; explains every field, with defaults commented out
-      4  changes   Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
-      5  changes   prodmq-next.secrets.yaml              Erlang cookie and password: copied from the Secret in the cluster, mode 0600
-      6  changes   helm install                          1 StatefulSet, 2 Services, 4 other objects
-      7  waits     3 brokers booted                      up to 10m
-      8  reads     login as user                         also checks members, alarms and Erlang cookie of each broker
-      9  reads     compare with profile                  version, settings, plugins, volume size and address
-     10  changes   mark prodmq                           mqctl refuses to delete it until its messages are in prodmq-next
-     11  changes   import definitions                    users, queues, policies, bindings of prodmq; saved in ~/.local/state/mqctl/prodmq/DATE.json
-     12  changes   create 2 shovels                      one for each queue; a message leaves prodmq when prodmq-next has confirmed it
-                   they log in to prodmq as mqctl-migrate, who may only read queues
-     13  waits     move the messages                     up to 10m, then counts both clusters
-     14  changes   delete the shovels                    and their user, once no client is connected to prodmq
+      ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
+      ~  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
+      +  Create profiles/prodmq-next.yaml             with every field documented
+      +  Create Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
+      ~  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
+      +  Install the Helm release                     1 StatefulSet, 2 Services, 4 other objects
+      +  Import definitions                           users, queues, policies and bindings from prodmq; saved to ~/.local/state/mqctl/prodmq/DATE.json
+      +  Create 2 shovels                             one per queue; a message only leaves prodmq once prodmq-next confirms it
+           The shovels will log in to prodmq as mqctl-migrate, which can only read queues
+      ·  Move the messages                            waits up to 10m, then compares the counts
+      -  Delete the shovels                           and their user, once all clients have left prodmq
 
-    side by side  the new chart cannot use the volumes of prodmq: data on the volume (the volume itself) would become mnesia, user id 1001 would become 999
-    costs         3 brokers more, each with a volume of 8Gi and at most 1Gi of memory, until prodmq is retired
-    clients       keep using prodmq; point them to amqp://user@prodmq-next.rabbitmq.svc:5672 when all is moved, consumers first
-    rollback      prodmq runs until --retire and keeps its volumes (mqctl install prodmq); moved messages are only in prodmq-next
+      Side by side   the new chart can't reuse the volumes from prodmq: data directory (volume root) would become mnesia, user id 1001 would become 999
+      Cost           3 extra brokers until prodmq is retired, each with 8Gi of storage and up to 1Gi of memory
+      Clients        stay on prodmq until everything has moved; then point them to amqp://user@prodmq-next.rabbitmq.svc:5672, consumers first
+      Rollback       prodmq runs until --retire and keeps its volumes (mqctl install prodmq), but moved messages exist only in prodmq-next
+
+    Use -v to see all 14 steps.
     ");
 }
 
@@ -179,29 +177,49 @@ fn moves_and_counts_all_messages() {
     without_secrets(&run);
     assert_snapshot!(said(&run), @"
     $ mqctl migrate prodmq --chart builtin --yes   [exit 0]
-    prodmq-next has all messages of prodmq.   amqp://user@prodmq-next.rabbitmq.svc:5672
-    to retire prodmq and keep its volumes: mqctl migrate prodmq --retire
-    test/rabbitmq/prodmq-next: migrate: 9 to change, 0 to destroy
+    All messages from prodmq are now in prodmq-next.
+    Connect to amqp://user@prodmq-next.rabbitmq.svc:5672
+    Next: mqctl migrate prodmq --retire   # keeps the volumes
+    test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
+      ~  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
+      +  Create profiles/prodmq-next.yaml             with every field documented
+      +  Create Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
+      ~  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
+      +  Install the Helm release                     1 StatefulSet, 2 Services, 4 other objects
+      +  Import definitions                           users, queues, policies and bindings from prodmq; saved to ~/.local/state/mqctl/prodmq/DATE.json
+      +  Create 2 shovels                             one per queue; a message only leaves prodmq once prodmq-next confirms it
+           The shovels will log in to prodmq as mqctl-migrate, which can only read queues
+      ·  Move the messages                            waits up to 10m, then compares the counts
+      -  Delete the shovels                           and their user, once all clients have left prodmq
+
+      Side by side   the new chart can't reuse the volumes from prodmq: data directory (volume root) would become mnesia, user id 1001 would become 999
+      Cost           3 extra brokers until prodmq is retired, each with 8Gi of storage and up to 1Gi of memory
+      Clients        stay on prodmq until everything has moved; then point them to amqp://user@prodmq-next.rabbitmq.svc:5672, consumers first
+      Rollback       prodmq runs until --retire and keeps its volumes (mqctl install prodmq), but moved messages exist only in prodmq-next
+
+    Use -v to see all 14 steps.
+
        0.0s before: prodmq has 2 queues with 10,000 messages, prodmq-next has 0 queues with 0 messages
-       0.0s messages counted
-       0.0s profiles/.gitignore written
-       0.0s profiles/prodmq-next.yaml written
-       0.0s Secret prodmq-next-mqctl-credentials written
-       0.0s prodmq-next.secrets.yaml written
-       0.0s helm release installed
+       0.0s Counted the messages
+       0.0s Wrote profiles/.gitignore
+       0.0s Created profiles/prodmq-next.yaml
+       0.0s Created Secret prodmq-next-mqctl-credentials
+       0.0s Wrote prodmq-next.secrets.yaml
+       0.0s Installed the Helm release
        0.0s prodmq-next-0 ready
        0.0s prodmq-next-1 ready
        0.0s prodmq-next-2 ready
-       0.0s 3 brokers ready
-       0.0s one cluster, no alarm, logged in as user
-       0.0s the release matches the profile
-       0.0s prodmq marked
-       0.0s definitions imported and verified
-       0.0s 2 shovels created
-       0.0s 0 messages of 10000 left
+       0.0s 3 brokers are ready
+       0.0s The cluster is healthy, and `user` can log in
+       0.0s The release matches the profile
+       0.0s Imported and verified the definitions
+       0.0s Created 2 shovels
+       0.0s 0 messages left out of 10,000
        0.0s now: prodmq has 2 queues with 0 messages, prodmq-next has 2 queues with 10,000 messages
        0.0s prodmq has no messages left
-       0.0s shovels deleted
+       0.0s Deleted the shovels
     ");
     let (kept, wrote): (Vec<&String>, Vec<&String>) =
         run.wrote.iter().partition(|file| file.contains("/state/mqctl/prodmq/"));
@@ -246,7 +264,7 @@ fn moves_and_counts_all_messages() {
     again.assert_unchanged();
     assert_snapshot!(said(&again), @"
     $ mqctl migrate prodmq --chart builtin --yes   [exit 0]
-    test / rabbitmq / prodmq-next     nothing to move: prodmq has no messages and no clients.   mqctl migrate prodmq --retire
+    test / rabbitmq / prodmq-next     nothing to move: prodmq has no messages or clients. To retire it, run mqctl migrate prodmq --retire
     ");
 }
 
@@ -257,20 +275,20 @@ fn new_profile_keeps_the_settings_of_the_old_one() {
     let lines: Vec<&str> =
         text.lines().filter(|line| !line.starts_with('#') && !line.is_empty()).collect();
     assert_snapshot!(lines.join("\n"), @"
-    format: 1                            # version of the file format
-    namespace: rabbitmq                  # mqctl creates it if it does not exist
-    chart:                               # the chart that mqctl installs
-      ref: builtin                       # builtin is the chart inside mqctl; operator uses the Cluster Operator
-    image:                               # container image of the brokers
-      repository: rabbitmq               # without the tag; the built-in chart needs the layout of the official image
-      tag: 4.3.6-management              # RabbitMQ 3.10 to 4.3; takes the place of `version`
-    replicas: 3                          # number of brokers, 1 to 9; use an odd number
-    defaultQueueType: classic            # for durable queues that clients declare without a type
-    storage:                             # volume of each broker
+    format: 1                            # file format version
+    namespace: rabbitmq                  # created if it doesn't exist
+    chart:                               # Helm chart to install
+      ref: builtin                       # builtin is mqctl's own chart;
+    image:                               # broker container image
+      repository: rabbitmq               # without the tag; the built-in chart
+      tag: 4.3.6-management              # RabbitMQ 3.10 to 4.3; replaces `version`
+    replicas: 3                          # 1 to 9 brokers; use an odd number
+    defaultQueueType: classic            # for durable queues declared with no type
+    storage:                             # each broker's volume
       size: 8Gi                          # at least 64Mi
-    credentials:                         # sources of the secrets, never the secrets themselves
-      username: user                     # first user of the brokers
-    values:                              # other values of the chart
+    credentials:                         # secret sources, never the actual secrets
+      username: user                     # the initial administrator
+    values:                              # additional chart values
       plugins:
       - rabbitmq_management
       - rabbitmq_prometheus
@@ -294,34 +312,53 @@ fn reports_queues_missing_in_the_new_cluster() {
     world.object("prodmq-next.moved", &with_shovels(inventory(&QUEUES[..1], &[6000])));
     let run = world.run(&MOVE).assert_exit(3);
     assert_snapshot!(abbreviate(&run.stderr), @"
-    test/rabbitmq/prodmq-next: migrate: 9 to change, 0 to destroy
+    test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
+      ~  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
+      +  Create profiles/prodmq-next.yaml             with every field documented
+      +  Create Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
+      ~  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
+      +  Install the Helm release                     1 StatefulSet, 2 Services, 4 other objects
+      +  Import definitions                           users, queues, policies and bindings from prodmq; saved to ~/home/.local/state/mqctl/prodmq/DATE.json
+      +  Create 2 shovels                             one per queue; a message only leaves prodmq once prodmq-next confirms it
+           The shovels will log in to prodmq as mqctl-migrate, which can only read queues
+      ·  Move the messages                            waits up to 10m, then compares the counts
+      -  Delete the shovels                           and their user, once all clients have left prodmq
+
+      Side by side   the new chart can't reuse the volumes from prodmq: data directory (volume root) would become mnesia, user id 1001 would become 999
+      Cost           3 extra brokers until prodmq is retired, each with 8Gi of storage and up to 1Gi of memory
+      Clients        stay on prodmq until everything has moved; then point them to amqp://user@prodmq-next.rabbitmq.svc:5672, consumers first
+      Rollback       prodmq runs until --retire and keeps its volumes (mqctl install prodmq), but moved messages exist only in prodmq-next
+
+    Use -v to see all 14 steps.
+
        0.0s before: prodmq has 2 queues with 10,000 messages, prodmq-next has 0 queues with 0 messages
-       0.0s messages counted
-       0.0s profiles/.gitignore written
-       0.0s profiles/prodmq-next.yaml written
-       0.0s Secret prodmq-next-mqctl-credentials written
-       0.0s prodmq-next.secrets.yaml written
-       0.0s helm release installed
+       0.0s Counted the messages
+       0.0s Wrote profiles/.gitignore
+       0.0s Created profiles/prodmq-next.yaml
+       0.0s Created Secret prodmq-next-mqctl-credentials
+       0.0s Wrote prodmq-next.secrets.yaml
+       0.0s Installed the Helm release
        0.0s prodmq-next-0 ready
        0.0s prodmq-next-1 ready
        0.0s prodmq-next-2 ready
-       0.0s 3 brokers ready
-       0.0s one cluster, no alarm, logged in as user
-       0.0s the release matches the profile
-       0.0s prodmq marked
-       0.0s definitions imported and verified
-       0.0s 2 shovels created
-       0.0s 0 messages of 10000 left
+       0.0s 3 brokers are ready
+       0.0s The cluster is healthy, and `user` can log in
+       0.0s The release matches the profile
+       0.0s Imported and verified the definitions
+       0.0s Created 2 shovels
+       0.0s 0 messages left out of 10,000
        0.0s now: prodmq has 2 queues with 0 messages, prodmq-next has 1 queue with 6,000 messages
        0.0s prodmq has no messages left
-       0.0s shovels deleted
-    warning: 1 queue missing in the new cluster: / bills
-    warning: 10,000 messages before, 6,000 now
+       0.0s Deleted the shovels
+    warning: the new cluster is missing 1 queue: / bills
+    warning: counted 10,000 messages before, but 6,000 now
     ");
     let world = leaving();
     world.object("prodmq-next.moved", &with_shovels(inventory(&QUEUES, &[6000, 3999])));
     let run = world.run(&MOVE).assert_exit(3);
-    assert!(run.stderr.contains("warning: 10,000 messages before, 9,999 now"), "{run}");
+    assert!(run.stderr.contains("warning: counted 10,000 messages before, but 9,999 now"), "{run}");
     let served = leaving();
     served.object(
         "prodmq-next.moved",
@@ -338,9 +375,9 @@ fn warns_about_streams_and_transient_messages() {
     world.object("inventory.prodmq", &old);
     let run = world.run(&["migrate", "prodmq", "--chart", "builtin", "--dry-run"]).assert_exit(0);
     assert_snapshot!(warnings(&run), @"
-    warning: streams are not moved: / audit; let their consumers finish in prodmq, or publish the data again in prodmq-next
-    warning: 12 messages in transient or exclusive queues are not moved
-    warning: shovels and federation upstreams of prodmq (1) are imported too, and then run in both clusters
+    warning: streams won't be moved: / audit. Let their consumers finish on prodmq, or republish the data to prodmq-next
+    warning: 12 messages in transient or exclusive queues won't be moved
+    warning: the shovels and federation upstreams in prodmq (1) will be imported too, so they'll run in both clusters
     ");
     assert!(run.stdout.contains("1 shovel "), "{run}");
 }
@@ -351,27 +388,46 @@ fn keeps_the_shovels_while_clients_are_connected() {
     let run = world.run(&MOVE).assert_exit(75);
     assert!(!run.calls.iter().any(|call| call.stdin.contains("parameters:clear")), "{run}");
     assert_snapshot!(abbreviate(&run.stderr), @"
-    test/rabbitmq/prodmq-next: migrate: 9 to change, 0 to destroy
+    test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 7 clients
+      ~  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
+      +  Create profiles/prodmq-next.yaml             with every field documented
+      +  Create Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
+      ~  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
+      +  Install the Helm release                     1 StatefulSet, 2 Services, 4 other objects
+      +  Import definitions                           users, queues, policies and bindings from prodmq; saved to ~/home/.local/state/mqctl/prodmq/DATE.json
+      +  Create 2 shovels                             one per queue; a message only leaves prodmq once prodmq-next confirms it
+           The shovels will log in to prodmq as mqctl-migrate, which can only read queues
+      ·  Move the messages                            waits up to 10m, then compares the counts
+      -  Delete the shovels                           and their user, once all clients have left prodmq
+
+      Side by side   the new chart can't reuse the volumes from prodmq: data directory (volume root) would become mnesia, user id 1001 would become 999
+      Cost           3 extra brokers until prodmq is retired, each with 8Gi of storage and up to 1Gi of memory
+      Clients        stay on prodmq until everything has moved; then point them to amqp://user@prodmq-next.rabbitmq.svc:5672, consumers first
+      Rollback       prodmq runs until --retire and keeps its volumes (mqctl install prodmq), but moved messages exist only in prodmq-next
+
+    Use -v to see all 14 steps.
+
        0.0s before: prodmq has 2 queues with 10,000 messages, prodmq-next has 0 queues with 0 messages
-       0.0s messages counted
-       0.0s profiles/.gitignore written
-       0.0s profiles/prodmq-next.yaml written
-       0.0s Secret prodmq-next-mqctl-credentials written
-       0.0s prodmq-next.secrets.yaml written
-       0.0s helm release installed
+       0.0s Counted the messages
+       0.0s Wrote profiles/.gitignore
+       0.0s Created profiles/prodmq-next.yaml
+       0.0s Created Secret prodmq-next-mqctl-credentials
+       0.0s Wrote prodmq-next.secrets.yaml
+       0.0s Installed the Helm release
        0.0s prodmq-next-0 ready
        0.0s prodmq-next-1 ready
        0.0s prodmq-next-2 ready
-       0.0s 3 brokers ready
-       0.0s one cluster, no alarm, logged in as user
-       0.0s the release matches the profile
-       0.0s prodmq marked
-       0.0s definitions imported and verified
-       0.0s 2 shovels created
-       0.0s 0 messages of 10000 left
+       0.0s 3 brokers are ready
+       0.0s The cluster is healthy, and `user` can log in
+       0.0s The release matches the profile
+       0.0s Imported and verified the definitions
+       0.0s Created 2 shovels
+       0.0s 0 messages left out of 10,000
        0.0s now: prodmq has 2 queues with 0 messages, prodmq-next has 2 queues with 10,000 messages
        0.0s prodmq has no messages left
-    error: migrate: delete the shovels: all messages of `prodmq` are in `prodmq-next`, but 7 clients are still connected to `prodmq`: 10.1.2.1:4711 (user shop), 10.1.2.2:4711 (user shop), 10.1.2.3:4711 (user shop), 10.1.2.4:4711 (user shop), 10.1.2.5:4711 (user shop), …; the shovels continue to move new messages
+    error: could not delete the shovels: all messages from `prodmq` are in `prodmq-next`, but 7 clients are still connected to `prodmq`: 10.1.2.1:4711 (user shop), 10.1.2.2:4711 (user shop), 10.1.2.3:4711 (user shop), 10.1.2.4:4711 (user shop), 10.1.2.5:4711 (user shop), …; the shovels will keep moving new messages
     hint: point the clients to amqp://user@prodmq-next.rabbitmq.svc:5672, then run the same command again
     see: mqctl explain MIGRATION
     ");
@@ -380,14 +436,14 @@ fn keeps_the_shovels_while_clients_are_connected() {
     assert_snapshot!(refused.output(), @"
     $ mqctl migrate prodmq --retire --yes   [exit 78]
     error: cannot retire `prodmq`: 7 clients are still connected to `prodmq`: 10.1.2.1:4711 (user shop), 10.1.2.2:4711 (user shop), 10.1.2.3:4711 (user shop), 10.1.2.4:4711 (user shop), 10.1.2.5:4711 (user shop), …; nothing was changed
-    hint: mqctl migrate prodmq   # moves what is left
+    hint: mqctl migrate prodmq   # to move the rest
     hint: point its clients to amqp://user@prodmq-next.rabbitmq.svc:5672
     see: mqctl explain MIGRATION
     ");
-    // They have gone over.
+    // The clients have switched to the new cluster.
     world.object("inventory.prodmq", &inventory(&QUEUES, &[0, 0]));
     let run = world.run(&MOVE).assert_exit(0);
-    assert_eq!(run.stdout.matches("has all messages of prodmq").count(), 1, "{run}");
+    assert_eq!(run.stdout.matches("All messages from prodmq are now in").count(), 1, "{run}");
     assert!(
         !run.calls.iter().any(|call| call.fits("*create_shovels")),
         "those that are there stay: {run}"
@@ -400,28 +456,47 @@ fn stops_waiting_for_messages_at_the_timeout() {
     world.object("prodmq.moved", &inventory(&QUEUES, &[0, 17]));
     let run = world.run(&[&MOVE[..], &["--timeout", "1s"]].concat()).assert_exit(75);
     assert_snapshot!(run.stderr, @"
-    test/rabbitmq/prodmq-next: migrate: 9 to change, 0 to destroy
+    test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
+      ~  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
+      +  Create profiles/prodmq-next.yaml             with every field documented
+      +  Create Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
+      ~  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
+      +  Install the Helm release                     1 StatefulSet, 2 Services, 4 other objects
+      +  Import definitions                           users, queues, policies and bindings from prodmq; saved to ~/home/.local/state/mqctl/prodmq/DATE.json
+      +  Create 2 shovels                             one per queue; a message only leaves prodmq once prodmq-next confirms it
+           The shovels will log in to prodmq as mqctl-migrate, which can only read queues
+      ·  Move the messages                            waits up to 1s, then compares the counts
+      -  Delete the shovels                           and their user, once all clients have left prodmq
+
+      Side by side   the new chart can't reuse the volumes from prodmq: data directory (volume root) would become mnesia, user id 1001 would become 999
+      Cost           3 extra brokers until prodmq is retired, each with 8Gi of storage and up to 1Gi of memory
+      Clients        stay on prodmq until everything has moved; then point them to amqp://user@prodmq-next.rabbitmq.svc:5672, consumers first
+      Rollback       prodmq runs until --retire and keeps its volumes (mqctl install prodmq), but moved messages exist only in prodmq-next
+
+    Use -v to see all 14 steps.
+
        0.0s before: prodmq has 2 queues with 10,000 messages, prodmq-next has 0 queues with 0 messages
-       0.0s messages counted
-       0.0s profiles/.gitignore written
-       0.0s profiles/prodmq-next.yaml written
-       0.0s Secret prodmq-next-mqctl-credentials written
-       0.0s prodmq-next.secrets.yaml written
-       0.0s helm release installed
+       0.0s Counted the messages
+       0.0s Wrote profiles/.gitignore
+       0.0s Created profiles/prodmq-next.yaml
+       0.0s Created Secret prodmq-next-mqctl-credentials
+       0.0s Wrote prodmq-next.secrets.yaml
+       0.0s Installed the Helm release
        0.0s prodmq-next-0 ready
        0.0s prodmq-next-1 ready
        0.0s prodmq-next-2 ready
-       0.0s 3 brokers ready
-       0.0s one cluster, no alarm, logged in as user
-       0.0s the release matches the profile
-       0.0s prodmq marked
-       0.0s definitions imported and verified
-       0.0s 2 shovels created
-       0.0s 17 messages of 10000 left
-    error: migrate: move the messages: 17 messages left in `prodmq` after 1s: / bills; the shovels continue
+       0.0s 3 brokers are ready
+       0.0s The cluster is healthy, and `user` can log in
+       0.0s The release matches the profile
+       0.0s Imported and verified the definitions
+       0.0s Created 2 shovels
+       0.0s 17 messages left out of 10,000
+    error: failed while moving the messages: 17 messages left in `prodmq` after 1s: / bills; the shovels are still running
     hint: run the same command again to continue
     hint: kubectl --context test --namespace rabbitmq exec prodmq-next-0 -- rabbitmqctl shovel_status   # shows the state of each shovel
-    steps not run: delete the shovels
+    Steps not run: Delete the shovels
     ");
     assert!(!run.calls.iter().any(|call| call.stdin.contains("parameters:clear")), "{run}");
 }

@@ -1,4 +1,4 @@
-//! The types of the queues in the new release.
+//! Queue types in the new release.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -52,15 +52,15 @@ fn keeps_classic_queues_and_their_default() {
 fn converts_classic_queues_and_names_the_differences() {
     let run = migrate(&with_classic_queues(), &["--queues", "quorum"]).assert_exit(0);
     assert_snapshot!(warnings(&run), @"
-    warning: auto-delete queues stay classic: / replies
-    warning: quorum queues do not take `reject-publish-dlx`, so clients must declare these queues with `reject-publish`: / full
-    warning: quorum queues do not take `x-max-priority`, so these queues lose it: / bills
-    warning: quorum queues do not take `x-queue-mode`, so these queues lose it: / bills
-    warning: these policies for classic queues apply to all queues that match: / short
-    warning: these policies lose `ha-mode`, and then apply to all quorum queues that match: / mirror, / cap
-    warning: these policies lose `queue-version`, and then apply to all quorum queues that match: / short
-    warning: quorum queues refuse consumers that use a global prefetch
-    warning: quorum queues drop or dead-letter a message after 20 redeliveries; the policy key is `delivery-limit`
+    warning: auto-delete queues will stay classic: / replies
+    warning: quorum queues don't support `reject-publish-dlx`, so clients must declare these queues with `reject-publish`: / full
+    warning: quorum queues don't support `x-max-priority`, so these queues will lose it: / bills
+    warning: quorum queues don't support `x-queue-mode`, so these queues will lose it: / bills
+    warning: these classic queue policies will apply to all matching queues: / short
+    warning: these policies will lose `ha-mode` and apply to all matching quorum queues: / mirror, / cap
+    warning: these policies will lose `queue-version` and apply to all matching quorum queues: / short
+    warning: quorum queues reject consumers that use global prefetch
+    warning: quorum queues drop or dead-letter a message after 20 redeliveries; set `delivery-limit` in a policy to change that
     ");
     assert_snapshot!(serde_yaml::to_string(&imported(&run)).unwrap(), @"
     parameters: []
@@ -133,19 +133,19 @@ fn rejects_queue_types_that_the_new_release_cannot_have() {
     runs.iter().for_each(Transcript::assert_unchanged);
     assert_snapshot!(runs.map(|run| run.output()).join("\n"), @"
     $ mqctl migrate prodmq --chart builtin --yes   [exit 78]
-    error: RabbitMQ 4 has no mirrored queues, but policies ask for them: / mirror; nothing was changed
-    hint: add --queues quorum to turn them into quorum queues
+    error: RabbitMQ 4 does not support mirrored queues, but these policies enable mirroring: / mirror; nothing was changed
+    hint: add --queues quorum to convert the mirrored queues
 
     $ mqctl migrate prodmq --chart builtin --yes --queues quorum --image-tag 3.10.8-management   [exit 78]
-    error: --queues quorum needs RabbitMQ 3.12 or newer in `prodmq-next`, not 3.10.8-management; nothing was changed
-    hint: choose a newer version: --image-tag 4.3.6-management
+    error: --queues quorum requires RabbitMQ 3.12 or later, but `prodmq-next` uses 3.10.8-management; nothing was changed
+    hint: choose a newer version with --image-tag 4.3.6-management
 
     $ mqctl migrate prodmq --chart builtin --yes --queues quorum   [exit 78]
-    error: `prodmq-next` has these queues as classic queues already: / bills; nothing was changed
-    hint: omit --queues: a queue cannot change its type
+    error: these queues already exist in `prodmq-next` as classic queues: / bills; nothing was changed
+    hint: omit --queues, since a queue's type can't be changed
 
     $ mqctl migrate prodmq --chart builtin --yes --image-tag 4.0.5-management   [exit 64]
-    error: `profiles/prodmq-next.yaml` has the image tag 4.3.6-management, not 4.0.5-management; nothing was changed
+    error: `profiles/prodmq-next.yaml` uses image tag 4.3.6-management, not 4.0.5-management; nothing was changed
     hint: change the profile, or omit --image-tag
     ");
 }

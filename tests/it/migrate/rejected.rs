@@ -1,4 +1,4 @@
-//! Migrations that mqctl rejects or that are not necessary.
+//! Migrations that are rejected or unnecessary.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -17,21 +17,21 @@ fn rejects_retiring_without_a_completed_migration() {
     };
     assert_snapshot!(refused(&leaving()), @"
     $ mqctl migrate prodmq --retire --yes   [exit 78]
-    error: `prodmq` was not migrated, so it cannot be retired; nothing was changed
+    error: cannot retire `prodmq` because it has not been migrated; nothing was changed
     hint: mqctl migrate prodmq --chart builtin   # migrate it first
     ");
     let world = moved();
     world.object("inventory.prodmq", &inventory(&QUEUES, &[0, 3]));
     assert_snapshot!(refused(&world), @"
     $ mqctl migrate prodmq --retire --yes   [exit 78]
-    error: cannot retire `prodmq`: 3 messages in `prodmq`: / bills; nothing was changed
-    hint: mqctl migrate prodmq   # moves what is left
+    error: cannot retire `prodmq`: 3 messages left in `prodmq`: / bills; nothing was changed
+    hint: mqctl migrate prodmq   # to move the rest
     hint: point its clients to amqp://user@prodmq-next.rabbitmq.svc:5672
     see: mqctl explain MIGRATION
     ");
     world.object("inventory.prodmq", &inventory(&QUEUES, &[0, 0]));
     world.object("inventory.prodmq-next", &inventory(&QUEUES[..1], &[6000]));
-    assert!(refused(&world).contains("`prodmq-next` does not have 1 queue of `prodmq`: / bills"));
+    assert!(refused(&world).contains("`prodmq-next` is missing 1 queue from `prodmq`: / bills"));
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn refuses_to_delete_a_cluster_with_remaining_messages() {
     assert_snapshot!(run.output(), @"
     $ mqctl delete prodmq --yes   [exit 78]
     error: `prodmq` is being migrated to `prodmq-next`, and still has 3 messages; nothing was changed
-    hint: mqctl migrate prodmq            # move the remaining messages and delete the shovels
+    hint: mqctl migrate prodmq            # move the rest and delete the shovels
     hint: mqctl migrate prodmq --retire   # then uninstall prodmq
     see: mqctl explain MIGRATION
     ");
@@ -74,7 +74,7 @@ fn needs_consent_to_delete_uncounted_messages() {
     };
     let plain = refused(&["delete", "prodmq", "--yes"]);
     assert_snapshot!(plain, @"
-    error: `prodmq` is being migrated to `prodmq-next`, and its remaining messages cannot be counted: no broker of `prodmq` is ready, so its messages cannot be moved; nothing was changed
+    error: `prodmq` is being migrated to `prodmq-next`, and its remaining messages cannot be counted: cannot move messages from `prodmq`, because none of its brokers is ready; nothing was changed
     hint: mqctl doctor prodmq
     hint: mqctl delete prodmq --confirm prodmq   # delete anyway; its messages stay on the volumes
     see: mqctl explain MIGRATION
@@ -104,22 +104,22 @@ fn keeps_volumes_if_the_new_chart_can_use_them() {
     let run = world.run(&MOVE).assert_exit(0);
     run.assert_unchanged();
     assert_snapshot!(run.stdout, @r#"
-    builtin 1.1.0 can use the volumes of prodmq (cloudpirates rabbitmq-0.21.18); nothing was changed
+    builtin 1.1.0 can reuse the volumes of prodmq (cloudpirates rabbitmq-0.21.18); nothing was changed
       ✓ node                 rabbit@prodmq-0.prodmq-headless
       ✓ volume claim         data-prodmq-0
-      ✓ data on the volume   mnesia
+      ✓ data directory       mnesia
       ✓ user id              999
-    to change the chart in place, without moving messages:
+    To switch charts in place, without moving messages:
       1  mqctl delete prodmq      # keeps the volumes and the Secret; disconnects all clients
-      2  in profiles/prodmq.yaml, replace `chart` and the `values` of the old chart with:
+      2  In profiles/prodmq.yaml, replace `chart` and the old chart's `values` with:
          chart: builtin
          values: {"defaultQueueType":"classic"}
-      3  mqctl install prodmq     # uses the same volumes; clients can connect again, at the same address
-    the brokers are down between steps 1 and 3. To go back, restore `chart` and `values` and repeat the steps
-    to migrate without downtime, run the same command with --as prodmq-next
+      3  mqctl install prodmq     # reuses the volumes; clients can reconnect at the same address
+    The brokers will be down between steps 1 and 3. To roll back, repeat the steps with the old `chart` and `values`.
+    To migrate without downtime, rerun this command with --as prodmq-next
     "#);
     let fit = world.run(&[&MOVE[..], &["-o", "json"]].concat()).assert_exit(0).json();
-    assert_eq!((&fit["kind"], &fit["inPlace"]), (&json!("Fit"), &json!(true)));
+    assert_eq!((&fit["kind"], &fit["inPlace"]), (&json!("InPlaceMigration"), &json!(true)));
     assert_eq!(
         fit["profile"],
         json!({"chart": "builtin", "values": {"defaultQueueType": "classic"}})
@@ -140,16 +140,16 @@ fn rejects_impossible_migrations() {
     };
     assert!(refused(64, &["--chart", "cloudpirates"]).contains("builtin, operator"));
     assert_snapshot!(refused(64, &["--chart", "builtin", "--as", "prodmq"]), @"
-    error: `--as`: `prodmq` cannot be the name of the new profile: the old release has this name; nothing was changed
+    error: `--as`: cannot name the new profile `prodmq`: the old release already uses it; nothing was changed
     hint: mqctl migrate prodmq --chart builtin --as NEW
     ");
     assert_snapshot!(refused(64, &[]), @"
-    error: --chart is required to start a migration of `prodmq`; nothing was changed
+    error: --chart is required to start migrating `prodmq`; nothing was changed
     hint: mqctl migrate prodmq --chart builtin
     ");
     world.profile("other", "format: 1\nnamespace: rabbitmq\n");
     assert_snapshot!(refused(65, &["--chart", "builtin", "--as", "other"]), @r#"
-    error: `profiles/other.yaml`: `values.plugins` lacks the plugin rabbitmq_shovel, which moves the messages; nothing was changed
+    error: `profiles/other.yaml`: `values.plugins` is missing rabbitmq_shovel, which is needed to move the messages; nothing was changed
     hint: in the profile: values: {"plugins":["rabbitmq_management","rabbitmq_prometheus","rabbitmq_shovel"]}
     "#);
     world.profile("other", "format: 1\nnamespace: rabbitmq\nplugins: [rabbitmq_mqtt]\n");
@@ -159,7 +159,7 @@ fn rejects_impossible_migrations() {
     );
     world.profile("far", "format: 1\nnamespace: elsewhere\n");
     assert!(
-        refused(64, &["--chart", "builtin", "--as", "far"]).contains("is in namespace `elsewhere`")
+        refused(64, &["--chart", "builtin", "--as", "far"]).contains("uses namespace `elsewhere`")
     );
     world.write(
         "work/profiles/prodmq-next.secrets.yaml",
@@ -168,8 +168,8 @@ fn rejects_impossible_migrations() {
     let file = world.path("work/profiles/prodmq-next.secrets.yaml");
     std::fs::set_permissions(file, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
     assert_snapshot!(refused(78, &["--chart", "builtin"]), @"
-    error: the Erlang cookie of `prodmq-next` differs from that of the old release; nothing was changed
-    hint: move profiles/prodmq-next.secrets.yaml away: mqctl writes it with the old credentials
+    error: the Erlang cookie for `prodmq-next` does not match the old release's; nothing was changed
+    hint: move profiles/prodmq-next.secrets.yaml aside, and mqctl will recreate it with the old credentials
     ");
 }
 
@@ -185,7 +185,7 @@ fn rejects_a_migration_if_messages_cannot_be_counted() {
     let mut silent = inventory(&QUEUES, &[1, 2]);
     silent["queues"][0]["counts"] = Value::Null;
     assert_snapshot!(refused(75, &silent), @"
-    error: no broker reported the messages in 1 queue of `prodmq`: / orders; nothing was changed
+    error: could not get a message count for 1 queue in `prodmq`: / orders; nothing was changed
     hint: mqctl doctor prodmq
     ");
     let mut unknown = inventory(&QUEUES, &[1, 2]);
@@ -196,5 +196,5 @@ fn rejects_a_migration_if_messages_cannot_be_counted() {
         world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false)));
     });
     let run = world.run(&MOVE).assert_exit(78);
-    assert!(run.stderr.contains("no broker of `prodmq` is ready"), "{run}");
+    assert!(run.stderr.contains("`prodmq`, because none of its brokers is ready"), "{run}");
 }

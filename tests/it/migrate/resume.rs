@@ -64,18 +64,18 @@ fn releases_the_old_lease_if_the_new_one_is_held() {
     let world = leaving();
     world.respond("kubectl * create * <*prodmq-next-mqctl*", 1, "", "Error from server (AlreadyExists): error when creating \"STDIN\": leases.coordination.k8s.io \"prodmq-next-mqctl\" already exists");
     let run = world.run(&MOVE).assert_exit(75);
-    assert!(run.stderr.contains("another mqctl process has just changed `prodmq-next`"), "{run}");
+    assert!(run.stderr.contains("another mqctl process just changed `prodmq-next`"), "{run}");
     assert!(!world.files_below("cluster").contains_key("cluster/lease.prodmq-mqctl"), "{run}");
 }
 
-/// The old StatefulSet names the new profile, which contains the chart.
+/// The old StatefulSet points to the new profile, which specifies the chart.
 #[test]
 fn continues_without_the_chart_argument() {
     let world = with_a_client();
     world.run(&MOVE).assert_exit(75);
     world.object("inventory.prodmq", &emptied());
     let run = world.run(&["migrate", "prodmq", "--yes"]).assert_exit(0);
-    assert!(run.stdout.contains("prodmq-next has all messages of prodmq"), "{run}");
+    assert!(run.stdout.contains("All messages from prodmq are now in prodmq-next"), "{run}");
     world.run(&["migrate", "prodmq", "--yes"]).assert_exit(0).assert_unchanged();
 }
 
@@ -86,7 +86,7 @@ fn recreates_a_deleted_shovel_user() {
     world.run(&MOVE).assert_exit(75);
     world.object("inventory.prodmq", &with_clients(inventory(&QUEUES, &[0, 0]), 1));
     let run = world.run(&["migrate", "prodmq", "--yes"]).assert_exit(75);
-    assert!(run.stderr.contains("user of the shovels created"), "{run}");
+    assert!(run.stderr.contains("Created the shovel user"), "{run}");
     assert!(!run.calls.iter().any(|call| call.fits("*create_shovels")), "{run}");
     let left = world.files_below("cluster");
     assert!(
@@ -117,21 +117,24 @@ fn retires_the_old_cluster_when_it_is_empty() {
     let plan = world.run(&[&RETIRE[..3], &["--dry-run"]].concat()).assert_exit(0);
     assert_snapshot!(plan.output(), @"
     $ mqctl migrate prodmq --retire --dry-run   [exit 0]
-    test / rabbitmq / prodmq     retire; keeps volumes, Secret and profile
+    test / rabbitmq / prodmq     Retire the release, keeping its volumes, Secret and profile
 
-      1  reads     save the definitions   to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
-      2  reads     count messages         prodmq must have no messages and no clients
-      3  changes   mark prodmq            as retired
-      4  changes   announce the shutdown  so that no broker waits for a quorum
-      5  changes   stop prodmq-2
-      6  changes   stop prodmq-1
-      7  changes   stop prodmq-0          last, so that it has the newest metadata
-      8  changes   helm uninstall         deletes StatefulSet, Services, ConfigMap; keeps volumes and Secret
+      ·  Save the definitions        to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+      ~  Stop prodmq-2
+      ~  Stop prodmq-1
+      ~  Stop prodmq-0               last, so that it has the newest metadata
+      -  Uninstall the Helm release  deletes the StatefulSet, Services and ConfigMap; keeps the volumes and Secret
+
+      Downtime   All queues are unavailable while the brokers are stopped
+      Clients    None are connected
+      Messages   No message loss is expected
+
+    Use -v to see all 8 steps.
     ");
     let run = world.run(&RETIRE).assert_exit(0);
     assert_snapshot!(run.stdout, @"
-    kept: volumes data-prodmq-0, data-prodmq-1, data-prodmq-2, Secret prodmq-mqctl-credentials, profile
-    prodmq is retired.   delete all data: mqctl delete prodmq --purge
+    Kept volumes data-prodmq-0, data-prodmq-1, data-prodmq-2, Secret prodmq-mqctl-credentials and the profile.
+    prodmq is retired. To delete its data, run mqctl delete prodmq --purge
     ");
     let left = world.files_below("cluster");
     assert!(
@@ -189,9 +192,9 @@ fn json_plan_contains_reason_and_impact() {
         .json();
     let told = plan["explanations"].as_array().unwrap();
     let about: Vec<&str> = told.iter().map(|one| one["about"].as_str().unwrap()).collect();
-    assert_eq!(about, ["side by side", "costs", "clients", "rollback"]);
+    assert_eq!(about, ["Side by side", "Cost", "Clients", "Rollback"]);
     assert!(
-        told[1]["text"].as_str().unwrap().starts_with("3 brokers more, each with a volume"),
+        told[1]["text"].as_str().unwrap().starts_with("3 extra brokers until prodmq is retired"),
         "{plan:#}"
     );
 }

@@ -33,30 +33,29 @@ fn takes_the_settings_and_the_password_from_the_cluster() {
     let plan = world.run(&["migrate", "prodmq", "--chart", "builtin", "--dry-run"]);
     assert_snapshot!(said(&plan.assert_exit(0)), @"
     $ mqctl migrate prodmq --chart builtin --dry-run   [exit 0]
-    test / rabbitmq / prodmq-next     migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi standard
+    test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi standard
 
-      1  reads     count messages                        prodmq: 2 queues, 10,000 messages, 0 clients
-      2  changes   profiles/.gitignore                   keeps *.secrets.yaml out of Git
-      3  changes   profiles/prodmq-next.yaml             new; explains every field, with defaults commented out
-      4  changes   Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
-      5  changes   prodmq-next.secrets.yaml              Erlang cookie and password: copied from the Secret in the cluster, mode 0600
-      6  changes   helm install                          1 StatefulSet, 2 Services, 4 other objects
-      7  waits     3 brokers booted                      up to 10m
-      8  reads     login as user                         also checks members, alarms and Erlang cookie of each broker
-      9  reads     compare with profile                  version, settings, plugins, volume size and address
-     10  changes   mark prodmq                           mqctl refuses to delete it until its messages are in prodmq-next
-     11  changes   import definitions                    users, queues, policies, bindings of prodmq; saved in ~/.local/state/mqctl/prodmq/DATE.json
-     12  changes   create 2 shovels                      one for each queue; a message leaves prodmq when prodmq-next has confirmed it
-                   they log in to prodmq as mqctl-migrate, who may only read queues
-     13  waits     move the messages                     up to 10m, then counts both clusters
-     14  changes   delete the shovels                    and their user, once no client is connected to prodmq
+      ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
+      ~  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
+      +  Create profiles/prodmq-next.yaml             with every field documented
+      +  Create Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
+      ~  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
+      +  Install the Helm release                     1 StatefulSet, 2 Services, 4 other objects
+      +  Import definitions                           users, queues, policies and bindings from prodmq; saved to ~/.local/state/mqctl/prodmq/DATE.json
+      +  Create 2 shovels                             one per queue; a message only leaves prodmq once prodmq-next confirms it
+           The shovels will log in to prodmq as mqctl-migrate, which can only read queues
+      ·  Move the messages                            waits up to 10m, then compares the counts
+      -  Delete the shovels                           and their user, once all clients have left prodmq
 
-    side by side  prodmq has no profile, so mqctl does not reuse its volumes
-    costs         3 brokers more, each with a volume of 8Gi and at most 3Gi of memory, until prodmq is retired
-    clients       keep using prodmq; point them to amqp://user@prodmq-next.rabbitmq.svc:5672 when all is moved, consumers first
-    rollback      prodmq runs until --retire and keeps its volumes (mqctl --namespace rabbitmq start prodmq); moved messages are only in prodmq-next
+      Side by side   prodmq has no profile, so mqctl won't reuse its volumes
+      Cost           3 extra brokers until prodmq is retired, each with 8Gi of storage and up to 3Gi of memory
+      Clients        stay on prodmq until everything has moved; then point them to amqp://user@prodmq-next.rabbitmq.svc:5672, consumers first
+      Rollback       prodmq runs until --retire and keeps its volumes (mqctl --namespace rabbitmq start prodmq), but moved messages exist only in prodmq-next
+
     warning: not carried over: the sidecars `metrics`
     warning: not carried over: any other files, affinity, external address, NetworkPolicy and monitoring of prodmq; compare with its manifests
+
+    Use -v to see all 14 steps.
     ");
 
     without_secrets(&world.run(&MOVE).assert_exit(0));
@@ -90,7 +89,7 @@ fn a_retirement_says_how_to_resume_flux() {
 
     let run = world.run(&RETIRE).assert_exit(0);
     let last = run.stdout.lines().last().unwrap();
-    assert!(last.starts_with("Flux Kustomization `apps` stays suspended."), "{run}");
+    assert!(last.starts_with("Flux Kustomization `apps` is still suspended."), "{run}");
     assert!(last.contains("--namespace flux-system patch") && last.contains(r#""suspend":null"#));
 }
 
@@ -122,7 +121,10 @@ fn refuses_to_replace_the_password_of_an_application() {
     world.profile("prodmq-next", &format!("format: 1\nnamespace: rabbitmq\n{fields}\n"));
 
     let run = world.run(&MOVE).assert_exit(78);
-    assert!(run.stderr.contains("user `shop` of `prodmq` would get another password"), "{run}");
+    assert!(
+        run.stderr.contains("user `shop` from `prodmq` would get a different password"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -143,12 +145,12 @@ fn converts_queues_within_the_builtin_chart() {
     to_be_left(&world);
     assert_snapshot!(world.run(&MOVE).assert_exit(64).stderr, @"
     error: `prodmq` already uses this chart: builtin 1.1.0; nothing was changed
-    hint: to change its settings, edit the profile, then: mqctl upgrade prodmq
-    hint: mqctl migrate prodmq --chart builtin --as prodmq-next   # moves to a second release
+    hint: to change its settings, edit the profile and run: mqctl upgrade prodmq
+    hint: mqctl migrate prodmq --chart builtin --as prodmq-next   # to move to a second release
     ");
 
     let options = ["--as", "prodmq-next", "--queues", "quorum", "--dry-run"];
     let plan = world.run(&[&MOVE[..4], &options].concat()).assert_exit(0);
-    assert!(plan.stdout.contains("1 queue converted from classic to quorum"), "{plan}");
+    assert!(plan.stdout.contains("1 queue will be converted from classic to quorum"), "{plan}");
     world.run(&[&MOVE[..], &options[..2]].concat()).assert_exit(0);
 }

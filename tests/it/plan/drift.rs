@@ -43,7 +43,7 @@ fn with_set(change: impl Fn(&mut Value)) -> World {
     world
 }
 
-/// Adds this to the answer of each broker.
+/// Adds this to each broker's response.
 pub fn with_answers(says: &Value) -> World {
     let world = installed();
     answers(&world, says);
@@ -70,12 +70,18 @@ fn rows(run: &Transcript) -> Vec<String> {
 fn in_json(list: &Value) -> String {
     let line = |one: &Value| {
         let text = |key: &str| one[key].as_str().unwrap_or("-").to_owned();
-        format!("{} {}: {} / {}", text("with"), text("kind"), text("desired"), text("found"))
+        format!(
+            "{} {}: {} / {}",
+            text("comparedWith"),
+            text("kind"),
+            text("desired"),
+            text("actual")
+        )
     };
     list.as_array().unwrap().iter().map(line).collect::<Vec<_>>().join("; ")
 }
 
-/// Returns the differences of both commands in both formats.
+/// Returns the differences that both commands report, in both formats.
 pub fn told(world: &World) -> String {
     let mut told = String::new();
     for verb in ["status", "plan"] {
@@ -129,7 +135,7 @@ fn reports_changed_values_of_the_last_revision() {
     world.profile("prodmq", PROFILE);
     assert_snapshot!(told.replace(&world.digest(), "FOUND"), @"
     status [exit 0]
-      drift         the last revision has other values, or comes from another mqctl version: mqctl upgrade prodmq
+      drift         the last revision used different values or a different mqctl version: mqctl upgrade prodmq
     json: release values: WISHED / FOUND
     plan [exit 0]
     json:
@@ -142,7 +148,7 @@ fn reports_a_profile_field_instead_of_its_chart_value() {
     world.profile("prodmq", &format!("{PROFILE}image: {{tag: 4.3.7-management}}\n"));
     assert_snapshot!(told(&world), @"
     status [exit 0]
-      drift         the StatefulSet runs rabbitmq:4.3.6-management, the profile wants rabbitmq:4.3.7-management: mqctl upgrade prodmq
+      drift         the StatefulSet uses rabbitmq:4.3.6-management, but the profile specifies rabbitmq:4.3.7-management: mqctl upgrade prodmq
     json: objects image: rabbitmq:4.3.7-management / rabbitmq:4.3.6-management
     plan [exit 0]
     json: objects image: rabbitmq:4.3.7-management / rabbitmq:4.3.6-management
@@ -158,7 +164,7 @@ fn reverts_an_image_changed_outside_helm() {
     world.write("cluster/conflicts", said);
     assert_snapshot!(told(&world), @"
     status [exit 0]
-      drift         the StatefulSet runs rabbitmq:4.3.5, the profile wants rabbitmq:4.3.6-management: mqctl upgrade prodmq
+      drift         the StatefulSet uses rabbitmq:4.3.5, but the profile specifies rabbitmq:4.3.6-management: mqctl upgrade prodmq
     json: objects image: rabbitmq:4.3.6-management / rabbitmq:4.3.5
     plan [exit 0]
     json: objects field: - / -
@@ -172,20 +178,20 @@ fn reverts_an_image_changed_outside_helm() {
 
 #[test]
 fn reports_another_number_of_brokers() {
-    assert_snapshot!(told(&with_set(|set| set["spec"]["replicas"] = json!(5))), @r"
-    status [exit 1]
-      drift         the StatefulSet has 5 brokers, the profile wants 3: mqctl upgrade prodmq
-      problem       `prodmq-0` sees 3 of 5 members: the brokers are not one cluster
-      problem       `prodmq-1` sees 3 of 5 members: the brokers are not one cluster
-      problem       `prodmq-2` sees 3 of 5 members: the brokers are not one cluster
-      next: mqctl doctor prodmq
+    assert_snapshot!(told(&with_set(|set| set["spec"]["replicas"] = json!(5))), @"
+    status [exit 4]
+      drift         the StatefulSet has 5 brokers, but the profile specifies 3: mqctl upgrade prodmq
+      problem       `prodmq-0` sees 3 of 5 members, so the brokers don't form one cluster
+      problem       `prodmq-1` sees 3 of 5 members, so the brokers don't form one cluster
+      problem       `prodmq-2` sees 3 of 5 members, so the brokers don't form one cluster
+      Next: mqctl doctor prodmq
     json: objects replicas: 3 / 5
     plan [exit 0]
     json: objects replicas: 3 / 5
     ");
     assert_snapshot!(told(&with_set(|set| set["spec"]["replicas"] = json!(2))), @"
     status [exit 0]
-      drift         the StatefulSet has 2 brokers, the profile wants 3: mqctl upgrade prodmq
+      drift         the StatefulSet has 2 brokers, but the profile specifies 3: mqctl upgrade prodmq
     json: objects replicas: 3 / 2
     plan [exit 0]
     json: objects replicas: 3 / 2
@@ -193,7 +199,7 @@ fn reports_another_number_of_brokers() {
     let plan =
         with_set(|set| set["spec"]["replicas"] = json!(2)).run(&["plan", "prodmq"]).assert_exit(0);
     assert!(
-        plan.stdout.contains("~ the StatefulSet has 2 brokers, the profile wants 3\n"),
+        plan.stdout.contains("~ the StatefulSet has 2 brokers, but the profile specifies 3\n"),
         "below its step: {plan}"
     );
     let recovered = with_set(|set| set["spec"]["replicas"] = json!(2));
@@ -212,11 +218,11 @@ fn reports_another_volume_size_or_class() {
     world.object("persistentvolumeclaim.data-prodmq-1", &claim);
     assert_snapshot!(told(&world), @"
     status [exit 0]
-      drift         volume data-prodmq-1 has 16Gi, the profile wants 8Gi, and volumes cannot shrink: storage: {size: 16Gi}   # in the profile
+      drift         volume data-prodmq-1 is 16Gi, but the profile specifies 8Gi and volumes cannot shrink: storage: {size: 16Gi}   # in the profile
     json: objects storage: 8Gi / 16Gi
     plan [exit 0]
-    drift: differences from the profile, and how to fix them
-      objects  volume data-prodmq-1 has 16Gi, the profile wants 8Gi, and volumes cannot shrink
+    drift from the profile
+      objects  volume data-prodmq-1 is 16Gi, but the profile specifies 8Gi and volumes cannot shrink
                fix: storage: {size: 16Gi}   # in the profile
     json: objects storage: 8Gi / 16Gi
     ");
@@ -233,7 +239,8 @@ fn reports_another_volume_size_or_class() {
     world.profile("prodmq", PROFILE);
     let status = world.run(&["status", "prodmq"]).assert_exit(0);
     assert!(
-        rows(&status)[0].contains("have class standard, the profile wants the cluster's default"),
+        rows(&status)[0]
+            .contains("use class standard, but the profile specifies the cluster's default"),
         "{status}"
     );
 }
@@ -243,11 +250,11 @@ fn recommends_parallel_pod_management() {
     let world = with_set(|set| set["spec"]["podManagementPolicy"] = json!("OrderedReady"));
     assert_snapshot!(told(&world), @"
     status [exit 0]
-      drift         the StatefulSet is OrderedReady, and pods that start in order wait for each other for ever after a full shutdown: mqctl upgrade prodmq --recreate-statefulset   # its pods keep running
+      drift         the StatefulSet is OrderedReady, and pods that start in order wait for each other forever after a full shutdown: mqctl upgrade prodmq --recreate-statefulset   # its pods keep running
     json: objects podManagementPolicy: Parallel / OrderedReady
     plan [exit 0]
-    drift: differences from the profile, and how to fix them
-      objects  the StatefulSet is OrderedReady, and pods that start in order wait for each other for ever after a full shutdown
+    drift from the profile
+      objects  the StatefulSet is OrderedReady, and pods that start in order wait for each other forever after a full shutdown
                fix: mqctl upgrade prodmq --recreate-statefulset   # its pods keep running
     json: objects podManagementPolicy: Parallel / OrderedReady
     ");
@@ -262,7 +269,7 @@ fn reports_names_published_only_for_ready_pods() {
     world.object("service.prodmq-headless", &headless);
     assert_snapshot!(told(&world), @"
     status [exit 0]
-      drift         Service prodmq-headless publishes ready pods only, so brokers that wait cannot find each other: mqctl upgrade prodmq
+      drift         Service prodmq-headless only publishes ready pods, so booting brokers can't find each other: mqctl upgrade prodmq
     json: objects publishedAddresses: all pods / ready pods
     plan [exit 0]
     json: objects publishedAddresses: all pods / ready pods
@@ -274,10 +281,10 @@ fn recreates_a_missing_service() {
     let world = installed();
     world.remove("cluster/service.prodmq");
     assert_snapshot!(told(&world), @"
-    status [exit 1]
+    status [exit 4]
       drift         Service prodmq is missing: mqctl upgrade prodmq
-      problem       Service prodmq leads clients to no broker
-      next: mqctl doctor prodmq
+      problem       Service prodmq doesn't route to any broker
+      Next: mqctl doctor prodmq
     json: objects service: - / -
     plan [exit 0]
     json: objects service: - / -
@@ -319,13 +326,13 @@ fn reports_a_changed_external_service() {
     ");
     let status = world.run(&["status", "prodmq"]).assert_exit(0);
     assert!(
-        status.stdout.contains("exposed       not yet: mqctl expose prodmq"),
+        status.stdout.contains("exposed       not yet; run mqctl expose prodmq"),
         "named once: {status}"
     );
     world.run(&["expose", "prodmq", "--type", "LoadBalancer", "--yes", "--timeout", "1s"]);
     assert_snapshot!(told(&world), @"
     status [exit 0]
-      drift         the profile wants Service prodmq-external with type NodePort instead of LoadBalancer: mqctl expose prodmq
+      drift         the profile specifies Service prodmq-external with type NodePort instead of LoadBalancer: mqctl expose prodmq
     json: objects expose: - / -
     plan [exit 0]
     json:
@@ -338,10 +345,10 @@ fn reports_another_default_user() {
     world.profile("prodmq", &format!("{PROFILE}credentials: {{username: shop}}\n"));
     assert_snapshot!(told(&world), @"
     status [exit 0]
-      drift         the release was installed with the user `user`, the profile wants `shop`: credentials: {username: user}   # in the profile
+      drift         the release was installed with user `user`, but the profile specifies `shop`: credentials: {username: user}   # in the profile
     json: release username: shop / user
     plan [exit 78]
-    error: the release was installed with the user `user`, the profile wants `shop`; nothing was changed
+    error: the release was installed with user `user`, but the profile specifies `shop`; nothing was changed
     ");
 }
 
@@ -356,7 +363,7 @@ fn compares_external_charts_by_profile_fields() {
     world.object("statefulset.prodmq", &set);
     assert_snapshot!(told(&world), @"
     status [exit 0]
-      drift         the StatefulSet runs mirror.example:5000/mq/rabbitmq:4.3.5, the profile wants rabbitmq:4.3.6-management: mqctl upgrade prodmq
+      drift         the StatefulSet uses mirror.example:5000/mq/rabbitmq:4.3.5, but the profile specifies rabbitmq:4.3.6-management: mqctl upgrade prodmq
     json: objects image: rabbitmq:4.3.6-management / mirror.example:5000/mq/rabbitmq:4.3.5
     plan [exit 0]
     json: objects image: rabbitmq:4.3.6-management / mirror.example:5000/mq/rabbitmq:4.3.5

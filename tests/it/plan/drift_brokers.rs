@@ -1,4 +1,4 @@
-//! Differences in the brokers: versions, users, feature flags, and definitions of the profile.
+//! Drift in the brokers: versions, users, feature flags and the profile's definitions.
 
 use insta::assert_snapshot;
 use serde_json::json;
@@ -16,11 +16,11 @@ fn reports_brokers_of_different_versions() {
     world.object("answer.prodmq-2", &answer);
     assert_snapshot!(told(&world), @"
     status [exit 0]
-      drift         the brokers run different versions (prodmq-0 4.3.6, prodmq-1 4.3.6, prodmq-2 4.3.7): mqctl upgrade prodmq
+      drift         the brokers are running different versions (prodmq-0 4.3.6, prodmq-1 4.3.6, prodmq-2 4.3.7): mqctl upgrade prodmq
     json: broker versions: 4.3.6-management / 4.3.6, 4.3.7
     plan [exit 0]
-    drift: differences from the profile, and how to fix them
-      broker   the brokers run different versions (prodmq-0 4.3.6, prodmq-1 4.3.6, prodmq-2 4.3.7)
+    drift from the profile
+      broker   the brokers are running different versions (prodmq-0 4.3.6, prodmq-1 4.3.6, prodmq-2 4.3.7)
                fix: mqctl upgrade prodmq
     json: broker versions: 4.3.6-management / 4.3.6, 4.3.7
     ");
@@ -33,19 +33,19 @@ fn reports_a_missing_user() {
       drift         user `user` is not an administrator: mqctl ctl prodmq --broker prodmq-0 -- set_user_tags user administrator
     json: broker user: administrator / monitoring
     plan [exit 0]
-    drift: differences from the profile, and how to fix them
+    drift from the profile
       broker   user `user` is not an administrator
                fix: mqctl ctl prodmq --broker prodmq-0 -- set_user_tags user administrator
     json: broker user: administrator / monitoring
     ");
     assert_snapshot!(told(&with_answers(&json!({"users": []}))), @"
     status [exit 0]
-      drift         the brokers have no user `user`: mqctl ctl prodmq --broker prodmq-0 -- add_user user   # asks for its password
+      drift         user `user` doesn't exist on the brokers: mqctl ctl prodmq --broker prodmq-0 -- add_user user   # prompts for a password
     json: broker user: administrator / no such user
     plan [exit 0]
-    drift: differences from the profile, and how to fix them
-      broker   the brokers have no user `user`
-               fix: mqctl ctl prodmq --broker prodmq-0 -- add_user user   # asks for its password
+    drift from the profile
+      broker   user `user` doesn't exist on the brokers
+               fix: mqctl ctl prodmq --broker prodmq-0 -- add_user user   # prompts for a password
     json: broker user: administrator / no such user
     ");
 }
@@ -56,11 +56,11 @@ fn reports_guest_unless_the_definitions_contain_it() {
     let world = with_answers(&json!({"users": users}));
     assert_snapshot!(told(&world), @"
     status [exit 0]
-      drift         the brokers have the user `guest` with its well-known password: mqctl ctl prodmq --broker prodmq-0 -- delete_user guest
+      drift         the default user `guest` exists, and its password is well known: mqctl ctl prodmq --broker prodmq-0 -- delete_user guest
     json: broker guest: no such user / guest
     plan [exit 0]
-    drift: differences from the profile, and how to fix them
-      broker   the brokers have the user `guest` with its well-known password
+    drift from the profile
+      broker   the default user `guest` exists, and its password is well known
                fix: mqctl ctl prodmq --broker prodmq-0 -- delete_user guest
     json: broker guest: no such user / guest
     ");
@@ -74,13 +74,13 @@ fn reports_disabled_feature_flags() {
     let world = with_answers(&json!({"flagsOff": ["khepri_db", "rabbitmq_4.2.0"]}));
     assert_snapshot!(told(&world), @"
     status [exit 0]
-      drift         stable feature flags are disabled (khepri_db, rabbitmq_4.2.0), and the next version requires them: mqctl upgrade prodmq --enable-feature-flags
-    json: broker featureFlags: all stable ones / khepri_db, rabbitmq_4.2.0
+      drift         stable feature flags are disabled (khepri_db, rabbitmq_4.2.0), but the next version requires them: mqctl upgrade prodmq --enable-feature-flags
+    json: broker featureFlags: all stable flags / khepri_db, rabbitmq_4.2.0
     plan [exit 0]
-    drift: differences from the profile, and how to fix them
-      broker   stable feature flags are disabled (khepri_db, rabbitmq_4.2.0), and the next version requires them
+    drift from the profile
+      broker   stable feature flags are disabled (khepri_db, rabbitmq_4.2.0), but the next version requires them
                fix: mqctl upgrade prodmq --enable-feature-flags
-    json: broker featureFlags: all stable ones / khepri_db, rabbitmq_4.2.0
+    json: broker featureFlags: all stable flags / khepri_db, rabbitmq_4.2.0
     ");
     let plan = world
         .run(&["upgrade", "prodmq", "--enable-feature-flags", "--dry-run", "-o", "json"])
@@ -110,8 +110,8 @@ fn reports_definitions_that_the_brokers_lack() {
     );
     assert_snapshot!(told(&world), @"
     status [exit 0]
-      drift         the brokers lack virtual host `shop`, user `clerk`, policy `shop gone` of `definitions`: mqctl upgrade prodmq
-                    the brokers have policy `/ other` with other values than `definitions`: mqctl upgrade prodmq
+      drift         the brokers are missing virtual host `shop`, user `clerk`, policy `shop gone` from `definitions`: mqctl upgrade prodmq
+                    the brokers differ from `definitions` in policy `/ other`: mqctl upgrade prodmq
     json: broker definitions: - / -; broker definitions: - / -
     plan [exit 0]
     json:
@@ -137,22 +137,22 @@ fn prints_all_differences_as_json() {
     assert_snapshot!(serde_json::to_string_pretty(&page["drift"]).unwrap(), @r#"
     [
       {
+        "actual": "",
+        "comparedWith": "broker",
         "desired": "administrator",
         "fix": "mqctl ctl prodmq --broker prodmq-0 -- set_user_tags user administrator",
-        "found": "",
         "kind": "user",
         "message": "user `user` is not an administrator",
-        "subject": "user/user",
-        "with": "broker"
+        "subject": "user/user"
       },
       {
+        "actual": "guest",
+        "comparedWith": "broker",
         "desired": "no such user",
         "fix": "mqctl ctl prodmq --broker prodmq-0 -- delete_user guest",
-        "found": "guest",
         "kind": "guest",
-        "message": "the brokers have the user `guest` with its well-known password",
-        "subject": "user/guest",
-        "with": "broker"
+        "message": "the default user `guest` exists, and its password is well known",
+        "subject": "user/guest"
       }
     ]
     "#);

@@ -1,4 +1,4 @@
-//! `mqctl inspect` shows the resulting values of a profile, without kubectl and without secrets.
+//! `mqctl inspect` shows a profile's effective values without using kubectl or secrets.
 
 use insta::assert_snapshot;
 use serde_json::json;
@@ -38,34 +38,34 @@ fn shows_a_complete_profile() {
     $ mqctl inspect prodmq   [exit 0]
     stdout | test / rabbitmq / prodmq
     stdout | 
-    stdout | field                        value                              from                   passed as
-    stdout | release                      prodmq                             derived: file's name   release
-    stdout | namespace                    rabbitmq                           line 2                 --namespace
-    stdout | context                      test                               derived: kubeconfig    --kube-context
-    stdout | protected                    false                              default                not passed
-    stdout | chart.ref                    builtin                            default                chart
-    stdout | image.repository             rabbitmq                           default                values
-    stdout | image.tag                    4.3.6-management                   default                values
-    stdout | replicas                     5                                  line 3                 values
-    stdout | storage.class                fast                               line 5                 values
-    stdout | storage.size                 8Gi                                default                values
-    stdout | credentials.username         user                               default                not passed: Secret
-    stdout | credentials.password         sha256:0cbf130646e2                prodmq.secrets.yaml    not passed: Secret
-    stdout | credentials.erlangCookie     sha256:e79a60fa4346                prodmq.secrets.yaml    not passed: Secret
-    stdout | timeouts.install             10m                                default                --timeout
-    stdout | timeouts.boot                10m                                default                not passed
-    stdout | expose                       -                                  default                not passed
-    stdout | definitions                  -                                  default                not passed: broker
-    stdout | values.configuration         "vm_memory_high_watermark.relat…   line 8                 values
-    stdout | values.service.type          NodePort                           line 7                 values
-    stdout | credentials.existingSecret   prodmq-mqctl-credentials           derived: release       values
-    stdout | annotations.mqctl/values     0123456789abcdef                   derived: all values    values
+    stdout | field                        value                              from                      passed as
+    stdout | release                      prodmq                             derived from file name    release
+    stdout | namespace                    rabbitmq                           line 2                    --namespace
+    stdout | context                      test                               derived from kubeconfig   --kube-context
+    stdout | protected                    false                              default                   not passed
+    stdout | chart.ref                    builtin                            default                   chart
+    stdout | image.repository             rabbitmq                           default                   values
+    stdout | image.tag                    4.3.6-management                   default                   values
+    stdout | replicas                     5                                  line 3                    values
+    stdout | storage.class                fast                               line 5                    values
+    stdout | storage.size                 8Gi                                default                   values
+    stdout | credentials.username         user                               default                   not passed: Secret
+    stdout | credentials.password         sha256:0cbf130646e2                prodmq.secrets.yaml       not passed: Secret
+    stdout | credentials.erlangCookie     sha256:e79a60fa4346                prodmq.secrets.yaml       not passed: Secret
+    stdout | timeouts.install             10m                                default                   --timeout
+    stdout | timeouts.boot                10m                                default                   not passed
+    stdout | expose                       -                                  default                   not passed
+    stdout | definitions                  -                                  default                   not passed: broker
+    stdout | values.configuration         "vm_memory_high_watermark.relat…   line 8                    values
+    stdout | values.service.type          NodePort                           line 7                    values
+    stdout | credentials.existingSecret   prodmq-mqctl-credentials           derived from release      values
+    stdout | annotations.mqctl/values     0123456789abcdef                   derived from all values   values
     stdout | 
     stdout | profile   profiles/prodmq.yaml
     stdout | chart     builtin 1.1.0, digest CHART
     stdout | image     rabbitmq:4.3.6-management
     stdout | 
-    stdout | objects, as helm template renders them
+    stdout | Objects rendered by `helm template`
     stdout | NetworkPolicy           by helm         prodmq
     stdout | PodDisruptionBudget     by helm         prodmq
     stdout | ServiceAccount          by helm         prodmq
@@ -110,32 +110,32 @@ fn shows_a_minimal_profile_without_helm_and_kubectl() {
     $ mqctl inspect prodmq -n shop --context other   [exit 0]
     other / shop / prodmq
 
-    field                        value                      from                   passed as
-    release                      prodmq                     derived: file's name   release
-    namespace                    shop                       --namespace            --namespace
-    context                      other                      --context              --kube-context
-    protected                    false                      default                not passed
-    chart.ref                    builtin                    default                chart
-    image.repository             rabbitmq                   default                values
-    image.tag                    4.3.6-management           default                values
-    replicas                     3                          default                values
-    storage.class                (the cluster's default)    default                values
-    storage.size                 8Gi                        default                values
-    credentials.username         user                       default                not passed: Secret
-    credentials.password         -                          Secret, or generated   not passed: Secret
-    credentials.erlangCookie     -                          Secret, or generated   not passed: Secret
-    timeouts.install             10m                        default                --timeout
-    timeouts.boot                10m                        default                not passed
-    expose                       -                          default                not passed
-    definitions                  -                          default                not passed: broker
-    credentials.existingSecret   prodmq-mqctl-credentials   derived: release       values
-    annotations.mqctl/values     0123456789abcdef           derived: all values    values
+    field                        value                      from                      passed as
+    release                      prodmq                     derived from file name    release
+    namespace                    shop                       --namespace               --namespace
+    context                      other                      --context                 --kube-context
+    protected                    false                      default                   not passed
+    chart.ref                    builtin                    default                   chart
+    image.repository             rabbitmq                   default                   values
+    image.tag                    4.3.6-management           default                   values
+    replicas                     3                          default                   values
+    storage.class                (cluster default)          default                   values
+    storage.size                 8Gi                        default                   values
+    credentials.username         user                       default                   not passed: Secret
+    credentials.password         -                          Secret, or generated      not passed: Secret
+    credentials.erlangCookie     -                          Secret, or generated      not passed: Secret
+    timeouts.install             10m                        default                   --timeout
+    timeouts.boot                10m                        default                   not passed
+    expose                       -                          default                   not passed
+    definitions                  -                          default                   not passed: broker
+    credentials.existingSecret   prodmq-mqctl-credentials   derived from release      values
+    annotations.mqctl/values     0123456789abcdef           derived from all values   values
 
     profile   profiles/prodmq.yaml
     chart     builtin 1.1.0, digest CHART
     image     rabbitmq:4.3.6-management
 
-    objects, from mqctl's own list of names: helm is not on PATH
+    Objects from mqctl's built-in list (helm is not on PATH)
     NetworkPolicy           by helm         prodmq
     PodDisruptionBudget     by helm         prodmq
     ServiceAccount          by helm         prodmq
@@ -184,7 +184,7 @@ fn prints_the_profile_as_json() {
     assert_eq!(page["values"]["storage"]["size"], "8Gi");
     assert_eq!(
         page["objects"][0],
-        json!({"kind": "NetworkPolicy", "name": "prodmq", "madeBy": "helm"})
+        json!({"kind": "NetworkPolicy", "name": "prodmq", "createdBy": "helm"})
     );
 }
 
@@ -211,12 +211,12 @@ fn reports_values_that_helm_rejects() {
     let run = world.run(&["inspect", "prodmq"]).assert_exit(65);
     looked_only(&run);
     assert_snapshot!(run.stderr, @"
-    error: profiles/prodmq.yaml: the chart rejects these settings: `helm template`: - at '/terminationGracePeriodSeconds': minimum: got 10, want 90
-    hint: mqctl chart values   # lists the possible `values`
+    error: profiles/prodmq.yaml: the chart rejected these settings: `helm template`: - at '/terminationGracePeriodSeconds': minimum: got 10, want 90
+    hint: mqctl chart values   # lists the available `values`
     ");
     assert!(
         run.stdout
-            .contains("objects, from mqctl's own list of names: helm template refused the values"),
+            .contains("Objects from mqctl's built-in list (`helm template` rejected the values)"),
         "{run}"
     );
 }

@@ -12,7 +12,7 @@ use crate::charts::external::{release, speak};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
 
-/// Returns the next revision in the format of Helm.
+/// Returns the next revision in Helm's format.
 pub fn rendered(family: &str) -> Value {
     let text = match family {
         "builtin" => include_str!("../rendered/builtin.json"),
@@ -47,7 +47,7 @@ pub fn told(family: &str, base: &str, objects: &[Value]) -> Vec<Finding> {
     forecast(&Manifests { objects, base, family, ..ASKED }, &target)
 }
 
-/// Returns the risks of the built-in chart after a change of one object.
+/// Returns the risks found in the built-in chart after changing one object.
 fn changed(kind: &str, change: impl Fn(&mut Value)) -> Vec<(ErrorCode, String)> {
     let mut objects = objects("builtin");
     objects.iter_mut().filter(|object| object["kind"] == kind).for_each(change);
@@ -117,7 +117,7 @@ fn finds_each_risk_by_itself() {
     assert_eq!(codes("ConfigMap", alone), [ErrorCode::Split]);
 }
 
-/// The position and the name of the broker container do not matter.
+/// The broker container's position and name don't matter.
 #[test]
 fn finds_the_broker_container_behind_a_sidecar() {
     let mut objects = objects("builtin");
@@ -188,7 +188,7 @@ fn finds_probes_that_kill_starting_brokers() {
         [ErrorCode::ProbeKill],
         "100 s"
     );
-    // A liveness probe begins when the startup probe has passed.
+    // The liveness probe only starts once the startup probe has passed.
     let both = codes("StatefulSet", |set| {
         broker(set)["startupProbe"] = check("check_running", 10, 10, 31);
         broker(set)["livenessProbe"] = check("check_running", 0, 10, 3);
@@ -212,10 +212,10 @@ fn checks_whether_the_data_folder_is_on_a_volume() {
     };
     let at = |path: &str, name: &str| json!({"name": name, "mountPath": path});
     let claim = json!([{"metadata": {"name": "data"}}]);
-    let folder = json!([{"name": "data", "emptyDir": {}}]);
+    let dir = json!([{"name": "data", "emptyDir": {}}]);
     assert_eq!(volumes(json!([at("/var/lib/rabbitmq/", "data")]), json!([]), claim.clone()), []);
     assert_eq!(
-        volumes(json!([at("/var/lib/rabbitmq", "data")]), folder.clone(), json!([])),
+        volumes(json!([at("/var/lib/rabbitmq", "data")]), dir.clone(), json!([])),
         [ErrorCode::Ephemeral]
     );
     let existing = json!([{"name": "data", "persistentVolumeClaim": {"claimName": "mine"}}]);
@@ -257,10 +257,10 @@ fn ignores_internal_ports_of_an_external_service() {
     assert_eq!(clients_alone, []);
 }
 
-/// Returns only the section with the risks.
+/// Returns just the risks section.
 pub fn section(run: &Transcript) -> String {
     let lines = run.stdout.lines().skip_while(|line| !line.starts_with("forecast"));
-    lines.collect::<Vec<_>>().join("\n")
+    lines.take_while(|line| !line.is_empty()).collect::<Vec<_>>().join("\n")
 }
 
 pub fn wished(family: &str) -> World {
@@ -278,27 +278,26 @@ fn warns_before_a_first_install_of_stable() {
     run.assert_unchanged();
     assert_snapshot!(run.output(), @r#"
     $ mqctl plan prodmq   [exit 0]
-    test / rabbitmq / prodmq     stable rabbitmq-6.18.2 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     Install: stable rabbitmq-6.18.2 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
-      1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password: generated, 32 characters; also creates namespace rabbitmq
-      2  changes   prodmq.secrets.yaml              Erlang cookie and password: same as in the Secret, mode 0600
-      3  changes   helm install                     1 StatefulSet, 2 Services, and the other objects of the chart
-                   livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s
-      4  waits     3 brokers booted                 up to 10m
-      5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
-      6  reads     compare with profile             version, settings, plugins, volume size and address
+      +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
+      ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
+      +  Install the Helm release                1 StatefulSet, 2 Services, and the chart's other objects
+           livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s
 
-    forecast: expected problems, and how to prevent them
-      BOOT-MNESIA  the brokers cannot start after a full shutdown: prodmq-0 waits for the others, and Kubernetes creates them only when prodmq-0 is ready; `mqctl recover` starts them without losing messages
+    forecast: potential problems and how to prevent them
+      BOOT-MNESIA  the brokers won't start after a full shutdown: prodmq-0 will wait for the others, which Kubernetes only creates once prodmq-0 is ready (`mqctl recover` starts them without losing messages)
                    fix: values: {podManagementPolicy: Parallel}
-      DNS          the brokers cannot start after a full shutdown: they wait for each other, but have no DNS names until they are ready
+      DNS          the brokers won't start after a full shutdown: they will wait for each other, but have no DNS names until they are ready
                    fix: kubectl --context test --namespace rabbitmq patch service prodmq-headless --patch '{"spec":{"publishNotReadyAddresses":true}}'
-      PROBE-KILL   the livenessProbe kills a broker 270 s after its start, but a broker may wait 300 s for its peers
+      PROBE-KILL   the livenessProbe kills a starting broker after 270 s, but the broker may wait up to 300 s for its peers
                    fix: values: {livenessProbe: {initialDelaySeconds: 600}}
-      GRACE        a broker that needs more than 10 s to stop is killed, and loses messages that were not confirmed
+      GRACE        a broker that takes more than 10 s to stop is killed and loses unconfirmed messages
                    fix: use a chart that sets terminationGracePeriodSeconds to 120 or more
-      PDB-DRAIN    no PodDisruptionBudget: draining nodes may stop all brokers at once
+      PDB-DRAIN    without a PodDisruptionBudget, draining nodes may stop all brokers at once
                    fix: kubectl --context test --namespace rabbitmq create poddisruptionbudget prodmq --selector app=rabbitmq,release=prodmq --max-unavailable 1
+
+    Use -v to see all 6 steps.
     "#);
     assert_eq!(section(&world.run(&["inspect", "prodmq"]).assert_exit(0)), section(&run));
 }
@@ -311,10 +310,10 @@ fn prints_risks_of_bitnami_as_json() {
     [
       {
         "code": "BOOT-MNESIA",
+        "evidence": [],
         "fix": "values: {podManagementPolicy: Parallel}",
         "forecast": true,
-        "message": "the brokers cannot start after a full shutdown: prodmq-0 waits for the others, and Kubernetes creates them only when prodmq-0 is ready; `mqctl recover` starts them without losing messages",
-        "proof": [],
+        "message": "the brokers won't start after a full shutdown: prodmq-0 will wait for the others, which Kubernetes only creates once prodmq-0 is ready (`mqctl recover` starts them without losing messages)",
         "risk": "none",
         "severity": "warning",
         "steps": [
@@ -332,10 +331,10 @@ fn prints_risks_of_bitnami_as_json() {
       },
       {
         "code": "PROBE-KILL",
+        "evidence": [],
         "fix": "values: {livenessProbe: {initialDelaySeconds: 600}}",
         "forecast": true,
-        "message": "the livenessProbe kills a broker 270 s after its start, but a broker may wait 300 s for its peers",
-        "proof": [],
+        "message": "the livenessProbe kills a starting broker after 270 s, but the broker may wait up to 300 s for its peers",
         "risk": "none",
         "severity": "warning",
         "steps": [
@@ -355,10 +354,10 @@ fn prints_risks_of_bitnami_as_json() {
       },
       {
         "code": "PDB-DRAIN",
+        "evidence": [],
         "fix": "values: {pdb: {create: true, minAvailable: \"\", maxUnavailable: 1}}",
         "forecast": true,
-        "message": "no PodDisruptionBudget: draining nodes may stop all brokers at once",
-        "proof": [],
+        "message": "without a PodDisruptionBudget, draining nodes may stop all brokers at once",
         "risk": "none",
         "severity": "warning",
         "steps": [
@@ -380,10 +379,10 @@ fn prints_risks_of_bitnami_as_json() {
       },
       {
         "code": "MEM",
+        "evidence": [],
         "fix": "values: {resources: {limits: {memory: 1Gi}}}",
         "forecast": true,
-        "message": "a memory limit of 384Mi is too low: brokers are killed under load, and lose messages that were not confirmed",
-        "proof": [],
+        "message": "a memory limit of 384Mi is too low: brokers will be killed under load and lose unconfirmed messages",
         "risk": "none",
         "severity": "warning",
         "steps": [
@@ -418,7 +417,7 @@ fn reports_risks_of_an_installed_release() {
     world.object("next", &rendered("bitnami"));
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(run.stdout.contains("nothing to change"), "{run}");
-    assert!(section(&run).contains("BOOT-MNESIA"), "{run}");
+    assert!(run.stdout.contains("Existing risks: BOOT-MNESIA"), "{run}");
 }
 
 #[test]
@@ -427,8 +426,8 @@ fn prints_risks_before_an_install_in_a_pipeline() {
     let first = run
         .stderr
         .lines()
-        .position(|line| line.starts_with("forecast: BOOT-MNESIA: the brokers cannot start"));
-    let helm = run.stderr.lines().position(|line| line.contains("helm release installed"));
+        .position(|line| line.starts_with("  BOOT-MNESIA  the brokers won't start"));
+    let helm = run.stderr.lines().position(|line| line.contains("Installed the Helm release"));
     assert!(first.is_some() && first < helm, "{run}");
 }
 

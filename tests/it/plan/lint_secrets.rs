@@ -1,4 +1,4 @@
-//! The Secrets from which the pods take cookie and password, according to the rendered chart.
+//! Which Secrets the pods get the cookie and password from, according to the rendered chart.
 
 use mqctl::diagnosis::lint::{Manifests, forecast};
 use mqctl::error::code::ErrorCode;
@@ -114,7 +114,7 @@ fn ignores_passwords_of_other_programs() {
     assert!(!mismatched(&Manifests { objects: &objects, ..ASKED }), "that is no node");
 }
 
-/// Even if the broker takes its cookie from the Secret of mqctl.
+/// Even if the broker gets its cookie from mqctl's Secret.
 #[test]
 fn reports_a_broker_without_the_password_of_the_secret() {
     let mut objects = objects("stable");

@@ -3,9 +3,9 @@
 pub mod drift;
 mod drift_brokers;
 mod inspect;
+pub mod layout;
 pub mod lint;
 mod lint_secrets;
-pub mod overview;
 mod properties;
 mod rollout;
 
@@ -19,14 +19,13 @@ fn plans_a_first_install() {
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl plan prodmq   [exit 0]
-    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
-      1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password: generated, 32 characters; also creates namespace rabbitmq
-      2  changes   prodmq.secrets.yaml              Erlang cookie and password: same as in the Secret, mode 0600
-      3  changes   helm install                     1 StatefulSet, 2 Services, 4 other objects
-      4  waits     3 brokers booted                 up to 10m
-      5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
-      6  reads     compare with profile             version, settings, plugins, volume size and address
+      +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
+      ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
+      +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
+
+    Use -v to see all 6 steps.
     ");
 }
 
@@ -38,6 +37,7 @@ fn json_plan_contains_commands_and_no_secrets() {
     {
       "apiVersion": "mqctl/v1",
       "changes": true,
+      "command": "install",
       "drift": [],
       "explanations": [],
       "forecast": [],
@@ -48,42 +48,42 @@ fn json_plan_contains_commands_and_no_secrets() {
           "calls": [
             "kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json"
           ],
-          "danger": "changes",
           "detail": "cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq",
+          "impact": "changes",
           "step": 1,
-          "title": "Secret prodmq-mqctl-credentials"
+          "title": "Create Secret prodmq-mqctl-credentials"
         },
         {
           "calls": [
             "helm upgrade --install prodmq ~/home/.cache/mqctl/charts/builtin-1.1.0-CHART --values - --history-max 10 --timeout 600s --namespace rabbitmq --kube-context test"
           ],
-          "danger": "changes",
           "detail": "1 StatefulSet, 2 Services, 4 other objects",
+          "impact": "changes",
           "step": 2,
-          "title": "helm install"
+          "title": "Install the Helm release"
         },
         {
           "calls": [
             "kubectl --context test --namespace rabbitmq annotate secret prodmq-mqctl-credentials --overwrite 'mqctl/booted-tag=4.3.6-management'"
           ],
-          "danger": "waits",
           "detail": "up to 10m",
+          "impact": "waits",
           "step": 3,
-          "title": "3 brokers booted"
+          "title": "Wait for 3 brokers to start"
         },
         {
           "calls": [],
-          "danger": "reads",
-          "detail": "also checks members, alarms and Erlang cookie of each broker",
+          "detail": "as user; also checks membership, alarms and Erlang cookies",
+          "impact": "reads",
           "step": 4,
-          "title": "login as user"
+          "title": "Test the login"
         },
         {
           "calls": [],
-          "danger": "reads",
           "detail": "version, settings, plugins, volume size and address",
+          "impact": "reads",
           "step": 5,
-          "title": "compare with profile"
+          "title": "Verify the release"
         }
       ],
       "target": {
@@ -91,7 +91,6 @@ fn json_plan_contains_commands_and_no_secrets() {
         "namespace": "rabbitmq",
         "release": "prodmq"
       },
-      "verb": "install",
       "warnings": []
     }
     "#);
@@ -122,16 +121,15 @@ fn warns_about_risky_settings() {
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert_snapshot!(run.output(), @"
     $ mqctl plan prodmq   [exit 0]
-    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 2 brokers · 8Gi default class
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.6-management · 2 brokers · 8Gi default class
 
-      1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password: generated, 32 characters; also creates namespace rabbitmq
-      2  changes   prodmq.secrets.yaml              Erlang cookie and password: same as in the Secret, mode 0600
-      3  changes   helm install                     1 StatefulSet, 2 Services, 4 other objects
-      4  waits     2 brokers booted                 up to 10m
-      5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
-      6  reads     compare with profile             version, settings, plugins, volume size and address
+      +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
+      ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
+      +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
 
     warning: `replicas`: 2 brokers tolerate no more failures than 1; use an odd number
+
+    Use -v to see all 6 steps.
     ");
 }
 

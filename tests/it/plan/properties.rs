@@ -25,8 +25,8 @@ use mqctl::ui::document::Json;
 
 use crate::harness::objects::{COOKIE, PASSWORD, base64};
 
-/// A random state of a release.
-#[expect(clippy::struct_excessive_bools, reason = "each is thrown like a coin")]
+/// A random release state.
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent coin flip")]
 #[derive(Clone, Debug)]
 struct Made {
     replicas: u32,
@@ -36,7 +36,7 @@ struct Made {
     claims: u32,
     namespace: bool,
     in_cluster: bool,
-    /// The origins of cookie and password.
+    /// Where the cookie and password come from.
     origins: [u8; 2],
     protected: bool,
     purge: bool,
@@ -80,7 +80,7 @@ impl Made {
         }
     }
 
-    fn found(&self) -> ResolvedCredentials {
+    fn credentials(&self) -> ResolvedCredentials {
         let origin = |n: u8| match n {
             0 => CredentialOrigin::Profile("$PASSWORD".to_owned()),
             1 => CredentialOrigin::File,
@@ -99,7 +99,7 @@ impl Made {
 
     /// Returns the plan or the error.
     fn install(&self) -> Result<Plan, String> {
-        planned(&self.profile(), self.state(), &self.found())
+        planned(&self.profile(), self.state(), &self.credentials())
     }
 
     /// Returns all possible plans for this state.
@@ -166,14 +166,14 @@ fn set(replicas: u32, ready: u32, values_digest: Option<String>) -> BrokerSet {
 fn planned(
     profile: &Profile,
     state: ClusterState,
-    found: &ResolvedCredentials,
+    credentials: &ResolvedCredentials,
 ) -> Result<Plan, String> {
     let chart = mqctl::helm::ChartSource { reference: "/chart".into(), version: None };
     let release = &Release::new(profile.clone(), target());
     let given = ReleaseChange {
         release,
         state: &Live::new(release, state),
-        credentials: found,
+        credentials,
         chart,
         timeout: LIMIT,
         address_timeout: LIMIT,
@@ -228,29 +228,29 @@ proptest! {
     #[test]
     fn plans_contain_no_secrets(made in made()) {
         for plan in made.plans() {
-            for text in [plan.page().to_string(), Json::from(plan.document()).to_string(), format!("{plan:?}")] {
+            for text in [plan.to_string(), Json::from(plan.document()).to_string(), format!("{plan:?}")] {
                 prop_assert!(!shows_a_secret(&text), "{}", text);
             }
         }
         let refusal = made.install().err().unwrap_or_default();
         prop_assert!(!shows_a_secret(&refusal), "{}", refusal);
-        let seen = format!("{:?}", (made.found(), made.state()));
+        let seen = format!("{:?}", (made.credentials(), made.state()));
         prop_assert!(!shows_a_secret(&seen), "{}", seen);
     }
 
     #[test]
     fn second_plan_changes_nothing(made in made()) {
         let profile = made.profile();
-        let found = ResolvedCredentials { in_cluster: true, ..Made { origins: [1, 1], ..made }.found() };
-        let again = planned(&profile, installed(&profile), &found).map_err(TestCaseError::fail)?;
-        // The brokers were not asked here: only that is left to do.
-        prop_assert!(!again.changes(), "{}", again.page());
+        let credentials = ResolvedCredentials { in_cluster: true, ..Made { origins: [1, 1], ..made }.credentials() };
+        let again = planned(&profile, installed(&profile), &credentials).map_err(TestCaseError::fail)?;
+        // The brokers weren't queried here, so that's all that is left to do.
+        prop_assert!(!again.changes(), "{}", again);
     }
 
     #[test]
     fn only_a_purge_destroys_data(made in made()) {
         prop_assert!(made.install().map_or(true, |plan| plan.count(Impact::Destructive) == 0));
         let plan = made.delete();
-        prop_assert!(made.purge || plan.count(Impact::Destructive) == 0, "{}", plan.page());
+        prop_assert!(made.purge || plan.count(Impact::Destructive) == 0, "{}", plan);
     }
 }

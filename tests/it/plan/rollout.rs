@@ -8,13 +8,13 @@ use crate::upgrade::{DEPLOYED, changed, more_memory};
 
 /// Returns the step that waits for the brokers.
 fn wait(world: &World) -> String {
-    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
+    let run = world.run(&["plan", "prodmq", "-v"]).assert_exit(0);
     let line = run
         .stdout
         .lines()
-        .find(|line| line.contains("  waits  "))
+        .find(|line| line.contains("·  Wait for "))
         .unwrap_or_else(|| panic!("{run}"));
-    let words: Vec<&str> = line.split_whitespace().skip(2).collect();
+    let words: Vec<&str> = line.split_whitespace().skip(1).collect();
     words.join(" ")
 }
 
@@ -30,7 +30,7 @@ fn without_image(world: &World, pod: &str) {
     world.remove(&format!("cluster/answer.{pod}"));
 }
 
-/// Pods of two revisions: only these have the new one.
+/// A partial rollout in which only these pods have the new revision.
 fn half_rolled(world: &World, new: &[&str]) {
     edit(world, "statefulset.prodmq", |set| {
         set["status"]["updateRevision"] = "prodmq-new".into();
@@ -47,10 +47,10 @@ fn half_rolled(world: &World, new: &[&str]) {
 fn does_not_restart_a_broker_that_is_down() {
     let world = more_memory();
     without_image(&world, "prodmq-2");
-    let restarted = "prodmq-1, prodmq-0: one by one, each once no quorum needs it";
+    let restarted = "prodmq-1, prodmq-0: one at a time, as each becomes safe to stop";
     assert_eq!(
         wait(&world),
-        format!("2 brokers restarted {restarted}; prodmq-2 boots; about 1m30s")
+        format!("Wait for 2 brokers to restart {restarted}; prodmq-2 will start")
     );
 }
 
@@ -58,17 +58,17 @@ fn does_not_restart_a_broker_that_is_down() {
 fn estimates_the_start_of_one_new_broker() {
     let world = changed(&DEPLOYED.replace("replicas: 3", "replicas: 4"));
     world.profile("prodmq", &format!("{PROFILE}replicas: 4\n"));
-    assert_eq!(wait(&world), "1 broker booted prodmq-3; up to 10m");
+    assert_eq!(wait(&world), "Wait for 1 broker to start prodmq-3; up to 10m");
 }
 
 #[test]
 fn continues_an_interrupted_rollout() {
     let world = World::installed();
     half_rolled(&world, &["prodmq-2", "prodmq-1"]);
-    assert_eq!(wait(&world), "1 broker restarted prodmq-0: once no quorum needs it; about 30s");
+    assert_eq!(wait(&world), "Wait for 1 broker to restart prodmq-0: once it's safe to stop");
 }
 
-/// `prodmq-2` could not pull the wrong image, and the profile has the old tag again.
+/// `prodmq-2` failed to pull a bad image, and the profile has been reverted to the old tag.
 #[test]
 fn corrected_tag_restarts_only_affected_brokers() {
     let template = |tag: &str| json!({"spec": {"containers": [{"name": "rabbitmq", "image": format!("rabbitmq:{tag}")}]}});
@@ -79,10 +79,11 @@ fn corrected_tag_restarts_only_affected_brokers() {
     };
     let right = mqctl::profile::Image::TAG;
     for (tag, words) in [
-        (right, "1 broker booted prodmq-2; up to 10m"),
+        (right, "Wait for 1 broker to start prodmq-2; up to 10m"),
         (
             "4.3.7",
-            "2 brokers restarted prodmq-1, prodmq-0: one by one, each once no quorum needs it; prodmq-2 boots; about 1m30s",
+            "Wait for 2 brokers to restart prodmq-1, prodmq-0: one at a time, as each \
+             becomes safe to stop; prodmq-2 will start",
         ),
     ] {
         let world = changed(&manifest(tag));

@@ -38,7 +38,7 @@ fn inherits_neither_target_nor_credentials_nor_a_removed_key() {
     );
     let silent = with(&base, "extends: _base.yaml\n").run(&["plan", "prodmq"]).assert_exit(65);
     for key in ["context", "credentials"] {
-        assert!(silent.stderr.contains(&format!("or write `{key}: null`")), "{silent}");
+        assert!(silent.stderr.contains(&format!("or use `{key}: null`")), "{silent}");
     }
 
     let own = "extends: _base.yaml\nreplicas: null\ncontext: null\ncredentials: null\n";

@@ -17,7 +17,7 @@ use crate::harness::world::{PROFILE, SECRETS_FILE, World};
 
 const CHECK: [&str; 3] = ["check", "--offline", "prodmq"];
 
-/// Checks that no cluster was asked and no secret was printed.
+/// Checks that no cluster was contacted and no secret was printed.
 #[track_caller]
 fn offline(run: Transcript) -> Transcript {
     run.assert_unchanged();
@@ -53,7 +53,7 @@ fn checks_a_profile_by_path() {
     warning: `replicas`: 4 brokers tolerate no more failures than 3; use an odd number
     ");
     let run = offline(world.run(&["check", "--offline"])).assert_exit(0);
-    assert!(run.stderr.contains("using the only profile"), "{run}");
+    assert!(run.stderr.contains("Using the only profile"), "{run}");
     let run = offline(world.run(&["check", "--offline", "prodmp"])).assert_exit(65);
     assert!(run.stderr.contains("did you mean `prodmq`?"), "{run}");
 }
@@ -74,12 +74,12 @@ fn reports_all_problems() {
     assert_snapshot!(run, @"
     $ mqctl check --offline prodmq   [exit 65]
     stderr | error: `profiles/prodmq.secrets.yaml` is readable by other users
-    stderr | `profiles/prodmq.secrets.yaml` is tracked by Git: everyone with access to the repository can read its secrets
-    stderr | profiles/prodmq.yaml has 2 mistakes
+    stderr | `profiles/prodmq.secrets.yaml` is tracked by Git, so anyone with access to the repository can read its secrets
+    stderr | profiles/prodmq.yaml has 2 errors
     stderr |   3:1   `replica`        unknown key; did you mean `replicas`?
     stderr |   4:17  `storage.size`   expected a size such as 8Gi, found `8 GB`
     stderr | hint: chmod 600 profiles/prodmq.secrets.yaml
-    stderr | hint: git rm --cached profiles/prodmq.secrets.yaml && echo '*.secrets.yaml' >> .gitignore   # then mqctl credentials rotate: the Git history keeps the old secrets
+    stderr | hint: git rm --cached profiles/prodmq.secrets.yaml && echo '*.secrets.yaml' >> .gitignore   # then mqctl credentials rotate, since the old secrets remain in the Git history
     1. reads git -c 'core.fsmonitor=false' -C profiles ls-files -- prodmq.secrets.yaml
     ");
 }
@@ -92,8 +92,7 @@ fn prints_all_problems_as_json() {
     {
       "apiVersion": "mqctl/v1",
       "definitions": null,
-      "kind": "ProfileCheck",
-      "mistakes": [
+      "errors": [
         {
           "column": 1,
           "line": 3,
@@ -107,10 +106,11 @@ fn prints_all_problems_as_json() {
           "path": "storage.size"
         }
       ],
+      "kind": "ProfileCheck",
       "ok": false,
       "path": "profiles/prodmq.yaml",
       "secretsFile": {
-        "holds": [],
+        "contents": [],
         "message": "`profiles/prodmq.secrets.yaml` is readable by other users",
         "path": "profiles/prodmq.secrets.yaml",
         "tracked": true
@@ -123,7 +123,7 @@ fn prints_all_problems_as_json() {
         .assert_exit(0)
         .json();
     assert!(good["ok"] == true && good["secretsFile"]["tracked"].is_null(), "{good}");
-    assert_eq!(good["secretsFile"]["holds"], serde_json::json!(["erlangCookie", "password"]));
+    assert_eq!(good["secretsFile"]["contents"], serde_json::json!(["erlangCookie", "password"]));
 }
 
 #[test]
@@ -155,8 +155,9 @@ fn hides_secrets_in_errors_of_the_secrets_file() {
     world.write(SECRETS_FILE, &format!("passwort: {PASSWORD}\n"));
     let run = offline(world.run(&CHECK)).assert_exit(65);
     assert!(
-        run.stderr
-            .contains("prodmq.secrets.yaml`: 1:11 unknown key; one of `erlangCookie`, `password`"),
+        run.stderr.contains(
+            "prodmq.secrets.yaml`: 1:11 unknown key; expected `erlangCookie`, `password`"
+        ),
         "{run}"
     );
 }
@@ -207,8 +208,10 @@ fn no_sources_runs_no_source_command() {
     );
     let run = offline(world.run(&CHECK)).assert_exit(0);
     assert!(
-        run.stdout
-            .ends_with("credentials.password           Secret vault: not checked, because it is in the cluster\n"),
+        run.stdout.ends_with(
+            "credentials.password           Secret vault: not checked (stored in the \
+                 cluster)\n"
+        ),
         "{run}"
     );
 }

@@ -1,5 +1,4 @@
-//! References it is a reference or a variable that was not replaced. mqctl rejects them and
-//! suggests a source.
+//! Unresolved references and unexpanded variables. mqctl rejects them and suggests a source.
 
 use std::os::unix::fs::PermissionsExt as _;
 
@@ -19,15 +18,15 @@ fn with_profile(text: &str) -> World {
 fn rejects_unresolved_references_in_the_profile() {
     let text = "format: 1\nnamespace: ${NAMESPACE}\nimage: {tag: '{{ tag }}'}\ncredentials:\n  \
         username: ref+vault://team/mq#/user\n  password: op://team/mq/password\n  erlangCookie: {file: '<path:team/mq#cookie>'}\n";
-    assert_snapshot!(with_profile(text).run(&INSTALL).assert_exit(65).output(), @r"
+    assert_snapshot!(with_profile(text).run(&INSTALL).assert_exit(65).output(), @"
     $ mqctl install prodmq --yes   [exit 65]
-    error: profiles/prodmq.yaml has 5 mistakes
-      2:12  `namespace`              mqctl does not replace references or variables here; write the value itself
-      3:14  `image.tag`              mqctl does not replace references or variables here; write the value itself
-      5:13  `credentials.username`   mqctl does not replace references or variables here; write the name itself. Only a secret can have a source: `password: {command: [vals, get, REFERENCE]}`
-      6:13  `credentials.password`   mqctl does not replace references or variables here; write `password: {command: [op, read, REFERENCE]}`
-      7:24  `credentials.erlangCookie.file`   mqctl does not replace references or variables here; write `erlangCookie: {command: [vault, kv, get, -field=KEY, PATH]}`
-    hint: mqctl profile schema   # a JSON Schema, for your editor
+    error: profiles/prodmq.yaml has 5 errors
+      2:12  `namespace`              mqctl doesn't expand references or variables here; use a literal value
+      3:14  `image.tag`              mqctl doesn't expand references or variables here; use a literal value
+      5:13  `credentials.username`   mqctl doesn't expand references or variables here; use a literal name (only secrets can have a source, as in `password: {command: [vals, get, REFERENCE]}`)
+      6:13  `credentials.password`   mqctl doesn't expand references or variables here; use `password: {command: [op, read, REFERENCE]}`
+      7:24  `credentials.erlangCookie.file`   mqctl doesn't expand references or variables here; use `erlangCookie: {command: [vault, kv, get, -field=KEY, PATH]}`
+    hint: mqctl profile schema   # a JSON Schema for your editor
     ");
     let accepted = "format: 1\nnamespace: rabbitmq\ncredentials: {password: {command: [/bin/sh, -c, 'echo ${HOME}']}}\n";
     assert_eq!(
@@ -72,5 +71,5 @@ fn rejects_unresolved_references_from_a_source() {
         &["check", "--offline", "prodmq"],
     );
     assert_eq!(run.code, Some(65), "{run}");
-    assert!(run.stderr.contains("it is a reference or a variable that was not replaced"), "{run}");
+    assert!(run.stderr.contains("it is an unresolved reference or variable"), "{run}");
 }

@@ -1,4 +1,4 @@
-//! The fields `resources`, `plugins`, `configuration`, `version` and `tls` of a profile.
+//! The profile fields `resources`, `plugins`, `configuration`, `version` and `tls`.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -26,7 +26,7 @@ fn values(fields: &str) -> Value {
         .chart_values()
 }
 
-fn mistakes(fields: &str) -> String {
+fn errors(fields: &str) -> String {
     with(fields).run(&CHECK).assert_exit(65).stderr
 }
 
@@ -68,12 +68,12 @@ fn passes_shortcuts_to_each_chart_family() {
 
 #[test]
 fn names_the_values_for_an_unsupported_shortcut() {
-    assert_snapshot!(mistakes(&(chart("bitnami", "16.0.16") + "version: 4.0.5\ntls: {secret: a}\n")), @"
-    warning: `image.repository`: this chart starts programs in /opt/bitnami, which this image does not have; name an image of the chart's vendor
-    error: profiles/prodmq.yaml has 2 mistakes
-      4:1   `version`   mqctl does not know the image tags for this chart; set `image.repository` and `image.tag` instead
-      5:1   `tls`       not supported for this chart; under `values:`, write `auth: {tls: {enabled: true, existingSecret: NAME}}`
-    hint: mqctl profile schema   # a JSON Schema, for your editor
+    assert_snapshot!(errors(&(chart("bitnami", "16.0.16") + "version: 4.0.5\ntls: {secret: a}\n")), @"
+    warning: `image.repository`: this chart runs programs from /opt/bitnami, which this image doesn't have; use an image from the chart's vendor
+    error: profiles/prodmq.yaml has 2 errors
+      4:1   `version`   mqctl doesn't know this chart's image tags; set `image.repository` and `image.tag` instead
+      5:1   `tls`       not supported for this chart; under `values:`, add `auth: {tls: {enabled: true, existingSecret: NAME}}`
+    hint: mqctl profile schema   # a JSON Schema for your editor
     ");
 }
 
@@ -81,19 +81,19 @@ fn names_the_values_for_an_unsupported_shortcut() {
 fn rejects_a_setting_in_two_places() {
     let values =
         "values:\n  resources: {limits: {cpu: 1}}\n  extraPlugins: [a]\n  configuration: a = b\n";
-    assert_snapshot!(mistakes(&format!("{COMMON}version: 4.0.5\n{IMAGE}{values}")), @"
-    error: profiles/prodmq.yaml has 4 mistakes
-      7:24  `image.tag`              `version` in line 6 sets this too; keep only one of them
-      9:3   `values.resources`       `resources` in line 3 sets this too; keep only one of them
-     10:3   `values.extraPlugins`    `plugins` in line 4 sets this too; keep only one of them
-     11:3   `values.configuration`   `configuration` in line 5 sets this too; keep only one of them
-    hint: mqctl profile schema   # a JSON Schema, for your editor
+    assert_snapshot!(errors(&format!("{COMMON}version: 4.0.5\n{IMAGE}{values}")), @"
+    error: profiles/prodmq.yaml has 4 errors
+      7:24  `image.tag`              also set by `version` on line 6; keep only one of them
+      9:3   `values.resources`       also set by `resources` on line 3; keep only one of them
+     10:3   `values.extraPlugins`    also set by `plugins` on line 4; keep only one of them
+     11:3   `values.configuration`   also set by `configuration` on line 5; keep only one of them
+    hint: mqctl profile schema   # a JSON Schema for your editor
     ");
 }
 
 #[test]
 fn rejects_invalid_shortcuts_without_printing_secrets() {
-    let text = mistakes(
+    let text = errors(
         "version: 4.1
 resources: {limits: {memory: 2GB}, limit: {}}
 plugins: [mqtt, rabbitmq_shovl, a b, my_plugin]
@@ -107,19 +107,19 @@ configuration: |
     );
     assert!(!text.contains("CANARY"), "{text}");
     assert_snapshot!(text, @"
-    warning: `plugins`: the official image lacks `my_plugin`; use an image that contains it
-    error: profiles/prodmq.yaml has 10 mistakes
-      3:10  `version`                   expected a RabbitMQ version with three numbers, such as 4.3.6, found `4.1`
+    warning: `plugins`: the official image doesn't include `my_plugin`; use an image that does
+    error: profiles/prodmq.yaml has 10 errors
+      3:10  `version`                   expected a full RabbitMQ version such as 4.3.6, found `4.1`
       4:30  `resources.limits.memory`   the chart expects a value such as 2Gi
       4:36  `resources.limit`           unknown key; did you mean `limits`?
       5:11  `plugins.0`                 unknown plugin `mqtt`; did you mean `rabbitmq_mqtt`?
       5:17  `plugins.1`                 unknown plugin `rabbitmq_shovl`; did you mean `rabbitmq_shovel`?
       5:33  `plugins.2`                 expected a plugin such as rabbitmq_mqtt, found `a b`
       6:6   `tls`                       expected `tls: {secret: NAME}` with the name of a Secret, or `tls: {generate: true}`
-      9:3   `configuration`             `default_pass`: the password comes from the profile's `credentials`; delete this
-     10:3   `configuration`             a profile must not contain secrets; write `ssl_options.password = $(NAME)`, and under `values.extraEnv` `{name: NAME, valueFrom: {secretKeyRef: {name: SECRET, key: KEY}}}`
-     11:3   `configuration`             `listeners.tcp`: the chart's Services and readiness probe use port 5672; write `plainListeners: false` under `tls` instead
-    hint: mqctl profile schema   # a JSON Schema, for your editor
+      9:3   `configuration`             `default_pass`: the password comes from the profile's `credentials`; remove this setting
+     10:3   `configuration`             a profile must not contain secrets; use `ssl_options.password = $(NAME)` and add `{name: NAME, valueFrom: {secretKeyRef: {name: SECRET, key: KEY}}}` to `values.extraEnv`
+     11:3   `configuration`             `listeners.tcp`: the chart's Services and readiness probe use port 5672; set `plainListeners: false` under `tls` instead
+    hint: mqctl profile schema   # a JSON Schema for your editor
     ");
 }
 
@@ -137,28 +137,28 @@ fn accepts_variables_and_default_ports_in_the_configuration() {
 fn leads_from_guessed_keys_to_the_right_ones() {
     let guesses =
         "memory: 2Gi\nssl: true\nmqtt: true\nconfig: a\nnodeSelector: {}\nresources: {cpu: 1}\n";
-    assert_snapshot!(mistakes(guesses), @r#"
-    error: profiles/prodmq.yaml has 6 mistakes
-      3:1   `memory`          unknown key; write `resources: {limits: {memory: 2Gi}}`
-      4:1   `ssl`             unknown key; write `tls: {secret: NAME}`
-      5:1   `mqtt`            unknown key; write `plugins: [rabbitmq_mqtt]`
-      6:1   `config`          unknown key; write `configuration: "KEY = VALUE"`
-      7:1   `nodeSelector`    unknown key; put values of the chart under `values:`
-      8:13  `resources.cpu`   unknown key; write `resources: {requests: {cpu: 500m}}`
-    hint: mqctl profile schema   # a JSON Schema, for your editor
+    assert_snapshot!(errors(guesses), @r#"
+    error: profiles/prodmq.yaml has 6 errors
+      3:1   `memory`          unknown key; try `resources: {limits: {memory: 2Gi}}`
+      4:1   `ssl`             unknown key; try `tls: {secret: NAME}`
+      5:1   `mqtt`            unknown key; try `plugins: [rabbitmq_mqtt]`
+      6:1   `config`          unknown key; try `configuration: "KEY = VALUE"`
+      7:1   `nodeSelector`    unknown key; chart values go under `values:`
+      8:13  `resources.cpu`   unknown key; try `resources: {requests: {cpu: 500m}}`
+    hint: mqctl profile schema   # a JSON Schema for your editor
     "#);
-    assert_snapshot!(mistakes("values: {tls: {enabled: true}, resources: {limit: {}}, memory: 2Gi}\n"), @"
-    error: profiles/prodmq.yaml has 3 mistakes
-      3:16  `values.tls.enabled`       unknown key; at the top level of the profile, write `tls: {secret: NAME}`
+    assert_snapshot!(errors("values: {tls: {enabled: true}, resources: {limit: {}}, memory: 2Gi}\n"), @"
+    error: profiles/prodmq.yaml has 3 errors
+      3:16  `values.tls.enabled`       unknown key; try `tls: {secret: NAME}` at the top level of the profile
       3:44  `values.resources.limit`   unknown key; did you mean `resources.limits`?
-      3:56  `values.memory`            unknown key; at the top level of the profile, write `resources: {limits: {memory: 2Gi}}`
-    hint: mqctl profile schema   # a JSON Schema, for your editor
+      3:56  `values.memory`            unknown key; try `resources: {limits: {memory: 2Gi}}` at the top level of the profile
+    hint: mqctl profile schema   # a JSON Schema for your editor
     ");
 }
 
 #[test]
 fn warns_if_values_drop_default_plugins() {
-    assert_snapshot!(with("values: {plugins: [rabbitmq_mqtt]}\n").run(&CHECK).assert_exit(0).stderr, @"warning: `values.plugins`: this list replaces the default plugins and lacks rabbitmq_management and rabbitmq_prometheus; `plugins` at the top level adds to the defaults");
+    assert_snapshot!(with("values: {plugins: [rabbitmq_mqtt]}\n").run(&CHECK).assert_exit(0).stderr, @"warning: `values.plugins`: this list replaces the default plugins and omits rabbitmq_management and rabbitmq_prometheus; use the top-level `plugins` to add to the defaults");
 }
 
 #[test]
@@ -191,19 +191,19 @@ fn requires_the_tls_secret_before_any_change() {
     incomplete.assert_unchanged();
     assert_snapshot!(incomplete.stderr, @"
     error: `tls.secret`: Secret `mq-tls` in namespace `rabbitmq` has no certificate in `tls.crt`; nothing was changed
-    hint: correct the Secret, or write `generate: true` instead of `secret`
+    hint: fix the Secret, or use `generate: true` instead of `secret`
     see: mqctl explain CERTIFICATE
     ");
 }
 
 #[test]
 fn rejects_configuration_lines_without_an_equals_sign() {
-    let text = mistakes("configuration: |\n  # comment\n\n  include more.conf\n  heartbeat: 30\n");
+    let text = errors("configuration: |\n  # comment\n\n  include more.conf\n  heartbeat: 30\n");
     assert!(
-        text.contains("1 mistake") && text.contains("7:3") && text.contains("`KEY = VALUE`"),
+        text.contains("1 error") && text.contains("7:3") && text.contains("`KEY = VALUE`"),
         "{text}"
     );
-    assert!(!mistakes("configuration: default_pass CANARY\n").contains("CANARY"));
+    assert!(!errors("configuration: default_pass CANARY\n").contains("CANARY"));
 }
 
 #[test]
@@ -218,12 +218,12 @@ fn fix_for_low_memory_names_resources_at_the_top_level() {
 #[test]
 fn rejects_misspelled_settings() {
     let lines = "configuration: |\n  hartbeat = 30\n  listener.ssl.own = 5671\n  auth_backends.1.authn = ldap\n";
-    assert_snapshot!(mistakes(&format!("plugins: [rabbitmq_tracng]\n{lines}")), @"
-    error: profiles/prodmq.yaml has 3 mistakes
+    assert_snapshot!(errors(&format!("plugins: [rabbitmq_tracng]\n{lines}")), @"
+    error: profiles/prodmq.yaml has 3 errors
       3:11  `plugins.0`       unknown plugin `rabbitmq_tracng`; did you mean `rabbitmq_tracing`?
       5:3   `configuration`   unknown setting; did you mean `heartbeat`?
       6:3   `configuration`   unknown setting; did you mean `listeners.ssl.own`?
-    hint: mqctl profile schema   # a JSON Schema, for your editor
+    hint: mqctl profile schema   # a JSON Schema for your editor
     ");
 }
 
@@ -232,9 +232,9 @@ fn warns_about_names_that_rabbitmq_does_not_have() {
     let fields = "version: 9.9.9\nplugins: [rabbitmq_delayed_message_exchange, rabbitmq_top]\n\
         configuration: |\n  delayed.limit = 3\n  Q0FOQVJZIQ==\n  heartbeat = 30\n";
     assert_snapshot!(with(fields).run(&CHECK).assert_exit(0).stderr, @"
-    warning: `configuration`: no broker starts with `delayed.limit` unless a plugin defines this setting
-    warning: `plugins`: the official image lacks `rabbitmq_delayed_message_exchange`; use an image that contains it
-    warning: `version`: this mqctl supports RabbitMQ up to 4.3; check that 9.9 exists
+    warning: `configuration`: unknown setting `delayed.limit`; the brokers won't start unless a plugin defines it
+    warning: `plugins`: the official image doesn't include `rabbitmq_delayed_message_exchange`; use an image that does
+    warning: `version`: this version of mqctl supports RabbitMQ up to 4.3; check that 9.9 exists
     ");
     let own_image = with(
         "image: {repository: a/b, tag: 9.9.9}\nplugins: [rabbitmq_delayed_message_exchange]\n",

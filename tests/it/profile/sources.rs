@@ -30,14 +30,14 @@ fn reports_a_missing_profile() {
     let world = World::new();
     assert_snapshot!(refused(&world.run(&["install", "prodmp", "--yes"]), 65), @"
     $ mqctl install prodmp --yes   [exit 65]
-    error: no profile `prodmp`; looked for profiles/prodmp.yaml, ~/home/.config/mqctl/profiles/prodmp.yaml
-    existing profiles: prodmq
+    error: no profile named `prodmp`; looked for profiles/prodmp.yaml, ~/home/.config/mqctl/profiles/prodmp.yaml
+    available profiles: prodmq
     hint: did you mean `prodmq`?
     ");
     world.remove("work/profiles/prodmq.yaml");
-    assert_snapshot!(refused(&world.run(&INSTALL), 65), @r"
+    assert_snapshot!(refused(&world.run(&INSTALL), 65), @"
     $ mqctl install prodmq --yes   [exit 65]
-    error: no profile `prodmq`; looked for profiles/prodmq.yaml, ~/home/.config/mqctl/profiles/prodmq.yaml
+    error: no profile named `prodmq`; looked for profiles/prodmq.yaml, ~/home/.config/mqctl/profiles/prodmq.yaml
     hint: mqctl init prodmq
     ");
     let run = world.run(&["plan", "--profile", "elsewhere.yaml"]);
@@ -51,15 +51,15 @@ fn reports_all_errors_of_a_profile() {
     let run = with_profile(text).run(&INSTALL);
     let words = refused(&run, 65);
     assert!(!words.contains("hunter2"), "{words}");
-    assert_snapshot!(words, @r"
+    assert_snapshot!(words, @"
     $ mqctl install prodmq --yes   [exit 65]
-    error: profiles/prodmq.yaml has 5 mistakes
-      2:12  `namespace`              expected 1 to 63 of a-z, 0-9 and `-`, a letter or digit at both ends, found `Rabbit_MQ`
+    error: profiles/prodmq.yaml has 5 errors
+      2:12  `namespace`              expected 1 to 63 characters (a-z, 0-9, `-`), not starting or ending with `-`, found `Rabbit_MQ`
       3:1   `replica`                unknown key; did you mean `replicas`?
       4:17  `storage.size`           expected a size such as 8Gi, found `8 GB`
-      5:25  `credentials.password`   expected a source: one of env, file, command, secret; a profile must not contain the secret itself
+      5:25  `credentials.password`   expected a source (env, file, command, secret); a profile must not contain the secret itself
       6:10  `values.replicas`        mqctl sets this key itself; use `replicas`
-    hint: mqctl profile schema   # a JSON Schema, for your editor
+    hint: mqctl profile schema   # a JSON Schema for your editor
     ");
 }
 
@@ -67,9 +67,9 @@ fn reports_all_errors_of_a_profile() {
 fn reports_other_invalid_profiles() {
     for (text, words) in [
         ("", "a complete profile needs only two lines"),
-        ("format: 1\nnamespace: [\n", "prodmq.yaml has 1 mistake"),
+        ("format: 1\nnamespace: [\n", "prodmq.yaml has 1 error"),
         ("format: 1\nnamespace: a\nnamespace: b\n", "`namespace`"),
-        ("format: 9\nnamespace: a\n", "this mqctl supports format 1, not 9"),
+        ("format: 9\nnamespace: a\n", "this version of mqctl supports format 1, not 9"),
         (
             "format: 1\nnamespace: a\nchart: {ref: rabbitmq}\n",
             "expected builtin, operator, REPO/CHART, oci://HOST/CHART, or a path",
@@ -150,7 +150,7 @@ fn reports_sources_that_return_no_secret() {
         ("{file: none.txt}", "`credentials.password`: cannot read `profiles/none.txt`"),
         (
             "{command: [/bin/sh, -c, 'echo CANARY; echo CANARY >&2; exit 3']}",
-            "source command `/bin/sh` failed (exit 3)",
+            "source command `/bin/sh` failed with exit code 3",
         ),
         ("{command: [/bin/true]}", "source command `/bin/true` printed nothing"),
         ("{command: [no-such-program]}", "`no-such-program` is not on PATH"),
@@ -246,14 +246,14 @@ fn install_adds_secrets_to_gitignore() {
     let world = World::new();
     std::fs::create_dir(world.path("work/.git")).unwrap();
     let run = world.run(&INSTALL).assert_exit(0);
-    assert!(run.stderr.contains("added `*.secrets.yaml` to "), "{run}");
+    assert!(run.stderr.contains("Added `*.secrets.yaml` to "), "{run}");
     let rules = std::fs::read_to_string(world.path("work/profiles/.gitignore")).unwrap();
     assert!(rules.ends_with("\n*.secrets.yaml\n"), "{rules}");
     let world = World::new();
     std::fs::create_dir(world.path("work/.git")).unwrap();
     world.write("work/.gitignore", "*.secrets.yaml\n");
     assert!(
-        !world.run(&INSTALL).assert_exit(0).stderr.contains("added to"),
+        !world.run(&INSTALL).assert_exit(0).stderr.contains("Added `*.secrets.yaml`"),
         "a rule of the whole repository is enough"
     );
 }
@@ -267,7 +267,7 @@ fn warns_if_git_tracks_the_secrets_file() {
     for verb in ["plan", "install"] {
         let run = world.run(&[verb, "prodmq"]).assert_exit(0);
         assert!(
-            run.stderr.contains("prodmq.secrets.yaml` is tracked by Git: everyone with access"),
+            run.stderr.contains("prodmq.secrets.yaml` is tracked by Git, so anyone with access"),
             "{run}"
         );
     }
@@ -278,7 +278,7 @@ fn warns_about_short_secrets_and_hides_their_fingerprint() {
     let world = World::new();
     world.secrets_file(COOKIE, "error");
     let run = world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0);
-    assert!(run.stderr.contains("warning: the password has fewer than 8 characters"), "{run}");
+    assert!(run.stderr.contains("warning: the password is shorter than 8 characters"), "{run}");
     let run = world.run(&["credentials", "show", "prodmq", "-o", "json"]).assert_exit(0);
     assert_eq!(run.json()["profile"]["password"]["fingerprint"], "hidden", "{run}");
 }

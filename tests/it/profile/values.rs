@@ -1,5 +1,5 @@
-//! Settings under `values:`. mqctl reports contradictions to the profile with their line, and
-//! rejects secrets without printing them.
+//! Settings under `values:`. mqctl reports conflicts with the rest of the profile by line number,
+//! and rejects secrets without printing them.
 
 use serde_json::{Value, json};
 
@@ -64,7 +64,7 @@ values:
     let run = world.run(&CHECK).assert_exit(65);
     for (place, setting) in [
         ("5:", "`-setcookie`: the Erlang cookie comes from"),
-        ("7:5 ", "`default_user`: the profile has another user"),
+        ("7:5 ", "`default_user`: this differs from the profile's user"),
         ("8:5 ", "`default_pass`: the password comes from"),
         ("10:5 ", "`cluster_formation.classic_config.nodes.1`: "),
         ("11:5 ", "`cluster_formation.classic_config.nodes.2`: "),
@@ -73,8 +73,8 @@ values:
         assert!(run.stderr.lines().any(named), "{place} {setting}\n{run}");
     }
     assert!(
-        run.stderr.contains("has 5 mistakes")
-            && run.stderr.contains("`proxy_protocol` refuses clients inside"),
+        run.stderr.contains("has 5 errors")
+            && run.stderr.contains("with `proxy_protocol`, the listener only accepts"),
         "{run}"
     );
     for verb in ["plan", "inspect", "install"] {
@@ -193,32 +193,33 @@ fn accepts_settings_that_match_the_profile() {
 
 #[test]
 fn rejects_secrets_and_suggests_another_place() {
-    for (family, path, value, cure) in [
+    for (family, path, value, remedy) in [
         (
             "builtin",
             &["configuration"][..],
             json!(
                 "auth_backends.1 = rabbit_auth_backend_oauth2\nmanagement.oauth_client_secret = CANARY"
             ),
-            "write `management.oauth_client_secret = $(NAME)`, and under `values.extraEnv` `{name: NAME, valueFrom:",
+            "use `management.oauth_client_secret = $(NAME)` and add `{name: NAME, valueFrom: \
+             {secretKeyRef: {name: SECRET, key: KEY}}}` to `values.extraEnv`",
         ),
         (
             "bitnami",
             &["extraConfiguration"],
             json!("auth_ldap.dn_lookup_bind.password = CANARY"),
-            "under `values.extraEnvVars`",
+            "to `values.extraEnvVars`",
         ),
         (
             "groundhog2k",
             &["customConfig"],
             json!("ssl_options.password = CANARY"),
-            "under `values.env`",
+            "to `values.env`",
         ),
         (
             "stable",
             &["rabbitmq", "extraConfiguration"],
             json!("ssl_options.password = CANARY"),
-            "an existing Secret",
+            "a file in a Secret",
         ),
         (
             "builtin",
@@ -236,13 +237,13 @@ fn rejects_secrets_and_suggests_another_place() {
             "builtin",
             &["advancedConfiguration"],
             json!("[{ldap, [{other_bind, {\"cn=a\", \"CANARY\"}}]}]."),
-            "write it as `KEY = $(NAME)` in rabbitmq.conf",
+            "use `KEY = $(NAME)` in rabbitmq.conf",
         ),
         (
             "builtin",
             &["advancedConfiguration"],
             json!("[{rabbitmq_auth_backend_http, [{password, % the new one\n <<\"CANARY\">>}]}]."),
-            "write it as `KEY = $(NAME)` in rabbitmq.conf",
+            "use `KEY = $(NAME)` in rabbitmq.conf",
         ),
         (
             "builtin",
@@ -260,18 +261,18 @@ fn rejects_secrets_and_suggests_another_place() {
             "bitnami",
             &["auth", "tls", "serverKey"],
             json!("-----BEGIN PRIVATE KEY-----\nCANARY"),
-            "an existing Secret",
+            "store it in a Secret",
         ),
         (
             "bitnami",
             &["ldap", "bindpw"],
             json!("ref+vault://team/ldap#/CANARY"),
-            "do not replace references",
+            "don't expand references",
         ),
     ] {
         let world = of_family(family, path, &value);
         for command in [&CHECK[..], &["inspect", "prodmq", "-o", "json"], &["plan", "prodmq"]] {
-            refuses(&world.run(command), cure);
+            refuses(&world.run(command), remedy);
         }
     }
 }
@@ -370,7 +371,7 @@ fn rejects_settings_that_close_chart_ports() {
         let run = of_family(family, path, &value).run(&CHECK);
         refuses(&run, &format!("`{setting}`: "));
         let is_offered = run.stderr.contains(&format!("`{setting}` opens"));
-        assert!(run.stderr.contains("has 1 mistake\n") && !is_offered, "{run}");
+        assert!(run.stderr.contains("has 1 error\n") && !is_offered, "{run}");
     }
 }
 
@@ -402,7 +403,7 @@ fn accepts_additional_listeners() {
     let run = of_family("bitnami", &[], &tls).run(&CHECK).assert_exit(0);
     assert!(
         run.stderr.contains(
-            "AMQP without TLS is off (`listeners.tcp = none`): `mqctl migrate` cannot move"
+            "plaintext AMQP is disabled (`listeners.tcp = none`), so `mqctl migrate` cannot move"
         ),
         "{run}"
     );
@@ -413,7 +414,7 @@ fn suggests_the_chart_value_for_another_port() {
     let lines = json!({"extraConfiguration": "listeners.tcp.default = 5673"});
     refuses(
         &of_family("bitnami", &[], &lines).run(&CHECK),
-        "set the port for clients by `values.service.ports.amqp`",
+        "set the client port with `values.service.ports.amqp`",
     );
 }
 
@@ -434,17 +435,18 @@ fn rejects_variables_that_the_chart_sets() {
     );
     let run = world.run(&CHECK).assert_exit(65);
     for (place, why) in [
-        ("5:", "`HOME`: the chart sets this variable itself; delete this"),
+        ("5:", "`HOME`: the chart sets this variable itself; remove it"),
         (
             "7:",
-            "`RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS`: the chart sets this variable itself; write Erlang arguments into `values.erlangArguments`",
+            "`RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS`: the chart sets this variable itself; put \
+             Erlang arguments in `values.erlangArguments`",
         ),
-        ("9:", "`RABBITMQ_USE_LONGNAME`: the chart sets this variable itself; delete this"),
-        ("10:", "`RABBITMQ_DEFAULT_USER`: the chart sets this variable itself; delete this"),
-        ("11:", "`TZ`: this variable is in the list twice; delete one"),
+        ("9:", "`RABBITMQ_USE_LONGNAME`: the chart sets this variable itself; remove it"),
+        ("10:", "`RABBITMQ_DEFAULT_USER`: the chart sets this variable itself; remove it"),
+        ("11:", "`TZ`: this variable is listed twice; remove one"),
     ] {
         let named = |line: &str| line.trim_start().starts_with(place) && line.contains(why);
         assert!(run.stderr.lines().any(named), "{place} {why}\n{run}");
     }
-    assert!(run.stderr.contains("has 5 mistakes"), "{run}");
+    assert!(run.stderr.contains("has 5 errors"), "{run}");
 }

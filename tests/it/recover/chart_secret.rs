@@ -1,5 +1,5 @@
-//! A release of plain Helm was imported but not upgraded yet, and its brokers are down. The pods
-//! still use the Secret of the chart.
+//! A plain Helm release was imported but not yet upgraded, and its brokers are down. The pods still
+//! use the chart's Secret.
 
 use serde_json::json;
 
@@ -13,8 +13,8 @@ use crate::recover::force_boot_by_chart::{FORCE, stopped};
 
 const MINE: &str = "prodmq-mqctl-credentials";
 
-/// All brokers wait. Their template uses the Secret `prodmq`, which the next revision of the chart
-/// does not contain.
+/// All brokers are waiting. Their template uses the Secret `prodmq`, which isn't in the chart's
+/// next revision.
 fn taken_over() -> World {
     let world = stopped("stable");
     let refer = |file: &str, secret: &str| {
@@ -60,7 +60,7 @@ fn recover_restores_a_missing_secret_before_pods_start() {
     let world = taken_over();
     world.remove("cluster/secret.prodmq");
     let run = world.run(&AUTO).assert_exit(0);
-    assert!(run.stderr.contains("Secret prodmq restored"), "{run}");
+    assert!(run.stderr.contains("Restored Secret prodmq"), "{run}");
     assert!(place(&run, "Secret") < place(&run, "delete statefulset"), "{run}");
     let restored = text(&world, "cluster/secret.prodmq");
     assert!(restored.contains("rabbitmq-erlang-cookie"), "{restored}");
@@ -76,5 +76,5 @@ fn recover_reports_a_missing_secret_with_unknown_content() {
     world.remove("cluster/secret.prodmq");
     let run = world.run(&AUTO).assert_exit(78);
     assert_eq!(run.plan_changes().len(), 1, "only the evidence is kept: {run}");
-    assert!(run.stderr.contains("pods need Secret `prodmq`, which does not exist"), "{run}");
+    assert!(run.stderr.contains("pods need Secret `prodmq`, but it does not exist"), "{run}");
 }

@@ -1,5 +1,5 @@
-//! Brokers that fail at each start for the same reason. mqctl removes the reason and does not
-//! repeat a strategy that did not help.
+//! Brokers that keep failing to start for the same reason. mqctl fixes the cause and doesn't repeat
+//! a strategy that didn't help.
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +14,7 @@ use crate::recover::queues::recorded;
 use crate::recover::resume::nothing_is_left;
 use crate::recover::{AUTO, khepri, stateful_set, trap};
 
-/// `prodmq-0` serves clients, and `prodmq-1` fails repeatedly.
+/// `prodmq-0` is serving clients, and `prodmq-1` is crash-looping.
 pub fn one_fails() -> World {
     let world = trap();
     for pod in ["prodmq-0", "prodmq-2"] {
@@ -30,7 +30,7 @@ pub fn one_fails() -> World {
     world
 }
 
-/// Lets `prodmq-2` fail like `prodmq-1` in `one_fails`.
+/// Makes `prodmq-2` fail like `prodmq-1` does in `one_fails`.
 fn fail_second_broker(world: &World) {
     let crashed = fs::read_to_string(world.path("cluster/pod.prodmq-1")).unwrap();
     world.write("cluster/pod.prodmq-2", &crashed.replace("prodmq-1", "prodmq-2"));
@@ -49,8 +49,11 @@ fn locked() -> World {
 fn removes_the_lock_file_of_an_interrupted_schema_upgrade() {
     let world = locked();
     let run = world.run(&AUTO).assert_exit(0);
-    assert!(run.stderr.contains("prodmq-1: a schema upgrade was interrupted"), "{run}");
-    assert!(run.stderr.contains("lock file removed on prodmq-1"), "{run}");
+    assert!(
+        run.stderr.contains("prodmq-1 can't start because an interrupted schema upgrade"),
+        "{run}"
+    );
+    assert!(run.stderr.contains("Removed the lock file on prodmq-1"), "{run}");
     let calls: Vec<String> = run.plan_changes().iter().map(ToString::to_string).collect();
     let removed = calls.iter().position(|call| call.contains("schema_upgrade_lock"));
     let restarted = calls
@@ -59,7 +62,7 @@ fn removes_the_lock_file_of_an_interrupted_schema_upgrade() {
     assert!(removed.is_some() && removed < restarted, "{run}");
 }
 
-/// The upgrade may be in progress as long as a container runs and has not rejected the file.
+/// The upgrade may still be in progress as long as a running container hasn't rejected the file.
 #[test]
 fn keeps_the_lock_file_of_a_running_schema_upgrade() {
     let world = locked();
@@ -69,7 +72,7 @@ fn keeps_the_lock_file_of_a_running_schema_upgrade() {
     let log = "2026-11-22 08:57:48.000000+00:00 [error] <0.1.0> {error,previous_upgrade_failed}";
     world.write("cluster/log.prodmq-1", &crate::recover::evidence::logged("prodmq-1", log));
     let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--dry-run"]).assert_exit(0);
-    assert!(run.stdout.contains("remove the lock file on prodmq-1"), "{run}");
+    assert!(run.stdout.contains("Remove the lock file on prodmq-1"), "{run}");
 }
 
 fn run_script(base: &Path) -> bool {
@@ -97,7 +100,7 @@ fn restores_the_backup_after_a_second_failed_upgrade() {
     assert_eq!(fs::read_to_string(path("mqctl-copy-of-rabbit@q-0.1/schema.DAT")).unwrap(), "half");
 }
 
-/// Returns the world of `one_fails` after `together` has timed out, and the note of that run.
+/// Like `one_fails`, after a recorded `together` attempt timed out.
 fn tried_together() -> World {
     let world = one_fails();
     let mut set = stateful_set("Parallel", true);
@@ -117,10 +120,10 @@ fn does_not_repeat_a_strategy_that_did_not_help() {
     let world = tried_together();
 
     let json = world.run(&[&RECOVER[..], &["-o", "json"]].concat());
-    assert!(json.stdout.contains("and did not help: prodmq-1 still fails to start"), "{json}");
+    assert!(json.stdout.contains("and prodmq-1 still cannot start"), "{json}");
 
     let run = world.run(&[&AUTO[..], &["--timeout", "1s"]].concat()).assert_exit(78);
-    assert!(run.stderr.contains("and did not help: prodmq-1 still fails to start"), "{run}");
+    assert!(run.stderr.contains("and prodmq-1 still cannot start"), "{run}");
     assert!(run.stderr.contains("mqctl doctor prodmq"), "{run}");
     world
         .run(&["recover", "prodmq", "--strategy", "together", "--yes", "--timeout", "1s"])
@@ -138,7 +141,7 @@ fn the_last_resort_for_one_broker_is_to_replace_it() {
 
     let hint = run.stderr.lines().rev().find_map(|line| line.strip_prefix("hint: mqctl "));
     let (command, cost) = hint.and_then(|hint| hint.split_once('#')).expect("a hint");
-    assert_eq!(cost, " the last resort: loses the classic queues of prodmq-1 with their messages");
+    assert_eq!(cost, " last resort: loses the classic queues on prodmq-1 and their messages");
 
     let replace = world.run(&command.split_whitespace().collect::<Vec<_>>()).assert_exit(64);
     assert!(replace.stderr.contains("classic queue"), "{replace}");
@@ -185,11 +188,11 @@ fn warns_about_data_lost_with_a_replaced_volume() {
     let text: Vec<&str> = text.lines().filter(|line| !line.ends_with(" rabbit_serial")).collect();
     world.write("cluster/probe.prodmq-1", &alone(&text.join("\n")));
     let run = world.run(&AUTO).assert_exit(64);
-    assert!(run.stderr.contains("classic queues of prodmq-1 with their messages"), "{run}");
+    assert!(run.stderr.contains("classic queues on prodmq-1 and their messages"), "{run}");
     assert!(!run.stderr.contains("loses nothing"), "{run}");
 }
 
-/// The broker knows no other member.
+/// The broker doesn't know of any other members.
 fn alone(probe: &str) -> String {
     let (head, rest) = probe.split_once("@@ cluster_nodes.config\n").unwrap();
     let (_, rest) = rest.split_once("@@ ").unwrap();
@@ -197,8 +200,7 @@ fn alone(probe: &str) -> String {
     format!("{head}@@ cluster_nodes.config\n{{['{own}'],['{own}']}}.\n\n@@ {rest}\n")
 }
 
-/// The image of the interrupted recovery cannot be pulled any more, and `upgrade` sets another
-/// image.
+/// The interrupted recovery's image can no longer be pulled, and `upgrade` sets a different one.
 #[test]
 fn cancels_a_recovery_that_cannot_be_completed() {
     let world = trap();
@@ -211,14 +213,14 @@ fn cancels_a_recovery_that_cannot_be_completed() {
     let abandon = ["abandon", "prodmq"];
     let unconfirmed = world.run(&[&abandon[..], &["--yes"]].concat()).assert_exit(64);
     assert!(
-        unconfirmed
-            .stderr
-            .contains("loads the copy of prodmq-0: queues and users declared after it stopped"),
+        unconfirmed.stderr.contains(
+            "would load prodmq-0's copy and lose queues and users created after it stopped"
+        ),
         "{unconfirmed}"
     );
     let run = world.run(&[&abandon[..], &["--confirm", "prodmq"]].concat()).assert_exit(0);
     nothing_is_left(&world);
-    assert!(!run.stderr.contains("brokers ready"), "nothing is waited for: {run}");
+    assert!(!run.stderr.contains("brokers are ready"), "nothing is waited for: {run}");
     world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
     assert!(world.run(&abandon).assert_exit(0).stdout.contains("nothing to abandon"));
 }

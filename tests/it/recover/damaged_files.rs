@@ -1,4 +1,4 @@
-//! A damaged file ends each start of `prodmq-1`. The logs are those of real brokers.
+//! A damaged file crashes `prodmq-1` on every start. The logs come from real brokers.
 
 use super::AUTO;
 use super::crash_loops::one_fails;
@@ -25,7 +25,10 @@ fn recommended(world: &World) -> String {
 #[test]
 fn repairs_the_file_before_it_starts_the_broker() {
     let run = damaged("quorum-wal").run(&AUTO).assert_exit(0);
-    assert!(run.stderr.contains("problem: prodmq-1 cannot start: the write-ahead log"), "{run}");
+    assert!(
+        run.stderr.contains("problem: prodmq-1 cannot start: its quorum queue write-ahead log"),
+        "{run}"
+    );
 
     let calls: Vec<String> = run.plan_changes().iter().map(ToString::to_string).collect();
     let repaired = calls.iter().position(|call| call.contains("mqctl-repair queue-log"));
@@ -39,12 +42,12 @@ fn recommends_what_loses_less() {
         ["quorum-wal", "coordination-wal", "feature-flags", "cluster-nodes", "meta-dets"]
     {
         let line = recommended(&damaged(recording));
-        assert!(line.contains("repair the file of prodmq-1"), "{recording}: {line}");
+        assert!(line.contains("repair the file on prodmq-1"), "{recording}: {line}");
         assert!(line.contains("loses nothing"), "{recording}: {line}");
     }
     for recording in ["schema", "segment"] {
         let line = recommended(&damaged(recording));
-        assert!(line.contains("give up the data of prodmq-1"), "{recording}: {line}");
+        assert!(line.contains("discard the data on prodmq-1"), "{recording}: {line}");
     }
 }
 
@@ -56,7 +59,7 @@ fn a_cut_log_needs_the_name_of_the_release_without_an_intact_majority() {
     world.write("cluster/probe.prodmq-2", &probe("prodmq-2", &PODS, &[], ""));
     world.write("cluster/log.prodmq-2", &logged("prodmq-2", &log("quorum-wal")));
 
-    assert!(recommended(&world).contains("the messages of quorum queues from the damage on"));
+    assert!(recommended(&world).contains("quorum queue messages written after the damaged record"));
     let run = world.run(&AUTO).assert_exit(64);
     assert!(run.stderr.contains("--confirm prodmq"), "{run}");
 }
@@ -69,5 +72,5 @@ fn a_blank_volume_is_no_copy() {
     blank(&world, "prodmq-2");
 
     let run = world.run(&[&AUTO[..], &["--timeout", "1s"]].concat()).assert_exit(64);
-    assert!(run.stderr.contains("from the damage on"), "{run}");
+    assert!(run.stderr.contains("after the damaged record"), "{run}");
 }

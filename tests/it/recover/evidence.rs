@@ -11,7 +11,8 @@ use crate::harness::world::World;
 
 pub const RECOVER: [&str; 4] = ["recover", "prodmq", "--evidence-only", "--yes"];
 
-/// Returns the probe output of a Mnesia broker that saw these peers run and these stop.
+/// Returns the probe output of a Mnesia broker that saw the `running` peers stay up and the `gone`
+/// peers stop.
 pub fn probe(pod: &str, running: &[&str], gone: &[(&str, u32)], vm: &str) -> String {
     let node = |pod: &&str| format!("'rabbit@{pod}.prodmq-headless.rabbitmq.svc.cluster.local'");
     let list = |pods: &[&str]| pods.iter().map(node).collect::<Vec<_>>().join(",");
@@ -37,12 +38,12 @@ pub const WAITS: &str =
 pub const RUNS: &str =
     "\n@@ vm\nmqctl {\"running\":true,\"version\":\"4.0.5\",\"khepri\":false,\"downs\":[]}\n";
 
-/// Returns a log in the format of `kubectl logs` for several pods.
+/// Formats a log the way `kubectl logs` does for multiple pods.
 pub fn logged(pod: &str, log: &str) -> String {
     log.lines().map(|line| ["[pod/", pod, "/rabbitmq] ", line, "\n"].concat()).collect()
 }
 
-/// The brokers stopped one by one. Then only `prodmq-0` was started, and it waits.
+/// The brokers stopped one by one. Then only `prodmq-0` was started, and it's waiting.
 pub fn waiting() -> World {
     let world = World::installed();
     world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::running(false)));
@@ -71,27 +72,27 @@ fn finds_the_last_stopped_broker_from_pods_and_volumes() {
     $ mqctl recover prodmq --evidence-only --yes   [exit 0]
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · Mnesia · 3 of 3 brokers read
 
-    evidence
+    Evidence
 
       prodmq-0 ──► prodmq-1 ──► prodmq-2
 
-      broker     state                                            store    last change            saw stop             read
-      prodmq-0   waiting for tables of its peers (9 tries left)   Mnesia   2026-11-22T08:55:00Z   -                    now
-      prodmq-1   not created yet                                  Mnesia   2026-11-22T08:55:00Z   prodmq-0             now
-      prodmq-2   not created yet                                  Mnesia   2026-11-22T08:55:00Z   prodmq-0, prodmq-1   now
+      broker     state                                             store    last change            outlived             read
+      prodmq-0   waiting for tables from peers (retries left: 9)   Mnesia   2026-11-22T08:55:00Z   -                    now
+      prodmq-1   not created yet                                   Mnesia   2026-11-22T08:55:00Z   prodmq-0             now
+      prodmq-2   not created yet                                   Mnesia   2026-11-22T08:55:00Z   prodmq-0, prodmq-1   now
 
-      newest        prodmq-2: certain
-      why           it recorded the stop of all other brokers
-      record        prodmq-2 saw prodmq-0 stop at 2026-11-22T08:53:20Z, in LATEST.LOG
-      record        prodmq-2 saw prodmq-1 stop at 2026-11-22T08:54:10Z, in LATEST.LOG
-      all at once   starting all brokers together loads the newest copy
-      helper pods   prodmq-mqctl-reader-1, prodmq-mqctl-reader-2: created to read volumes, deleted again
-    test / rabbitmq / prodmq     read the volumes of prodmq-1, prodmq-2 through helper pods
+      newest        prodmq-2 (certain)
+      why           it saw every other broker stop
+      record        prodmq-2 saw prodmq-0 stop at 2026-11-22T08:53:20Z, according to LATEST.LOG
+      record        prodmq-2 saw prodmq-1 stop at 2026-11-22T08:54:10Z, according to LATEST.LOG
+      all at once   starting all brokers together would load the newest copy
+      helper pods   prodmq-mqctl-reader-1, prodmq-mqctl-reader-2 (created to read volumes, then deleted)
+    test / rabbitmq / prodmq     Read the data on prodmq-1, prodmq-2 using 2 helper pods
 
-      1  changes   create 2 helper pods  deleted afterwards; no data is changed
+      ~  Run 2 helper pods  deleted afterward; no data is changed
 
-       0.0s 2 of 2 volumes read
-       0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
+       0.0s Read 2 of 2 volumes
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
     ");
 }
 
@@ -113,26 +114,26 @@ fn prints_the_evidence_as_json() {
         "newest": [
           "prodmq-2"
         ],
+        "reason": {
+          "code": "saw-all-stop",
+          "message": "it saw every other broker stop"
+        },
         "runnerUp": "prodmq-1",
         "stoppedBefore": [
           {
             "first": "prodmq-0",
-            "then": "prodmq-1"
+            "second": "prodmq-1"
           },
           {
             "first": "prodmq-0",
-            "then": "prodmq-2"
+            "second": "prodmq-2"
           },
           {
             "first": "prodmq-1",
-            "then": "prodmq-2"
+            "second": "prodmq-2"
           }
         ],
         "togetherIsSafe": true,
-        "why": {
-          "code": "saw-all-stop",
-          "message": "it recorded the stop of all other brokers"
-        },
         "winner": "prodmq-2"
       },
       "failedReads": [],
@@ -141,17 +142,17 @@ fn prints_the_evidence_as_json() {
         "prodmq-mqctl-reader-1",
         "prodmq-mqctl-reader-2"
       ],
-      "keptIn": "prodmq-mqctl-evidence",
       "kind": "Evidence",
-      "message": "newest: prodmq-2: certain",
+      "message": "newest: prodmq-2 (certain)",
       "nodes": [
         {
-          "countedBy": [
+          "knownTo": [
             "prodmq-0",
             "prodmq-1"
           ],
           "origin": "now",
           "pod": "prodmq-2",
+          "readError": null,
           "reading": {
             "bytes": {
               "msg_stores": 61440,
@@ -167,11 +168,7 @@ fn prints_the_evidence_as_json() {
               "prodmq-2"
             ],
             "node": "rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local",
-            "pod": "prodmq-2",
-            "runningAtShutdown": [
-              "prodmq-2"
-            ],
-            "sights": [
+            "peerEvents": [
               {
                 "at": "2026-11-22T08:53:20Z",
                 "down": true,
@@ -183,11 +180,15 @@ fn prints_the_evidence_as_json() {
                 "peer": "prodmq-1"
               }
             ],
-            "silent": null,
+            "pod": "prodmq-2",
+            "runningAtShutdown": [
+              "prodmq-2"
+            ],
             "store": "mnesia",
             "tables": null,
             "taken": "2026-11-22T11:00:00Z",
             "vm": null,
+            "vmError": null,
             "written": {
               "LATEST.LOG": "2026-11-22T08:55:00Z",
               "nodes_running_at_shutdown": "2026-11-22T08:55:00Z",
@@ -197,10 +198,10 @@ fn prints_the_evidence_as_json() {
           },
           "running": false,
           "startedAt": null,
-          "state": "not created yet",
-          "unread": null
+          "state": "not created yet"
         }
       ],
+      "savedIn": "prodmq-mqctl-evidence",
       "strategies": "together",
       "taken": "TAKEN",
       "target": {
@@ -210,13 +211,13 @@ fn prints_the_evidence_as_json() {
       },
       "verdict": "unhealthy",
       "warnings": [
-        "helper pods: prodmq-mqctl-reader-1, prodmq-mqctl-reader-2: created to read volumes, deleted again"
+        "helper pods: prodmq-mqctl-reader-1, prodmq-mqctl-reader-2 (created to read volumes, then deleted)"
       ]
     }
     "#);
 }
 
-/// All pods run and answer.
+/// All pods are running and responding.
 fn healthy() -> World {
     let world = World::installed();
     for pod in PODS {
@@ -235,7 +236,7 @@ fn reports_a_healthy_cluster_in_one_line() {
     run.assert_unchanged();
     assert_snapshot!(abbreviate(&run), @"
     $ mqctl recover prodmq --evidence-only --yes   [exit 0]
-    stdout | test / rabbitmq / prodmq     healthy · all 3 brokers run
+    stdout | test / rabbitmq / prodmq     healthy · 3 brokers running
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     2. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
     3. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 50 sh -s
@@ -251,7 +252,7 @@ fn reports_a_healthy_cluster_in_one_line() {
     ");
 }
 
-/// The fake brokers answer only after mqctl has asked all of them.
+/// The fake brokers don't respond until mqctl has queried all of them.
 #[test]
 fn asks_all_brokers_in_parallel() {
     let world = healthy();
@@ -281,21 +282,21 @@ fn reports_a_tie() {
     assert_snapshot!(world.run(&RECOVER).assert_exit(0).stdout, @"
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · Mnesia · 3 of 3 brokers read
 
-    evidence
+    Evidence
 
       prodmq-0 ──► prodmq-1 ··· prodmq-2
 
-      broker     state                                            store    last change            saw stop   read
-      prodmq-0   waiting for tables of its peers (9 tries left)   Mnesia   2026-11-22T08:55:00Z   -          now
-      prodmq-1   not created yet                                  Mnesia   2026-11-22T08:55:00Z   prodmq-0   now
-      prodmq-2   not created yet                                  Mnesia   2026-11-22T08:55:00Z   prodmq-0   now
+      broker     state                                             store    last change            outlived   read
+      prodmq-0   waiting for tables from peers (retries left: 9)   Mnesia   2026-11-22T08:55:00Z   -          now
+      prodmq-1   not created yet                                   Mnesia   2026-11-22T08:55:00Z   prodmq-0   now
+      prodmq-2   not created yet                                   Mnesia   2026-11-22T08:55:00Z   prodmq-0   now
 
-      newest        prodmq-1 or prodmq-2: a tie
-      why           none of them recorded the stop of the others
-      record        prodmq-1 saw prodmq-0 stop at 2026-11-22T08:53:20Z, in LATEST.LOG
-      record        prodmq-2 saw prodmq-0 stop at 2026-11-22T08:53:20Z, in LATEST.LOG
-      all at once   starting all brokers together loads the copy of prodmq-0: queues and users declared after it stopped would be lost
-      helper pods   prodmq-mqctl-reader-1, prodmq-mqctl-reader-2: created to read volumes, deleted again
+      newest        prodmq-1 or prodmq-2 (tied)
+      why           none of them saw the others stop
+      record        prodmq-1 saw prodmq-0 stop at 2026-11-22T08:53:20Z, according to LATEST.LOG
+      record        prodmq-2 saw prodmq-0 stop at 2026-11-22T08:53:20Z, according to LATEST.LOG
+      all at once   starting all brokers together would load prodmq-0's copy, losing any queues and users declared after it stopped
+      helper pods   prodmq-mqctl-reader-1, prodmq-mqctl-reader-2 (created to read volumes, then deleted)
     ");
 }
 
@@ -303,7 +304,7 @@ fn reports_a_tie() {
 fn keeps_the_saved_evidence_if_the_files_change() {
     let world = waiting();
     world.run(&RECOVER).assert_exit(0);
-    // prodmq-1 and prodmq-2 have waited together since, and prodmq-0 has restarted.
+    // Since then, prodmq-1 and prodmq-2 have been waiting together, and prodmq-0 has restarted.
     let pod = objects::pod("prodmq-0", &objects::running(false))
         .to_string()
         .replace("08:57:20Z", "11:30:00Z");
@@ -317,21 +318,21 @@ fn keeps_the_saved_evidence_if_the_files_change() {
     assert_snapshot!(run.stdout, @"
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · Mnesia · 3 of 3 brokers read
 
-    evidence (first read at 2026-11-22T11:00:00Z, saved in ConfigMap prodmq-mqctl-evidence)
+    Evidence (first read at 2026-11-22T11:00:00Z, saved in ConfigMap prodmq-mqctl-evidence)
 
       prodmq-0 ──► prodmq-1 ──► prodmq-2
 
-      broker     state                                            store    last change            saw stop             read
-      prodmq-0   waiting for tables of its peers (9 tries left)   Mnesia   2026-11-22T08:55:00Z   -                    first at 2026-11-22T11:00:00Z
-      prodmq-1   not created yet                                  Mnesia   2026-11-22T08:55:00Z   prodmq-0             first at 2026-11-22T11:00:00Z; rewritten since
-      prodmq-2   not created yet                                  Mnesia   2026-11-22T08:55:00Z   prodmq-0, prodmq-1   first at 2026-11-22T11:00:00Z; rewritten since
+      broker     state                                             store    last change            outlived             read
+      prodmq-0   waiting for tables from peers (retries left: 9)   Mnesia   2026-11-22T08:55:00Z   -                    first at 2026-11-22T11:00:00Z
+      prodmq-1   not created yet                                   Mnesia   2026-11-22T08:55:00Z   prodmq-0             first at 2026-11-22T11:00:00Z; rewritten since
+      prodmq-2   not created yet                                   Mnesia   2026-11-22T08:55:00Z   prodmq-0, prodmq-1   first at 2026-11-22T11:00:00Z; rewritten since
 
-      newest        prodmq-2: certain
-      why           it recorded the stop of all other brokers
-      record        prodmq-2 saw prodmq-0 stop at 2026-11-22T08:53:20Z, in LATEST.LOG
-      record        prodmq-2 saw prodmq-1 stop at 2026-11-22T08:54:10Z, in LATEST.LOG
-      all at once   starting all brokers together loads the newest copy
-      helper pods   prodmq-mqctl-reader-1, prodmq-mqctl-reader-2: created to read volumes, deleted again
+      newest        prodmq-2 (certain)
+      why           it saw every other broker stop
+      record        prodmq-2 saw prodmq-0 stop at 2026-11-22T08:53:20Z, according to LATEST.LOG
+      record        prodmq-2 saw prodmq-1 stop at 2026-11-22T08:54:10Z, according to LATEST.LOG
+      all at once   starting all brokers together would load the newest copy
+      helper pods   prodmq-mqctl-reader-1, prodmq-mqctl-reader-2 (created to read volumes, then deleted)
     ");
     assert!(
         run.changes().iter().all(|call| !call.stdin.contains("\"kind\":\"ConfigMap\"")),
@@ -353,9 +354,12 @@ fn replaces_saved_evidence_only_with_consent() {
     let run = world.run(&RECOVER[..3]).assert_exit(64);
     assert!(run.stdout.contains("1 of 3 brokers read"), "{run}");
     assert_snapshot!(run.stderr, @"
-    test/rabbitmq/prodmq: recover: 1 to change, 0 to destroy
-    error: recover needs confirmation, but mqctl runs non-interactively; nothing was changed
-    hint: check the plan with --dry-run, then confirm with --yes
+    test / rabbitmq / prodmq     Save the evidence
+
+      ~  Write ConfigMap prodmq-mqctl-evidence  replaces the evidence from an earlier outage
+
+    error: `recover` needs confirmation, but mqctl is not running interactively; nothing was changed
+    hint: review the plan with --dry-run, then confirm with --yes
     see: mqctl explain CONSENT
     ");
     assert_eq!(
@@ -393,17 +397,17 @@ fn uses_a_running_broker_as_the_source() {
         "nothing is kept while a node runs: {run}"
     );
     assert_snapshot!(run.stdout, @"
-    test / rabbitmq / prodmq     unhealthy: 1 of 3 brokers run · builtin 1.1.0 · Mnesia · 3 of 3 brokers read
+    test / rabbitmq / prodmq     unhealthy: 1 of 3 brokers running · builtin 1.1.0 · Mnesia · 3 of 3 brokers read
 
-    evidence
+    Evidence
 
       broker     state             store    last change            saw running                    read
       prodmq-0   ready             Mnesia   2026-11-22T08:55:00Z   prodmq-0, prodmq-1, prodmq-2   now
       prodmq-1   not created yet   Mnesia   2026-11-22T08:55:00Z   prodmq-1, prodmq-2             now
       prodmq-2   not created yet   Mnesia   2026-11-22T08:55:00Z   prodmq-2                       now
 
-      newest        prodmq-0: the other brokers copy their data from the running ones
-      helper pods   prodmq-mqctl-reader-1, prodmq-mqctl-reader-2: created to read volumes, deleted again
+      newest        prodmq-0: the other brokers will copy their data from the running ones
+      helper pods   prodmq-mqctl-reader-1, prodmq-mqctl-reader-2 (created to read volumes, then deleted)
     ");
 }
 
@@ -429,12 +433,12 @@ fn reads_the_stop_order_from_previous_logs() {
     for pod in &PODS[1..] {
         world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS[1..], &gone, ""));
     }
-    // A tie by the files; but prodmq-2's container crashed, and its log has one more line.
+    // The files show a tie, but prodmq-2's container crashed and its log has one more line.
     let ended = json!({"containerStatuses": [{"name": "rabbitmq", "restartCount": 1, "state": {"waiting": {"reason": "CrashLoopBackOff"}}}]});
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &ended));
     let log = "2026-11-22 08:43:20.000000+00:00 [info] <0.578.0> Server startup complete; 3 plugins started.\n\
         2026-11-22 08:54:10.000000+00:00 [info] <0.465.0> rabbit on node 'rabbit@prodmq-1.prodmq-headless' down\n";
     world.write("cluster/previous.prodmq-2", &logged("prodmq-2", log));
     let run = world.run(&RECOVER).assert_exit(0);
-    assert!(run.stdout.contains("prodmq-2: certain"), "{run}");
+    assert!(run.stdout.contains("prodmq-2 (certain)"), "{run}");
 }

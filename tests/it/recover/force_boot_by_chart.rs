@@ -1,4 +1,4 @@
-//! Force boots with a value of the chart or a changed container command.
+//! Force boots using a chart value or a modified container command.
 
 use insta::assert_snapshot;
 use mqctl::profile::Image;
@@ -33,7 +33,7 @@ pub fn stopped(chart: &str) -> World {
 fn counts_the_restarts_after_the_force_boot() {
     let run = stopped("stable").run(&[&FORCE[..], &["--dry-run"]].concat()).assert_exit(0);
     assert!(run.stderr.contains("about 330 s"), "{run}");
-    assert!(run.stdout.contains("all brokers may restart, one by one"), "{run}");
+    assert!(run.stdout.contains("all brokers may restart, one at a time"), "{run}");
 }
 
 #[test]
@@ -97,43 +97,56 @@ fn ignores_a_newer_version_that_never_booted() {
 fn resets_the_force_boot_value_of_the_chart() {
     let world = stopped("stable");
     assert_snapshot!(abbreviate(&story(&world.run(&FORCE).assert_exit(0))), @r#"
-    prodmq is back.   mqctl status prodmq
-    copies of the old folders are on the volumes; if no data is missing, delete them in each pod:
+    prodmq is back up.
+    The volumes still hold copies of the old data. If nothing is missing, delete them in each pod:
         kubectl TARGET exec prodmq-0 --container rabbitmq -- sh -c 'rm -r /opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
-    the StatefulSet is Parallel now; commit the change of profiles/prodmq.yaml
-    recovery strategies
-      1   start prodmq-2 and prodmq-1 first, then the others   loses nothing that prodmq-2 knew   about 60 s    recommended
-      2   force boot of prodmq-2, then the others              what only other brokers knew       about 330 s
-      -   together            refused: loads the copy of prodmq-0: queues and users declared after it stopped would be lost
-      -   forget              refused: no volume is lost
-      -   replace             refused: prodmq-0 does not run, and all other brokers must
+    The StatefulSet now starts pods in parallel. Commit the change to profiles/prodmq.yaml.
+    Recovery strategies
+      1   start prodmq-2 and prodmq-1 first, then the others   loses nothing stored on prodmq-2              about 60 s    recommended
+      2   force-boot prodmq-2, then start the others           loses anything stored only on other brokers   about 330 s
+      -   together            refused: it would load prodmq-0's copy and lose queues and users created after it stopped
+      -   forget              refused: no volume was lost
+      -   replace             refused: all other brokers must be running, but prodmq-0 isn't
       -   khepri-standalone   refused: the metadata is in Mnesia
-      -   repair              refused: no broker runs without its metadata
+      -   repair              refused: no broker is running without its metadata
 
-       0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
-    test/rabbitmq/prodmq: force-boot: 9 to change, 1 to destroy
-    warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
-       0.0s profiles/prodmq.yaml written
-       0.0s folders copied
-       0.0s progress saved in the journal
-       0.0s prodmq-0, prodmq-1 held back
-       0.0s prodmq-2 starts with the chart's force boot
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+    test / rabbitmq / prodmq     Recovery: force-boot prodmq-2
+
+      ~  Update profiles/prodmq.yaml             values: {podManagementPolicy: Parallel}
+      ~  Back up the data on prodmq-0, prodmq-1, prodmq-2  to the same volumes, since it's unclear which broker is newest
+      ~  Hold back prodmq-0, prodmq-1            recreates StatefulSet prodmq, starting at ordinal 2
+      !  Enable force boot in the chart          DESTRUCTIVE: runs helm upgrade to force-boot prodmq-2
+      -  Delete the force_load file in prodmq-2  if it's still there
+      ~  Recreate StatefulSet prodmq             with all its replicas; running pods are kept
+      ~  Revert StatefulSet prodmq               turns force boot off; that pod restarts once
+      ~  Disable force boot in the chart         runs helm upgrade; all brokers may restart, one at a time
+      ·  Wait for 3 brokers                      up to 10m
+
+    warning: no broker can export the definitions first; there are no backups in ~/home/.local/state/mqctl/prodmq
+
+    Use -v to see all 15 steps.
+
+       0.0s Updated profiles/prodmq.yaml
+       0.0s Backed up the data on prodmq-0, prodmq-1, prodmq-2
+       0.0s Held back prodmq-0, prodmq-1
+       0.0s prodmq-2 is starting with the chart's force boot enabled
        0.0s prodmq-2 ready
-       0.0s clients are served by prodmq-2
-       0.0s no force_load left in prodmq-2
-       0.0s StatefulSet prodmq has all its ordinals
+       0.0s Clients can connect to prodmq-2
+       0.0s No force_load file is left in prodmq-2
+       0.0s Recreated StatefulSet prodmq
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s all pods ready
-       0.0s StatefulSet prodmq is as it was
-       0.0s the chart's force boot is off
+       0.0s All pods are ready
+       0.0s Reverted StatefulSet prodmq
+       0.0s Disabled force boot in the chart
        0.0s (3 brokers become ready, pass all checks, and the recovery ends)
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-0 on data-prodmq-0) set -eu folder=/opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia/rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local copy=/opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, and $has are free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-1 on data-prodmq-1) set -eu folder=/opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia/rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local copy=/opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, and $has are free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-2 on data-prodmq-2) set -eu folder=/opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia/rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local copy=/opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, and $has are free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-0 on data-prodmq-0) set -eu folder=/opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia/rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local copy=/opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, but only $has KiB is free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-1 on data-prodmq-1) set -eu folder=/opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia/rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local copy=/opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, but only $has KiB is free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-2 on data-prodmq-2) set -eu folder=/opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia/rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local copy=/opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, but only $has KiB is free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
     kubectl TARGET delete statefulset prodmq '--cascade=orphan' --ignore-not-found
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1 pod/prodmq-2

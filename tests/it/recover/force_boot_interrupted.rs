@@ -32,7 +32,8 @@ const FORCE: [&str; 8] = [
     "prodmq",
 ];
 
-/// All brokers have run since and were killed at once, so this is a new outage without an order.
+/// Since then, all brokers ran and were killed simultaneously, so this is a new outage with no stop
+/// order.
 fn all_stop_again(world: &World) {
     for pod in PODS {
         world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false)));
@@ -88,7 +89,7 @@ fn together_removes_the_forced_command_from_the_statefulset() {
 }
 
 /// The broker has loaded its own data and is starting. Its files now look like the newest, so only
-/// the saved note shows the force boot.
+/// the saved record reveals the force boot.
 fn forced_and_booting() -> World {
     let world = trap();
     world.write("kill/after", "kubectl * apply * <*OnDelete*\n");
@@ -106,7 +107,9 @@ fn completes_a_force_boot_if_the_broker_is_starting() {
         let world = forced_and_booting();
         let run = world.run(args).assert_exit(0);
         assert!(
-            run.stderr.contains("an earlier force-boot was interrupted: this finishes it"),
+            run.stderr.contains(
+                "an earlier `force-boot` recovery was interrupted, and this plan finishes it"
+            ),
             "{run}"
         );
         nothing_is_left(&world);
@@ -117,7 +120,7 @@ fn completes_a_force_boot_if_the_broker_is_starting() {
 fn checks_the_evidence_before_forcing_another_broker() {
     let world = forced_and_booting();
     let run = world.run(&[&RECOVER[..6], &["--broker", "prodmq-1"]].concat()).assert_exit(78);
-    assert!(run.stderr.contains("error: force-boot is refused: "), "{run}");
+    assert!(run.stderr.contains("error: cannot use the `force-boot` strategy: "), "{run}");
 }
 
 /// The other brokers cannot join, so the user chooses another strategy.
@@ -128,7 +131,9 @@ fn another_strategy_replaces_a_completed_force_boot() {
     world.write("cluster/probe.prodmq-2", &probe("prodmq-2", &PODS, &[], RUNS));
     let run = world.run(&TOGETHER).assert_exit(0);
     assert!(
-        run.stderr.contains("an earlier force-boot was interrupted: this replaces it"),
+        run.stderr.contains(
+            "an earlier `force-boot` recovery was interrupted, and this plan replaces it"
+        ),
         "{run}"
     );
     let set = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();

@@ -13,10 +13,10 @@ use crate::recover::force_boot_by_chart::{FORCE, stopped};
 use crate::recover::stateful_set;
 
 const NODE: &str = "rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local";
-/// The parent folder of the data folders in this chart.
+/// The parent of the data directories in this chart.
 const BASE: &str = "/opt/bitnami/rabbitmq/.rabbitmq/mnesia";
 
-/// Creates a volume with the files of this broker.
+/// Creates a volume containing this broker's files.
 fn volume(node: &str) -> TempDir {
     let volume = tempfile::tempdir().unwrap();
     fs::create_dir(volume.path().join(node)).unwrap();
@@ -72,8 +72,8 @@ fn writes_and_removes_force_load_in_the_data_folder() {
 }
 
 /// Creates fake executables that print their name.
-fn stand_in(folder: &Path, name: &str, says: &str) {
-    let file = folder.join(name);
+fn stand_in(dir: &Path, name: &str, says: &str) {
+    let file = dir.join(name);
     fs::create_dir_all(file.parent().unwrap()).unwrap();
     fs::write(&file, format!("#!/bin/sh\n{says}\n")).unwrap();
     fs::set_permissions(file, fs::Permissions::from_mode(0o755)).unwrap();
@@ -122,7 +122,7 @@ fn forced_container_starts_the_command_of_its_image() {
     let (said, _) = started(&json!({}), &[]);
     assert!(
         said.starts_with(
-            "mqctl: the server is not started: its chart has no command, and the image has"
+            "mqctl: cannot start the server: the chart sets no command, and the image has"
         ),
         "{said}"
     );

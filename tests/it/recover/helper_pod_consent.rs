@@ -1,5 +1,5 @@
-//! Helper pods that read volumes are created only after consent, and only if nothing else has the
-//! evidence.
+//! Helper pods that read volumes are only created after confirmation, and only if the evidence
+//! isn't available elsewhere.
 
 use insta::assert_snapshot;
 
@@ -18,35 +18,35 @@ fn helper_pods_need_consent() {
     $ mqctl recover prodmq --evidence-only   [exit 3]
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · Mnesia · 1 of 3 brokers read
 
-    evidence
+    Evidence
 
       prodmq-0 ··· prodmq-1 ··· prodmq-2
 
-      broker     state                                            store    last change            saw stop   read
-      prodmq-0   waiting for tables of its peers (9 tries left)   Mnesia   2026-11-22T08:55:00Z   -          now
-      prodmq-1   not created yet                                  -        -                      -          no
-      prodmq-2   not created yet                                  -        -                      -          no
+      broker     state                                             store    last change            outlived   read
+      prodmq-0   waiting for tables from peers (retries left: 9)   Mnesia   2026-11-22T08:55:00Z   -          now
+      prodmq-1   not created yet                                   -        -                      -          no
+      prodmq-2   not created yet                                   -        -                      -          no
 
-      newest        prodmq-0 or prodmq-1 or prodmq-2: a tie
-      why           prodmq-1, prodmq-2 may be newer and could not be read
-      all at once   starting all brokers together loads the copy of prodmq-0: queues and users declared after it stopped would be lost
-      not read      prodmq-1: not created yet; pass --yes to read its volume through a helper pod
-      not read      prodmq-2: not created yet; pass --yes to read its volume through a helper pod
-       0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
+      newest        prodmq-0 or prodmq-1 or prodmq-2 (tied)
+      why           prodmq-1, prodmq-2 may be newer but could not be read
+      all at once   starting all brokers together would load prodmq-0's copy, losing any queues and users declared after it stopped
+      not read      prodmq-1: not created yet; pass --yes to read its volume with a helper pod
+      not read      prodmq-2: not created yet; pass --yes to read its volume with a helper pod
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
     ");
     let world = waiting();
     let run = world.run(&["recover", "prodmq", "--strategy", "auto"]).assert_exit(64);
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl recover prodmq --strategy auto   [exit 64]
-    problem: no broker serves clients: prodmq-0 waits for prodmq-1, prodmq-2, which Kubernetes creates only when prodmq-0 is ready
+    problem: no broker is serving clients: prodmq-0 is waiting for prodmq-1, prodmq-2, which Kubernetes won't create until prodmq-0 is ready
 
-    test / rabbitmq / prodmq     read the volumes of prodmq-1, prodmq-2 through helper pods
+    test / rabbitmq / prodmq     Read the data on prodmq-1, prodmq-2 using 2 helper pods
 
-      1  changes   create 2 helper pods  deleted afterwards; no data is changed
+      ~  Run 2 helper pods  deleted afterward; no data is changed
 
-    error: reading volumes needs confirmation, but mqctl runs non-interactively; nothing was changed
-    hint: check the plan with --dry-run, then confirm with --yes
+    error: `recover` needs confirmation, but mqctl is not running interactively; nothing was changed
+    hint: review the plan with --dry-run, then confirm with --yes
     see: mqctl explain CONSENT
     ");
 }
@@ -58,7 +58,8 @@ fn saved_readings_spare_helper_pods() {
     world.run(&RECOVER).assert_exit(0);
     let run = world.run(&RECOVER[..3]).assert_exit(0);
     run.assert_unchanged();
-    assert!(run.stdout.contains("prodmq-2: certain") && !run.stdout.contains("not read"), "{run}");
+    assert!(run.stdout.contains("prodmq-2 (certain)") && !run.stdout.contains("not read"), "{run}");
+    assert!(!run.stdout.contains("read failed"), "{run}");
 }
 
 #[test]
@@ -66,7 +67,7 @@ fn answering_no_creates_no_helper_pod() {
     let world = waiting();
     let mut session = at_terminal(&world, &RECOVER[..3]);
     let plan = session.exp_string("Continue?").unwrap();
-    assert!(plan.contains("create 2 helper pods"), "{plan}");
+    assert!(plan.contains("Run 2 helper pods"), "{plan}");
     session.send_line("n").unwrap();
     let (output, code) = to_the_end(session);
     assert_eq!(code, 3, "{output}");

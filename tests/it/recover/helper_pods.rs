@@ -1,5 +1,5 @@
-//! Helper pods read the volumes of pods that do not run. mqctl creates them only if necessary and
-//! always deletes them.
+//! Helper pods read the volumes of pods that aren't running. mqctl only creates them when
+//! necessary, and always deletes them.
 
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -29,7 +29,7 @@ pub fn made_by(world: &World, template: &Value) -> Value {
     pod
 }
 
-/// It uses the image and the user of the broker, and has no labels that a Service selects.
+/// It uses the broker's image and user, and has no labels that a Service selects.
 #[test]
 fn helper_pod_mounts_its_volume_read_only() {
     let pod = made_for(&json!({
@@ -135,7 +135,7 @@ fn helper_pod_uses_the_broker_user_by_default() {
         (json!(ids), made["spec"]["containers"][0]["securityContext"].clone())
     };
     let bare = json!({"allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": {"drop": ["ALL"]}});
-    // No group for the volume: a cookie on it has to stay its owner's alone.
+    // No `fsGroup`, because a cookie on the volume must stay readable only by its owner.
     let filled = json!([999, 999, null, true]);
     assert_eq!(contexts(json!({}), json!({})), (filled.clone(), bare.clone()));
     assert_eq!(contexts(Value::Null, Value::Null), (filled.clone(), bare.clone()));
@@ -175,40 +175,40 @@ fn names_missing_permissions_for_exec_and_pods() {
     $ mqctl recover prodmq --evidence-only --yes   [exit 3]
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · 0 of 3 brokers read
 
-    evidence
+    Evidence
 
-      broker     state                                            store   last change   saw running   read
-      prodmq-0   waiting for tables of its peers (9 tries left)   -       -             -             no
-      prodmq-1   not created yet                                  -       -             -             no
-      prodmq-2   not created yet                                  -       -             -             no
+      broker     state                                             store   last change   saw running   read
+      prodmq-0   waiting for tables from peers (retries left: 9)   -       -             -             no
+      prodmq-1   not created yet                                   -       -             -             no
+      prodmq-2   not created yet                                   -       -             -             no
 
       newest     unknown: no broker could be read
       not read   prodmq-0: pods "prodmq-0" is forbidden: User "ci" cannot create resource "pods/exec"; `kubectl create`: pods is forbidden: User "ci" cannot create resource "pods"
       not read   prodmq-1: not created yet; `kubectl create`: pods is forbidden: User "ci" cannot create resource "pods"
       not read   prodmq-2: not created yet; `kubectl create`: pods is forbidden: User "ci" cannot create resource "pods"
-      fix        ask an administrator for the permission `create pods/exec`, or use another --context
-    test / rabbitmq / prodmq     read the volumes of prodmq-0, prodmq-1, prodmq-2 through helper pods
+      fix        ask an administrator for the `create pods/exec` permission, or use a different --context
+    test / rabbitmq / prodmq     Read the data on prodmq-0, prodmq-1, prodmq-2 using 3 helper pods
 
-      1  changes   create 3 helper pods  deleted afterwards; no data is changed
+      ~  Run 3 helper pods  deleted afterward; no data is changed
 
-       0.0s 0 of 3 volumes read
+       0.0s Read 0 of 3 volumes
     "#);
 }
 
 #[test]
 fn reads_the_volume_of_a_hanging_pod() {
     let world = waiting();
-    // `timeout` ended the probe in the container before it had looked at anything.
+    // `timeout` killed the probe in the container before it read anything.
     world.respond("*exec*", 124, "", "command terminated with exit code 124");
     let run = world.run(&RECOVER).assert_exit(0);
     assert!(
         run.stdout.contains(
-            "prodmq-mqctl-reader-0, prodmq-mqctl-reader-1, prodmq-mqctl-reader-2: created to read"
+            "prodmq-mqctl-reader-0, prodmq-mqctl-reader-1, prodmq-mqctl-reader-2 (created to read"
         ),
         "{run}"
     );
-    assert!(run.stdout.contains("prodmq-2: certain"), "{run}");
-    // And one that hangs behind its files has been read as far as that.
+    assert!(run.stdout.contains("prodmq-2 (certain)"), "{run}");
+    // If the probe hangs after reading the files, its output so far still counts.
     let world = waiting();
     let files = probe("prodmq-0", &PODS, &[], "");
     world.respond(
@@ -219,7 +219,7 @@ fn reads_the_volume_of_a_hanging_pod() {
     );
     let run = world.run(&RECOVER).assert_exit(0);
     assert!(
-        !run.stdout.contains("mqctl-reader-0") && run.stdout.contains("prodmq-2: certain"),
+        !run.stdout.contains("mqctl-reader-0") && run.stdout.contains("prodmq-2 (certain)"),
         "{run}"
     );
 }
@@ -231,22 +231,22 @@ fn treats_a_lost_volume_as_empty() {
     assert_snapshot!(world.run(&RECOVER).assert_exit(0).stdout, @"
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · Mnesia · 3 of 3 brokers read
 
-    evidence
+    Evidence
 
       prodmq-0 ──► prodmq-1
-      prodmq-2 ···     when it stopped is unknown
+      prodmq-2 ···     stop time unknown
 
-      broker     state                                            store    last change            saw stop   read
-      prodmq-0   waiting for tables of its peers (9 tries left)   Mnesia   2026-11-22T08:55:00Z   -          now
-      prodmq-1   not created yet                                  Mnesia   2026-11-22T08:55:00Z   prodmq-0   now
-      prodmq-2   not created yet                                  blank    -                      -          now
+      broker     state                                             store    last change            outlived   read
+      prodmq-0   waiting for tables from peers (retries left: 9)   Mnesia   2026-11-22T08:55:00Z   -          now
+      prodmq-1   not created yet                                   Mnesia   2026-11-22T08:55:00Z   prodmq-0   now
+      prodmq-2   not created yet                                   blank    -                      -          now
 
-      newest        prodmq-1: likely
-      why           no broker recorded its stop, but the evidence of another broker is missing
-      record        prodmq-1 saw prodmq-0 stop at 2026-11-22T08:53:20Z, in LATEST.LOG
-      all at once   not before the lost member is forgotten: it may start as a separate, empty broker
-      blank         prodmq-2: its volume is empty; prodmq-0, prodmq-1 still list it as a member
-      helper pods   prodmq-mqctl-reader-1: created to read volumes, deleted again
+      newest        prodmq-1 (likely)
+      why           no broker saw it stop, but evidence from another broker is missing
+      record        prodmq-1 saw prodmq-0 stop at 2026-11-22T08:53:20Z, according to LATEST.LOG
+      all at once   unsafe until the lost member is forgotten, because it could start as a separate, empty broker
+      blank         prodmq-2 has an empty volume; prodmq-0, prodmq-1 still list it as a member
+      helper pods   prodmq-mqctl-reader-1 (created to read volumes, then deleted)
     ");
     let run = world.run(&[&RECOVER[..3], &["--no-helper-pods"]].concat()).assert_exit(0);
     assert!(
@@ -269,7 +269,7 @@ fn removes_old_helper_pods_first() {
 #[test]
 fn removes_helper_pods_after_an_interruption() {
     let world = waiting();
-    // They print nothing and never end, so mqctl still waits when the signal arrives.
+    // They print nothing and never exit, so mqctl is still waiting when the signal arrives.
     world.respond("kubectl * logs *reader*", 0, "", "");
     world.respond("*get*json pod/prodmq-mqctl-reader-*", 0, "{\"items\":[]}", "");
     let mut child =
@@ -294,7 +294,7 @@ fn reports_unread_volumes_without_helper_pods() {
     assert!(run.stdout.contains("not read      prodmq-1: not created yet\n"), "{run}");
 }
 
-/// What was kept of an earlier stop says nothing of this one, where no node can be read now.
+/// Evidence saved from an earlier stop says nothing about this one, in which no broker can be read.
 #[test]
 fn ignores_saved_evidence_of_an_earlier_outage() {
     let world = waiting();
@@ -316,7 +316,7 @@ fn dry_run_creates_no_pod_and_saves_nothing() {
     let run = waiting().run(&[&RECOVER[..3], &["--dry-run"]].concat()).assert_exit(3);
     run.assert_unchanged();
     assert!(
-        run.stderr.contains("skipped because of --dry-run: ConfigMap prodmq-mqctl-evidence"),
+        run.stderr.contains("Skipped because of --dry-run: Write ConfigMap prodmq-mqctl-evidence"),
         "{run}"
     );
 }
@@ -329,7 +329,7 @@ fn reads_a_pod_at_the_start_gate() {
     let run = world.run(&RECOVER).assert_exit(0);
     assert!(run.to_string().contains("exec --stdin prodmq-1 --container start-gate"), "{run}");
     assert!(
-        run.stdout.contains("prodmq-mqctl-reader-2: created")
+        run.stdout.contains("prodmq-mqctl-reader-2 (created")
             && run.stdout.contains("at the start gate"),
         "{run}"
     );
@@ -369,7 +369,7 @@ fn reports_a_volume_that_only_its_pod_can_mount() {
     claimed(&world, "prodmq-1", "ReadWriteOncePod");
     let run = world.run(&RECOVER).assert_exit(3);
     assert!(!run.to_string().contains("mqctl-reader-1 on"), "{run}");
-    let why = "prodmq-1: crashed: Error, exit code 1, restarts 4; data-prodmq-1 is ReadWriteOncePod: only prodmq-1 can mount it";
+    let why = "prodmq-1: crashed: Error, exit code 1, 4 restarts; data-prodmq-1 is ReadWriteOncePod: only prodmq-1 can mount it";
     assert!(run.stdout.contains(why), "{run}");
 }
 
@@ -391,14 +391,14 @@ fn reports_a_node_without_room_for_a_helper_pod() {
     world.respond("*logs*mqctl/reader=*", 0, "", "");
     let run = world.run(&RECOVER).assert_exit(3);
     assert!(
-        run.stdout.contains("the helper pod prodmq-mqctl-reader-1 did not run: Pod was rejected"),
+        run.stdout.contains("helper pod `prodmq-mqctl-reader-1` did not run: Pod was rejected"),
         "{run}"
     );
 }
 
 const FORCED: [&str; 6] = ["force-boot", "prodmq", "--broker", "prodmq-2", "--confirm", "prodmq"];
 
-/// All pods wait on one node.
+/// All pods are waiting on the same node.
 fn on_one_machine() -> World {
     let world = trap();
     for pod in PODS {
@@ -413,7 +413,7 @@ fn on_one_machine() -> World {
 fn copies_folders_on_the_nodes_of_their_pods() {
     let world = on_one_machine();
     let plan = world.run(&[&FORCED[..], &["--dry-run"]].concat()).assert_exit(0);
-    assert!(plan.stdout.contains("copy the folders of prodmq-0, prodmq-1, prodmq-2"), "{plan}");
+    assert!(plan.stdout.contains("Back up the data on prodmq-0, prodmq-1, prodmq-2"), "{plan}");
     let run = world.run(&FORCED).assert_exit(0);
     let helpers = run
         .changes()
@@ -427,9 +427,10 @@ fn copies_folders_on_the_nodes_of_their_pods() {
     world.object("persistentvolumeclaim.data-prodmq-1", &claim);
     let plan = world.run(&[&FORCED[..], &["--dry-run"]].concat()).assert_exit(0);
     assert!(
-        plan.stdout
-            .contains("mqctl cannot copy the folders first: data-prodmq-1 is ReadWriteOncePod"),
+        plan.stdout.contains(
+            "mqctl cannot back up the data directories first: data-prodmq-1 is ReadWriteOncePod"
+        ),
         "{plan}"
     );
-    assert!(!plan.stdout.contains("copy the folders of"), "{plan}");
+    assert!(!plan.stdout.contains("Back up the data on"), "{plan}");
 }

@@ -37,7 +37,7 @@ pub const AUTO: [&str; 5] = ["recover", "prodmq", "--strategy", "auto", "--yes"]
 pub fn stateful_set(policy: &str, gate: bool) -> Value {
     let gate = if gate { json!([{"name": "start-gate"}]) } else { json!([]) };
     let mount = json!({"name": "data", "mountPath": "/var/lib/rabbitmq"});
-    // Each chart has another name for its claim template, so this volume has none.
+    // Each chart names its claim template differently, so this volume doesn't use one.
     let volume = json!({"name": "data", "hostPath": {"path": "/data"}});
     json!({
         "apiVersion": "apps/v1", "kind": "StatefulSet",
@@ -51,7 +51,7 @@ pub fn stateful_set(policy: &str, gate: bool) -> Value {
     })
 }
 
-/// All pods wait. `prodmq-0` stopped first, and the others stopped later at the same time.
+/// All pods are waiting. `prodmq-0` stopped first, and the others stopped together later.
 pub fn trap() -> World {
     let world = waiting();
     world.object("statefulset.prodmq", &stateful_set("Parallel", true));
@@ -65,7 +65,7 @@ pub fn trap() -> World {
     world
 }
 
-/// Only `prodmq-0` exists, and waits. All brokers were killed at the same time.
+/// Only `prodmq-0` exists, and it's waiting. All brokers were killed at the same time.
 pub fn deadlock() -> World {
     let world = waiting();
     world.object("statefulset.prodmq", &stateful_set("OrderedReady", false));
@@ -78,7 +78,7 @@ pub fn deadlock() -> World {
     world
 }
 
-/// Replaces the files of Mnesia with the feature flags of Khepri.
+/// Replaces the Mnesia files with Khepri's feature flags.
 pub fn khepri(world: &World, pod: &str) {
     let file = format!("cluster/probe.{pod}");
     let text = std::fs::read_to_string(world.path(&file)).unwrap();
@@ -93,10 +93,10 @@ pub fn blank(world: &World, pod: &str) {
     );
 }
 
-/// Returns the output after the evidence, and one line per change of the cluster, except for the
+/// Returns the output that follows the evidence, plus one line per cluster change, excluding the
 /// Lease.
 pub fn story(run: &Transcript) -> String {
-    let told = run.stderr.lines().skip_while(|line| !line.starts_with("recovery strategies"));
+    let told = run.stderr.lines().skip_while(|line| !line.starts_with("Recovery strategies"));
     let mut lines: Vec<String> = run.stdout.lines().chain(told).map(str::to_owned).collect();
     for call in run.plan_changes() {
         let text = call.to_string().replace(" --context test --namespace rabbitmq ", " TARGET ");
@@ -113,35 +113,39 @@ pub fn story(run: &Transcript) -> String {
 #[test]
 fn starts_the_newest_brokers_first_after_a_tie() {
     assert_snapshot!(story(&trap().run(&AUTO).assert_exit(0)), @r#"
-    prodmq is back.   mqctl status prodmq
-    recovery strategies
-      1   start prodmq-1 and prodmq-2 first, then the others   loses nothing that prodmq-1 knew   about 60 s   recommended
-      -   together            refused: loads the copy of prodmq-0: queues and users declared after it stopped would be lost
-      -   forget              refused: no volume is lost
-      -   replace             refused: name the broker whose data is given up with --broker
-      -   force-boot          refused: prodmq-1 and prodmq-2 tie: use `newest-first`, or name one with --broker
+    prodmq is back up.
+    Recovery strategies
+      1   start prodmq-1 and prodmq-2 first, then the others   loses nothing stored on prodmq-1   about 60 s   recommended
+      -   together            refused: it would load prodmq-0's copy and lose queues and users created after it stopped
+      -   forget              refused: no volume was lost
+      -   replace             refused: use --broker to choose whose data to discard
+      -   force-boot          refused: prodmq-1 and prodmq-2 are tied; use `newest-first`, or pick one with --broker
       -   khepri-standalone   refused: the metadata is in Mnesia
-      -   repair              refused: no broker runs without its metadata
+      -   repair              refused: no broker is running without its metadata
 
-       0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
-    test/rabbitmq/prodmq: recover: 5 to change, 0 to destroy
-       0.0s progress saved in the journal
-       0.0s prodmq-0 held back
-       0.0s prodmq-1 waiting for tables of its peers (9 tries left)
-       0.0s prodmq-2 waiting for tables of its peers (9 tries left)
-       0.0s prodmq-1 released
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+    test / rabbitmq / prodmq     Recovery: start the newest broker first
+
+      ~  Hold back prodmq-0  at the start gate (ConfigMap prodmq-hold)
+      ~  Unblock prodmq-1    loads its own metadata instead of waiting for its peers; no restart
+      ·  Wait for 3 brokers  up to 10m
+
+    Use -v to see all 9 steps.
+
+       0.0s Held back prodmq-0
+       0.0s prodmq-1 waiting for tables from peers (retries left: 9)
+       0.0s prodmq-2 waiting for tables from peers (retries left: 9)
+       0.0s Unblocked prodmq-1
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s clients are served by prodmq-1, prodmq-2
-       0.0s the start gate is open
+       0.0s Clients can connect to prodmq-1, prodmq-2
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 brokers ready
-       0.0s all brokers agree, logged in as user
+       0.0s 3 brokers are ready
+       0.0s The cluster is healthy, and `user` can log in
        0.0s 37 queues, each with a leader, 1,204 messages
-       0.0s all queues checked
-       0.0s saved progress deleted
+       0.0s Checked all queues
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0
@@ -154,20 +158,25 @@ fn starts_the_newest_brokers_first_after_a_tie() {
 #[test]
 fn recreates_an_ordered_statefulset_as_parallel() {
     assert_snapshot!(abbreviate(&story(&deadlock().run(&AUTO).assert_exit(0))), @r#"
-    prodmq is back.   mqctl status prodmq
-    recovery strategies
-      1   start all together   loses nothing   about 30 s   recommended
+    prodmq is back up.
+    Recovery strategies
+      1   start all brokers together   loses nothing   about 30 s   recommended
       -   newest-first        refused: no broker is known to have stopped earlier
-      -   forget              refused: no volume is lost
-      -   replace             refused: name the broker whose data is given up with --broker
-      -   force-boot          refused: starting all together loses nothing: use `together`
+      -   forget              refused: no volume was lost
+      -   replace             refused: use --broker to choose whose data to discard
+      -   force-boot          refused: starting all brokers together loses nothing; use `together`
       -   khepri-standalone   refused: the metadata is in Mnesia
-      -   repair              refused: no broker runs without its metadata
+      -   repair              refused: no broker is running without its metadata
 
-       0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
-    test/rabbitmq/prodmq: recover: 3 to change, 0 to destroy
-       0.0s progress saved in the journal
-       0.0s StatefulSet prodmq is Parallel
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+    test / rabbitmq / prodmq     Recovery: start all brokers together
+
+      ~  Recreate StatefulSet prodmq  as Parallel, so that all pods start together
+      ·  Wait for 3 brokers           up to 10m
+
+    Use -v to see all 6 steps.
+
+       0.0s Recreated StatefulSet prodmq
        0.0s (3 brokers become ready, pass all checks, and the recovery ends)
     kubectl TARGET create '--validate=false' --filename - --output json (2 pods that read volumes)
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
@@ -182,20 +191,25 @@ fn resolves_a_khepri_deadlock() {
     let world = deadlock();
     PODS.iter().for_each(|pod| khepri(&world, pod));
     assert_snapshot!(abbreviate(&story(&world.run(&AUTO).assert_exit(0))), @r#"
-    prodmq is back.   mqctl status prodmq
-    recovery strategies
-      1   start all together   loses nothing   about 30 s   recommended
-      -   newest-first        refused: on Khepri the order does not matter
-      -   forget              refused: no volume is lost
-      -   replace             refused: name the broker whose data is given up with --broker
-      -   force-boot          refused: on Khepri a force boot has no effect: use `together`
-      -   khepri-standalone   refused: a majority of volumes is left and boots by itself: use `together`
-      -   repair              refused: no broker runs without its metadata
+    prodmq is back up.
+    Recovery strategies
+      1   start all brokers together   loses nothing   about 30 s   recommended
+      -   newest-first        refused: the start order doesn't matter on Khepri
+      -   forget              refused: no volume was lost
+      -   replace             refused: use --broker to choose whose data to discard
+      -   force-boot          refused: a force boot has no effect on Khepri; use `together`
+      -   khepri-standalone   refused: a majority of the volumes survived and can boot normally; use `together`
+      -   repair              refused: no broker is running without its metadata
 
-       0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
-    test/rabbitmq/prodmq: recover: 3 to change, 0 to destroy
-       0.0s progress saved in the journal
-       0.0s StatefulSet prodmq is Parallel
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+    test / rabbitmq / prodmq     Recovery: start all brokers together
+
+      ~  Recreate StatefulSet prodmq  as Parallel, so that all pods start together
+      ·  Wait for 3 brokers           up to 10m
+
+    Use -v to see all 6 steps.
+
+       0.0s Recreated StatefulSet prodmq
        0.0s (3 brokers become ready, pass all checks, and the recovery ends)
     kubectl TARGET create '--validate=false' --filename - --output json (2 pods that read volumes)
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
@@ -211,20 +225,27 @@ fn holds_back_the_oldest_broker_without_a_start_gate() {
     world.object("statefulset.prodmq", &stateful_set("OrderedReady", false));
     let run = world.run(&AUTO).assert_exit(0);
     assert_snapshot!(abbreviate(&story(&run)), @r#"
-    prodmq is back.   mqctl status prodmq
+    prodmq is back up.
     (the strategies if prodmq-1 and prodmq-2 tie)
 
-       0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
-    test/rabbitmq/prodmq: recover: 5 to change, 0 to destroy
-       0.0s progress saved in the journal
-       0.0s prodmq-0 held back
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+    test / rabbitmq / prodmq     Recovery: start the newest broker first
+
+      ~  Hold back prodmq-0           recreates StatefulSet prodmq, starting at ordinal 1
+      ~  Unblock prodmq-1             loads its own metadata instead of waiting for its peers; no restart
+      ~  Recreate StatefulSet prodmq  with all its replicas; running pods are kept
+      ·  Wait for 3 brokers           up to 10m
+
+    Use -v to see all 9 steps.
+
+       0.0s Held back prodmq-0
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s prodmq-1 released
+       0.0s Unblocked prodmq-1
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s clients are served by prodmq-1, prodmq-2
-       0.0s StatefulSet prodmq has all its ordinals
+       0.0s Clients can connect to prodmq-1, prodmq-2
+       0.0s Recreated StatefulSet prodmq
        0.0s (3 brokers become ready, pass all checks, and the recovery ends)
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
     kubectl TARGET delete statefulset prodmq '--cascade=orphan' --ignore-not-found
@@ -249,20 +270,33 @@ fn forgets_a_lost_member_only_after_typed_consent() {
         "the evidence is kept, and nothing else done: {run}"
     );
     assert_snapshot!(story(&run), @r#"
-    recovery strategies
-      1   keep prodmq-2, forget prodmq-1, then let it rejoin   loses the classic queues of prodmq-1 with their messages; and what only they knew   about 90 s   recommended
-      -   together            refused: the volume of prodmq-1 is blank: it would start as a separate, empty broker
-      -   newest-first        refused: the volume of prodmq-1 is blank: it would start as a separate, empty broker
-      -   replace             refused: name the broker whose data is given up with --broker
-      -   force-boot          refused: the lost member must be forgotten first: use `forget`
+    Recovery strategies
+      1   keep prodmq-2, forget prodmq-1, then let it rejoin   loses the classic queues on prodmq-1 and their messages, plus anything stored only there   about 90 s   recommended
+      -   together            refused: prodmq-1 has a blank volume and would start empty, outside the cluster
+      -   newest-first        refused: prodmq-1 has a blank volume and would start empty, outside the cluster
+      -   replace             refused: use --broker to choose whose data to discard
+      -   force-boot          refused: the lost member must be forgotten first; use `forget`
       -   khepri-standalone   refused: the metadata is in Mnesia
-      -   repair              refused: no broker runs without its metadata
+      -   repair              refused: no broker is running without its metadata
 
-       0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
-    test/rabbitmq/prodmq: recover: 9 to change, 1 to destroy
-    warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
-    error: this deletes data and needs confirmation, but mqctl runs non-interactively; nothing was changed
-    hint: check the plan with --dry-run, then confirm with --confirm prodmq
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+    test / rabbitmq / prodmq     Recovery: forget prodmq-1
+
+      ~  Hold back prodmq-0, prodmq-1        at the start gate (ConfigMap prodmq-hold)
+      ~  Unblock prodmq-2                    loads its own metadata instead of waiting for its peers; no restart
+      !  Forget prodmq-1                     DESTRUCTIVE: deletes its classic queues and lets it rejoin
+      ~  Start prodmq-0                      before the brokers that have no data
+      ~  Join prodmq-1 to the cluster        if it started on its own
+      ·  Wait for 3 brokers                  up to 10m
+      +  Add prodmq-1 back to quorum queues
+      ~  Restore queue members               for quorum queues, streams and the stream coordinator
+
+    warning: no broker can export the definitions first; there are no backups in ~/home/.local/state/mqctl/prodmq
+
+    Use -v to see all 15 steps.
+
+    error: this deletes data and needs confirmation, but mqctl is not running interactively; nothing was changed
+    hint: review the plan with --dry-run, then confirm with --confirm prodmq
     see: mqctl explain CONSENT
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
     "#);
@@ -270,38 +304,48 @@ fn forgets_a_lost_member_only_after_typed_consent() {
         .run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"])
         .assert_exit(0);
     assert_snapshot!(abbreviate(&story(&run)), @r#"
-    prodmq is back.   mqctl status prodmq
-    recovery strategies
-      1   keep prodmq-2, forget prodmq-1, then let it rejoin   loses the classic queues of prodmq-1 with their messages; and what only they knew   about 90 s   recommended
-      -   together            refused: the volume of prodmq-1 is blank: it would start as a separate, empty broker
-      -   newest-first        refused: the volume of prodmq-1 is blank: it would start as a separate, empty broker
-      -   replace             refused: name the broker whose data is given up with --broker
-      -   force-boot          refused: the lost member must be forgotten first: use `forget`
+    prodmq is back up.
+    Recovery strategies
+      1   keep prodmq-2, forget prodmq-1, then let it rejoin   loses the classic queues on prodmq-1 and their messages, plus anything stored only there   about 90 s   recommended
+      -   together            refused: prodmq-1 has a blank volume and would start empty, outside the cluster
+      -   newest-first        refused: prodmq-1 has a blank volume and would start empty, outside the cluster
+      -   replace             refused: use --broker to choose whose data to discard
+      -   force-boot          refused: the lost member must be forgotten first; use `forget`
       -   khepri-standalone   refused: the metadata is in Mnesia
-      -   repair              refused: no broker runs without its metadata
+      -   repair              refused: no broker is running without its metadata
 
-    test/rabbitmq/prodmq: recover: 9 to change, 1 to destroy
-    warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
-       0.0s progress saved in the journal
-       0.0s prodmq-0, prodmq-1 held back
-       0.0s prodmq-2 waiting for tables of its peers (9 tries left)
-       0.0s prodmq-2 released
+    test / rabbitmq / prodmq     Recovery: forget prodmq-1
+
+      ~  Hold back prodmq-0, prodmq-1        at the start gate (ConfigMap prodmq-hold)
+      ~  Unblock prodmq-2                    loads its own metadata instead of waiting for its peers; no restart
+      !  Forget prodmq-1                     DESTRUCTIVE: deletes its classic queues and lets it rejoin
+      ~  Start prodmq-0                      before the brokers that have no data
+      ~  Join prodmq-1 to the cluster        if it started on its own
+      ·  Wait for 3 brokers                  up to 10m
+      +  Add prodmq-1 back to quorum queues
+      ~  Restore queue members               for quorum queues, streams and the stream coordinator
+
+    warning: no broker can export the definitions first; there are no backups in ~/home/.local/state/mqctl/prodmq
+
+    Use -v to see all 15 steps.
+
+       0.0s Held back prodmq-0, prodmq-1
+       0.0s prodmq-2 waiting for tables from peers (retries left: 9)
+       0.0s Unblocked prodmq-2
        0.0s prodmq-2 ready
-       0.0s clients are served by prodmq-2
-       0.0s prodmq-1 forgotten
-       0.0s prodmq-0 started
+       0.0s Clients can connect to prodmq-2
+       0.0s Forgot prodmq-1
+       0.0s Started prodmq-0
        0.0s prodmq-0 ready
-       0.0s clients are served by prodmq-0 too
-       0.0s the start gate is open
+       0.0s Clients can also connect to prodmq-0
        0.0s prodmq-1 ready
-       0.0s prodmq-1 has joined
+       0.0s prodmq-1 joined the cluster
        0.0s (3 brokers become ready)
-       0.0s quorum queues have prodmq-1 again
-       0.0s members restored
-       0.0s all brokers agree, logged in as user
+       0.0s Added prodmq-1 back to quorum queues
+       0.0s Restored queue members
+       0.0s The cluster is healthy, and `user` can log in
        0.0s 37 queues, each with a leader, 1,204 messages
-       0.0s all queues checked
-       0.0s saved progress deleted
+       0.0s Checked all queues
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
     kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_cluster:force_load {}
@@ -331,7 +375,7 @@ fn names_the_streams_that_the_only_volume_cannot_keep() {
     let run =
         with_one_khepri_volume().run(&[&STANDALONE[..], &["--dry-run"]].concat()).assert_exit(0);
     assert!(
-        run.stdout.contains("streams with members only on prodmq-0, prodmq-1 come back empty"),
+        run.stdout.contains("Streams with members only on prodmq-0, prodmq-1 will come back empty"),
         "{run}"
     );
 }
@@ -339,10 +383,13 @@ fn names_the_streams_that_the_only_volume_cannot_keep() {
 #[test]
 fn holds_blank_brokers_back_until_the_streams_run_without_them() {
     let world = with_one_khepri_volume();
-    world.refuse("*streams:shrink", "1 streams do not run without the lost brokers");
+    world.refuse(
+        "*streams:shrink",
+        "some streams are not running without the lost brokers (1 in total)",
+    );
 
     let run = world.run(&[&STANDALONE[..], &["--timeout", "1s"]].concat()).assert_exit(75);
-    assert!(run.stderr.contains("1 streams do not run"), "{run}");
+    assert!(run.stderr.contains("some streams are not running"), "{run}");
     assert!(world.path("cluster/configmap.prodmq-hold").exists(), "{run}");
 }
 
@@ -362,37 +409,49 @@ fn starts_the_only_khepri_volume_alone() {
         .run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"])
         .assert_exit(0);
     assert_snapshot!(abbreviate(&story(&run)), @r#"
-    prodmq is back.   mqctl status prodmq
-    recovery strategies
-      1   continue with prodmq-2 alone, then let prodmq-0 and prodmq-1 rejoin   classic queues of prodmq-0, prodmq-1 come back empty; what only they knew is lost   about 90 s   recommended
-      -   together       refused: no majority of volumes is left: blank brokers would form a new, empty cluster
-      -   newest-first   refused: on Khepri the order does not matter
-      -   forget         refused: only a majority of the volumes can forget a member
-      -   replace        refused: prodmq-1 does not run, and all other brokers must
-      -   force-boot     refused: on Khepri a force boot has no effect: use `khepri-standalone`
-      -   repair         refused: no broker runs without its metadata
+    prodmq is back up.
+    Recovery strategies
+      1   continue with prodmq-2 alone, then let prodmq-0 and prodmq-1 rejoin   classic queues on prodmq-0, prodmq-1 come back empty; anything stored only there is lost   about 90 s   recommended
+      -   together       refused: without a majority of the volumes, blank brokers would form a new, empty cluster
+      -   newest-first   refused: the start order doesn't matter on Khepri
+      -   forget         refused: forgetting a member requires a majority of the volumes
+      -   replace        refused: all other brokers must be running, but prodmq-1 isn't
+      -   force-boot     refused: a force boot has no effect on Khepri; use `khepri-standalone`
+      -   repair         refused: no broker is running without its metadata
 
-       0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
-    test/rabbitmq/prodmq: recover: 8 to change, 3 to destroy
-    warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
-       0.0s progress saved in the journal
-       0.0s prodmq-0, prodmq-1 held back
-       0.0s prodmq-2 goes on alone
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+    test / rabbitmq / prodmq     Recovery: continue from prodmq-2 alone
+
+      ~  Hold back prodmq-0, prodmq-1        at the start gate (ConfigMap prodmq-hold)
+      !  Force-boot prodmq-2 on its own      DESTRUCTIVE: retries rabbitmqctl force_standalone_khepri_boot until it succeeds
+      !  Shrink quorum queues                DESTRUCTIVE: to their member on prodmq-2, the only one with data
+      !  Shrink streams                      DESTRUCTIVE: keeps the messages stored on prodmq-2
+           Streams with members only on prodmq-0, prodmq-1 will come back empty
+      ·  Wait for 3 brokers                  up to 10m
+      +  Add prodmq-0 back to quorum queues
+      +  Add prodmq-1 back to quorum queues
+      +  Add stream members                  one at a time, waiting for each to catch up
+      ~  Restore queue members               for quorum queues, streams and the stream coordinator
+
+    warning: no broker can export the definitions first; there are no backups in ~/home/.local/state/mqctl/prodmq
+
+    Use -v to see all 16 steps.
+
+       0.0s Held back prodmq-0, prodmq-1
+       0.0s Force-booted prodmq-2 on its own
        0.0s prodmq-2 ready
-       0.0s clients are served by prodmq-2
-       0.0s quorum queues shrunk
-       0.0s streams shrunk
-       0.0s the start gate is open
+       0.0s Clients can connect to prodmq-2
+       0.0s Shrank quorum queues
+       0.0s Shrank streams
        0.0s (3 brokers become ready)
-       0.0s quorum queues have prodmq-0 again
-       0.0s quorum queues have prodmq-1 again
-       0.0s streams have their members again
-       0.0s streams have kept their messages
-       0.0s members restored
-       0.0s all brokers agree, logged in as user
+       0.0s Added prodmq-0 back to quorum queues
+       0.0s Added prodmq-1 back to quorum queues
+       0.0s Added stream members
+       0.0s The streams kept their messages
+       0.0s Restored queue members
+       0.0s The cluster is healthy, and `user` can log in
        0.0s 37 queues, each with a leader, 1,204 messages
-       0.0s all queues checked
-       0.0s saved progress deleted
+       0.0s Checked all queues
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1

@@ -20,7 +20,10 @@ fn rejects_strategies_that_contradict_the_evidence() {
             ["apply"],
             "the evidence is kept, and nothing else done: {run}"
         );
-        assert!(run.stderr.contains(&format!("error: {strategy} is refused: ")), "{run}");
+        assert!(
+            run.stderr.contains(&format!("error: cannot use the `{strategy}` strategy: ")),
+            "{run}"
+        );
     }
 }
 
@@ -38,11 +41,11 @@ fn suggests_a_purge_if_no_strategy_is_possible() {
     };
     let forced = ["force-boot", "prodmq", "--broker", "prodmq-2", "--confirm", "prodmq"];
     assert_snapshot!([told(&AUTO), told(&forced)].join("\n"), @"
-    error: no recovery strategy is possible: no volume contains data: there is nothing to recover; nothing was changed
-    hint: mqctl recover prodmq --evidence-only   # show the evidence
-    hint: mqctl rebuild prodmq   # the last resort: loses all messages; imports the last backup
-    error: force-boot is refused: no volume contains data: there is nothing to recover; nothing was changed
-    hint: mqctl rebuild prodmq   # the last resort: loses all messages; imports the last backup
+    error: no recovery strategy is possible: no volume contains data, so there is nothing to recover; nothing was changed
+    hint: mqctl recover prodmq --evidence-only   # shows the evidence
+    hint: mqctl rebuild prodmq   # last resort: loses all messages and imports the latest backup
+    error: cannot use the `force-boot` strategy: no volume contains data, so there is nothing to recover; nothing was changed
+    hint: mqctl rebuild prodmq   # last resort: loses all messages and imports the latest backup
     ");
 }
 
@@ -58,8 +61,8 @@ fn suggests_no_purge_if_a_volume_is_unread() {
         "Error from server (Forbidden): pods is forbidden",
     );
     let run = world.run(&AUTO).assert_exit(78);
-    assert!(run.stderr.contains("no volume that could be read contains data"), "{run}");
-    assert!(!run.stderr.contains("--purge"), "{run}");
+    assert!(run.stderr.contains("none of the readable volumes contain data"), "{run}");
+    assert!(!run.stderr.contains("--purge") && !run.stderr.contains("mqctl rebuild"), "{run}");
 }
 
 #[test]
@@ -69,8 +72,8 @@ fn lists_strategies_without_a_terminal() {
     assert_snapshot!(abbreviate(&story(&run)), @r#"
     (the strategies if prodmq-1 and prodmq-2 tie)
 
-       0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
-    error: no strategy given, and mqctl runs non-interactively; no broker was started or stopped
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+    error: `--strategy` is required when running non-interactively; no broker was started or stopped
     hint: mqctl recover prodmq --strategy auto --yes
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
     "#);
@@ -80,18 +83,14 @@ fn lists_strategies_without_a_terminal() {
 fn dry_run_changes_nothing() {
     let run = trap().run(&["recover", "prodmq", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.stdout, @r"
-    test / rabbitmq / prodmq     recover (newest-first)
+    assert_snapshot!(run.stdout, @"
+    test / rabbitmq / prodmq     Recovery: start the newest broker first
 
-      1  changes   save the progress                         with the final StatefulSet, in the journal
-      2  changes   hold back prodmq-0                        at the start gate, by ConfigMap prodmq-hold
-      3  changes   release prodmq-1                          without a restart, when it waits for its peers: it loads its own copy
-      4  waits     clients are served by prodmq-1, prodmq-2
-      5  changes   open the start gate                       ConfigMap prodmq-hold is deleted
-      6  waits     3 brokers ready                           up to 10m
-      7  reads     login as user                             asks each broker for members, alarms and cookie
-      8  reads     a leader for every queue                  asks every queue
-      9  changes   delete the saved progress
+      ~  Hold back prodmq-0  at the start gate (ConfigMap prodmq-hold)
+      ~  Unblock prodmq-1    loads its own metadata instead of waiting for its peers; no restart
+      ·  Wait for 3 brokers  up to 10m
+
+    Use -v to see all 9 steps.
     ");
 }
 
@@ -137,15 +136,15 @@ fn rejects_a_release_without_a_statefulset() {
     hint: mqctl install prodmq   # creates it and starts all brokers together
     ");
     assert_snapshot!(without_set(trap()), @r"
-    error: StatefulSet `prodmq` does not exist, and mqctl has no saved copy, and an installation loads the copy of prodmq-0: queues and users declared after it stopped would be lost; nothing was changed
+    error: StatefulSet `prodmq` does not exist, and mqctl has no saved copy; installing would start all brokers together, which is unsafe: it would load prodmq-0's copy and lose queues and users created after it stopped; nothing was changed
     hint: printf '%s\n' prodmq-0 prodmq-1 prodmq-2 | kubectl --context test --namespace rabbitmq create configmap prodmq-hold --from-file=pods=/dev/stdin   # holds all brokers back
     hint: mqctl install prodmq --timeout 1m; mqctl recover prodmq   # starts the newest first
     ");
     let other = trap();
     speak(&other, "bitnami", "");
     assert_snapshot!(without_set(other), @"
-    error: StatefulSet `prodmq` does not exist, and mqctl has no saved copy, and an installation loads the copy of prodmq-0: queues and users declared after it stopped would be lost; nothing was changed
-    hint: values: {podManagementPolicy: OrderedReady}   # in the profile: then only prodmq-0 starts
+    error: StatefulSet `prodmq` does not exist, and mqctl has no saved copy; installing would start all brokers together, which is unsafe: it would load prodmq-0's copy and lose queues and users created after it stopped; nothing was changed
+    hint: values: {podManagementPolicy: OrderedReady}   # set this in the profile so that only prodmq-0 starts
     hint: mqctl install prodmq --timeout 1m; mqctl recover prodmq
     ");
 }

@@ -1,4 +1,4 @@
-//! The permissions that a recovery checks are exactly those that its commands need.
+//! A recovery checks for exactly the permissions that its commands need.
 
 use std::collections::BTreeSet;
 
@@ -42,7 +42,7 @@ fn cut_short() -> World {
     world
 }
 
-/// A force boot by chart was killed before Helm reset the value.
+/// A chart-based force boot was killed before Helm reset the value.
 fn switched_on() -> World {
     let world = stopped("bitnami");
     world.write("kill/before", "helm upgrade * --timeout *\n");
@@ -74,9 +74,9 @@ fn needs(run: &Transcript) -> BTreeSet<String> {
     kubectl.flat_map(permissions_of).collect()
 }
 
-/// What the API server checks for a call of kubectl, apart from reading an object by its name. The
-/// test derives it from the arguments, so that it does not rest on what mqctl states about its own
-/// operations.
+/// The permissions that the API server requires for a kubectl call, other than getting an object by
+/// name. They're derived from the arguments so that the test doesn't rely on what mqctl claims
+/// about its own operations.
 fn permissions_of(call: &Call) -> Vec<String> {
     let words: Vec<&str> = call.args.iter().map(String::as_str).collect();
     let mut words = &words[..];
@@ -113,7 +113,7 @@ fn kinds_in<'a>(words: &[&'a str]) -> Vec<&'a str> {
     }
 }
 
-/// Returns the checked permissions, except for those of the Lease and the journal.
+/// Returns the permissions that were checked, excluding those for the Lease and the journal.
 fn asked(run: &Transcript) -> BTreeSet<String> {
     let review = run.calls.iter().find(|call| call.stdin.contains(REVIEW)).unwrap();
     let list: Value = serde_json::from_str(&review.stdin).unwrap();
@@ -142,7 +142,7 @@ fn requested_permissions_match_the_commands() {
         let (needs, asked) = (needs(run), asked(run));
         assert_eq!(needs.difference(&asked).collect::<Vec<_>>(), [""; 0], "not asked for: {run}");
         of_calls.extend(needs);
-        // With a chart of others helm may have a part in it.
+        // With a third-party chart, Helm may be involved too.
         if !asked.contains("create serviceaccounts") {
             of_review.extend(asked);
         }
@@ -174,7 +174,8 @@ fn checks_required_permissions_first() {
         denied(&world, verb, resource);
         let run = world.run(&[&FORGET[..], &["prodmq"]].concat()).assert_exit(77);
         let words = format!(
-            "error: not permitted in namespace `rabbitmq`: {verb} {resource}; nothing was changed\nhint: kubectl"
+            "error: missing permissions in namespace `rabbitmq`: {verb} {resource}; nothing \
+             was changed\nhint: kubectl"
         );
         assert!(run.stderr.contains(&words), "{run}");
         let mut beyond = run.plan_changes();

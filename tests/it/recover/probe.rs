@@ -1,4 +1,4 @@
-//! Runs the script that reads volumes in a real shell, on folders with the files of brokers.
+//! Runs the volume-reading script in a real shell, against directories of broker files.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -16,7 +16,7 @@ fn found(files: &[&str]) -> (String, String) {
     found_where(files, |_| ())
 }
 
-/// Runs the script after a change of the volume.
+/// Modifies the volume, then runs the script.
 fn found_where(files: &[&str], happens: impl FnOnce(&Path)) -> (String, String) {
     let volume = tempfile::tempdir().unwrap();
     for file in files {
@@ -87,7 +87,7 @@ fn volume_without_broker_files_is_empty() {
     }
 }
 
-/// The script finds the folder, but cannot list its files as another user.
+/// The script finds the directory, but can't list it as a different user.
 #[test]
 fn unreadable_volume_is_not_empty() {
     let files = ["nodes/rabbit@q-0/schema.DAT", "nodes/rabbit@q-0-feature_flags"];
@@ -114,13 +114,13 @@ fn never_gives_up_a_volume_read_at_the_wrong_path() {
     not_given_up(
         "",
         file,
-        &format!("the volume has data, but not in the folder of this chart: {file}"),
+        &format!("the volume contains data outside this chart's data directory: {file}"),
     );
     let words = "ls: can't open '/data/a/rabbit@prodmq-1/.': Permission denied";
     not_given_up(
         "rabbit@prodmq-1",
         words,
-        &format!("not all files on the volume can be read: {words}"),
+        &format!("cannot read some files on the volume: {words}"),
     );
 }
 

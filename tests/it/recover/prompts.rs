@@ -1,4 +1,4 @@
-//! `mqctl recover` at a terminal: all offered strategies, their questions, and all ways to cancel.
+//! `mqctl recover` in a terminal: every strategy it offers, their prompts, and every way to cancel.
 
 use rexpect::ReadUntil;
 use rexpect::session::{PtySession, spawn_command};
@@ -13,7 +13,7 @@ use crate::recover::{blank, deadlock, khepri, stateful_set, trap};
 
 const CHOICE: &str = "Choose a recovery";
 const CONSENT: &str = "Continue?";
-const NAME: &str = "Type the name of the release to continue";
+const NAME: &str = "Type the release name to continue";
 
 type Made = fn() -> World;
 
@@ -31,7 +31,7 @@ fn choose(session: &mut PtySession, item: usize) {
     session.flush().unwrap();
 }
 
-/// Returns all changes of the cluster except for the saved evidence, which needs no confirmation.
+/// Returns all cluster changes except saving the evidence, which needs no confirmation.
 fn done(world: &World) -> Vec<String> {
     let beyond =
         |text: &String| !text.contains("-mqctl-evidence\")") && !text.contains("read volumes");
@@ -59,7 +59,7 @@ fn answered(
     to_the_end(session)
 }
 
-/// `prodmq-2` certainly stopped last.
+/// `prodmq-2` is known to have stopped last.
 fn certain() -> World {
     let world = waiting();
     world.object("statefulset.prodmq", &stateful_set("OrderedReady", true));
@@ -82,10 +82,10 @@ pub fn majority_lost() -> World {
 #[test]
 fn completes_each_offered_strategy() {
     let ways: [(Made, usize, &str, &str, &str); 6] = [
-        (certain, 0, "start all together", CONSENT, "y"),
+        (certain, 0, "start all brokers together", CONSENT, "y"),
         (certain, 1, "start prodmq-2 first, then the others", CONSENT, "y"),
         (trap, 0, "start prodmq-1 and prodmq-2 first, then the others", CONSENT, "y"),
-        (refused_step, 0, "boot all brokers on Khepri, which has the metadata now", CONSENT, "y"),
+        (refused_step, 0, "boot all brokers on Khepri, which now holds the metadata", CONSENT, "y"),
         (one_volume_lost, 0, "start prodmq-2, forget prodmq-1, let it join anew", NAME, "prodmq"),
         (
             majority_lost,
@@ -99,7 +99,7 @@ fn completes_each_offered_strategy() {
         let world = world();
         let (words, code) = answered(&world, &[], item, prompt, answer);
         assert_eq!(code, 0, "{title}: {words}");
-        assert!(words.contains("prodmq is back."), "{title}: {words}");
+        assert!(words.contains("prodmq is back up."), "{title}: {words}");
         assert!(!done(&world).is_empty(), "{title}");
     }
 }
@@ -111,7 +111,8 @@ fn plan_uses_the_selected_strategy() {
     choose(&mut session, 1);
     let plan = session.exp_string(CONSENT).unwrap();
     assert!(
-        plan.contains("recover (newest-first)") && plan.contains("hold back prodmq-0, prodmq-1"),
+        plan.contains("Recovery: start the newest broker first")
+            && plan.contains("Hold back prodmq-0, prodmq-1"),
         "{plan}"
     );
     session.send_line("n").unwrap();
@@ -123,12 +124,12 @@ fn plan_uses_the_selected_strategy() {
 #[test]
 fn returns_to_the_menu_after_an_explanation() {
     let world = trap();
-    // What was asked for is shown to whoever wants few words, too.
+    // Output that the user asked for is shown even with `--quiet`.
     let mut session = at_terminal(&world, &["recover", "prodmq", "--quiet"]);
     choose(&mut session, 1);
     session.exp_string("A force boot makes one broker load its own copy").unwrap();
     choose(&mut session, 2);
-    session.exp_string("# 1 save the progress").unwrap();
+    session.exp_string("# 1 Record the recovery").unwrap();
     choose(&mut session, 0);
     session.exp_string(CONSENT).unwrap();
     assert_eq!(done(&world), [""; 0], "nothing was done until now");
@@ -144,8 +145,8 @@ fn names_the_problem_before_it_asks() {
     let mut session = at_terminal(&world, &["recover", "prodmq"]);
     let opening = session.exp_string("helper pods").unwrap();
     let words = opening.split_whitespace().collect::<Vec<_>>().join(" ");
-    let problem = "no broker serves clients: prodmq-0 waits for prodmq-1, prodmq-2, \
-                   which Kubernetes creates only when prodmq-0 is ready";
+    let problem = "no broker is serving clients: prodmq-0 is waiting for prodmq-1, prodmq-2, which \
+         Kubernetes won't create until prodmq-0 is ready";
     assert!(words.contains(problem), "{opening}");
 }
 
@@ -187,7 +188,7 @@ fn a_wrong_name_changes_nothing() {
         let (words, code) = answered(&world, &["--yes"], 0, NAME, name);
         assert_eq!((code, done(&world).len()), (1, 0), "{name:?}: {words}");
         assert!(
-            words.contains("that is not the name of the release; nothing was changed"),
+            words.contains("that does not match the release name; nothing was changed"),
             "{words}"
         );
     }
@@ -251,7 +252,10 @@ fn asks_nothing_in_ci_and_without_input() {
         let (words, code) = to_the_end(session);
         assert_eq!(code, 64, "{words}");
         assert!(
-            words.contains("no strategy given, and mqctl runs non-interactively; no broker was started or stopped"),
+            words.contains(
+                "`--strategy` is required when running non-interactively; no broker was \
+                 started or stopped"
+            ),
             "{words}"
         );
     }

@@ -1,4 +1,4 @@
-//! `mqctl doctor` and `mqctl recover` with queues that do not run, from recorded answers of real
+//! `mqctl doctor` and `mqctl recover` with queues that are down, using responses recorded from real
 //! brokers.
 
 use insta::assert_snapshot;
@@ -12,15 +12,15 @@ const RECOVER: [&str; 3] = ["recover", "prodmq", "--yes"];
 const DRY_RUN: [&str; 3] = ["recover", "prodmq", "--dry-run"];
 const QUESTION: &str = "kubectl * exec *queues:list*false*";
 
-/// Returns the answer that a cluster of RabbitMQ 4.3.6 gave in this state, with the brokers of this
+/// Returns a RabbitMQ 4.3.6 cluster's response in this state, with the brokers renamed for this
 /// release.
 pub fn recorded(state: &str, release: &str) -> Value {
     let file = format!("{}/scenarios/queues/{state}.json", env!("CARGO_MANIFEST_DIR"));
     serde_json::from_str(&std::fs::read_to_string(file).unwrap().replace("rmq", release)).unwrap()
 }
 
-/// The brokers give this answer to the doctor, and to the first question of `recover`. Afterwards
-/// all queues run.
+/// The brokers give this response to `doctor` and to the first query from `recover`. After that,
+/// all queues are running.
 fn answering(answer: &Value) -> World {
     let world = doctor::probed(World::installed());
     for pod in PODS {
@@ -38,8 +38,8 @@ pub fn given(state: &str) -> World {
     answering(&recorded(state, "prodmq"))
 }
 
-/// The repairs change nothing.
-pub fn lasting(state: &str) -> World {
+/// The repairs have no effect.
+pub fn persistent(state: &str) -> World {
     let world = given(state);
     world.respond(QUESTION, 0, &format!("mqctl {}", recorded(state, "prodmq")), "");
     world
@@ -73,7 +73,7 @@ fn repairs_queues_and_reads_them_again() {
         given("stopped-processes").run(&[&RECOVER[..], &["-o", "json"]].concat()).assert_exit(0);
     assert_eq!(
         run.json()["done"].as_array().unwrap().last().unwrap()["title"],
-        "all queues checked",
+        "Checked all queues",
         "{run}"
     );
     assert!(!run.stderr.contains("rebuild"), "{run}");
@@ -81,7 +81,7 @@ fn repairs_queues_and_reads_them_again() {
 
 #[test]
 fn offers_a_rebuild_after_the_repairs_have_failed() {
-    let world = lasting("lost-majority");
+    let world = persistent("lost-majority");
     let failed = json!([{"name": "orders", "reason": "the member has no data"}]);
     world.respond(r#"*"repair":"start"*"#, 0, &format!("mqctl {failed}"), "");
     assert_snapshot!(
@@ -117,7 +117,7 @@ fn starts_an_election_if_the_members_have_no_leader() {
     let mut answer = recorded("healthy", "prodmq");
     answer["queues"][0]["leader"] = Value::Null;
     let run = answering(&answer).run(&DRY_RUN).assert_exit(0);
-    assert!(run.stdout.contains("start an election on prodmq-0"), "{run}");
+    assert!(run.stdout.contains("Start an election on prodmq-0"), "{run}");
 }
 
 #[test]

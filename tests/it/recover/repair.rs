@@ -22,8 +22,8 @@ fn pod(name: &str, status: &Value, image: &str) -> Value {
     pod
 }
 
-/// `prodmq-2` got the image of 4.3 and failed to start. The others stay ready, but have no users
-/// and queues.
+/// `prodmq-2` got the 4.3 image and failed to start. The others are still ready, but have no users
+/// or queues.
 pub fn refused_step() -> World {
     let world = trap();
     let mut set = stateful_set("Parallel", true);
@@ -61,29 +61,41 @@ fn is_repaired(world: &World) {
 fn starts_all_brokers_with_khepri() {
     let world = refused_step();
     assert_snapshot!(abbreviate(&story(&world.run(&AUTO).assert_exit(0))), @r#"
-    prodmq is back.   mqctl status prodmq
-    recovery strategies
-      1   boot all brokers on Khepri, which has the metadata now   loses nothing   about 90 s   recommended
-      -   together            refused: would make the damage worse: use `repair`
-      -   newest-first        refused: would make the damage worse: use `repair`
-      -   forget              refused: would make the damage worse: use `repair`
-      -   replace             refused: would make the damage worse: use `repair`
-      -   force-boot          refused: would make the damage worse: use `repair`
-      -   khepri-standalone   refused: would make the damage worse: use `repair`
+    prodmq is back up.
+    Recovery strategies
+      1   boot all brokers on Khepri, which now holds the metadata   loses nothing   about 90 s   recommended
+      -   together            refused: a normal recovery would make the damage worse; use `repair`
+      -   newest-first        refused: a normal recovery would make the damage worse; use `repair`
+      -   forget              refused: a normal recovery would make the damage worse; use `repair`
+      -   replace             refused: a normal recovery would make the damage worse; use `repair`
+      -   force-boot          refused: a normal recovery would make the damage worse; use `repair`
+      -   khepri-standalone   refused: a normal recovery would make the damage worse; use `repair`
 
-    test/rabbitmq/prodmq: recover: 7 to change, 0 to destroy
-    warning: the profile has `image.tag` 4.3.6-management, but rabbitmq:4.0.5-management runs again: the next upgrade would repeat the refused one
-       0.0s progress saved in the journal
-       0.0s feature flag khepri_db on prodmq-0, prodmq-1
-       0.0s all brokers stopped
-       0.0s the same feature flags on prodmq-2
-       0.0s all brokers started
+    test / rabbitmq / prodmq     Recovery: repair the metadata
+
+      ~  Enable khepri_db on prodmq-0, prodmq-1  rewrites feature_flags, keeping the old file as *.mqctl
+      ~  Stop all brokers                        sets the image to rabbitmq:4.0.5-management in StatefulSet prodmq
+      ~  Write the feature flags on prodmq-2     using temporary helper pods
+      ~  Start all brokers                       StatefulSet prodmq
+      ·  Wait for 3 brokers                      up to 10m
+      ~  Restore the routing tables              RabbitMQ 4.3 replaced them with its own
+
+      Clients    Connections are closed when their broker stops
+      Messages   Transient messages are lost when their broker stops
+
+    warning: the brokers are going back to rabbitmq:4.0.5-management, but `image.tag` in the profile is still 4.3.6-management, so the next upgrade would repeat the one that failed
+
+    Use -v to see all 10 steps.
+
+       0.0s Enabled khepri_db on prodmq-0, prodmq-1
+       0.0s Stopped all brokers
+       0.0s Wrote the feature flags on prodmq-2
+       0.0s Started all brokers
        0.0s (3 brokers become ready)
-       0.0s routing tables for this version
-       0.0s all brokers agree, logged in as user
+       0.0s Restored the routing tables
+       0.0s The cluster is healthy, and `user` can log in
        0.0s 37 queues, each with a leader, 1,204 messages
-       0.0s all queues checked
-       0.0s saved progress deleted
+       0.0s Checked all queues
     kubectl TARGET create '--validate=false' --filename - --output json (1 pods that read volumes)
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-2
     kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 50 sh -s set -eu file=${RABBITMQ_MNESIA_BASE:-/var/lib/rabbitmq/mnesia}/rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local-feature_flags if ! [ -e "$file.mqctl" ]; then cp "$file" "$file.copy"; mv "$file.copy" "$file.mqctl"; fi cat >"$file.new" <<'FLAGS' [khepri_db, quorum_queue, stream_queue]. FLAGS mv "$file.new" "$file"
@@ -98,56 +110,60 @@ fn starts_all_brokers_with_khepri() {
     "#);
     is_repaired(&world);
     let again = world.run(&AUTO).assert_exit(0);
-    assert!(again.stdout.contains("brokers run") && again.changing_verbs().is_empty(), "{again}");
+    assert!(
+        again.stdout.contains("brokers running") && again.changing_verbs().is_empty(),
+        "{again}"
+    );
 }
 
 #[test]
 fn shows_the_lost_data_and_its_location() {
     let run = refused_step().run(&["recover", "prodmq", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.output(), @r"
+    assert_snapshot!(run.output(), @"
     $ mqctl recover prodmq --dry-run   [exit 0]
-    test / rabbitmq / prodmq     recover (repair)
+    test / rabbitmq / prodmq     Recovery: repair the metadata
 
-      1  changes   save the progress                             with the final StatefulSet, in the journal
-      2  changes   feature flag khepri_db on prodmq-0, prodmq-1  writes the file feature_flags; the old one stays as *.mqctl
-      3  changes   stop all brokers                              sets rabbitmq:4.0.5-management in StatefulSet prodmq
-      4  changes   the same feature flags on prodmq-2            through helper pods, deleted afterwards
-      5  changes   start all brokers                             StatefulSet prodmq
-      6  waits     3 brokers ready                               up to 10m
-      7  changes   routing tables for this version               4.3 has left only its own
-      8  reads     login as user                                 asks each broker for members, alarms and cookie
-      9  reads     a leader for every queue                      asks every queue
-     10  changes   delete the saved progress
+      ~  Enable khepri_db on prodmq-0, prodmq-1  rewrites feature_flags, keeping the old file as *.mqctl
+      ~  Stop all brokers                        sets the image to rabbitmq:4.0.5-management in StatefulSet prodmq
+      ~  Write the feature flags on prodmq-2     using temporary helper pods
+      ~  Start all brokers                       StatefulSet prodmq
+      ·  Wait for 3 brokers                      up to 10m
+      ~  Restore the routing tables              RabbitMQ 4.3 replaced them with its own
 
-    warning: the profile has `image.tag` 4.3.6-management, but rabbitmq:4.0.5-management runs again: the next upgrade would repeat the refused one
-    problem: prodmq-0, prodmq-1 run without users and queues after a refused upgrade to 4.3
+      Clients    None are connected
+      Messages   No queue holds transient messages right now
 
-    test / rabbitmq / prodmq     read the volumes of prodmq-2 through helper pods
+    warning: the brokers are going back to rabbitmq:4.0.5-management, but `image.tag` in the profile is still 4.3.6-management, so the next upgrade would repeat the one that failed
 
-      1  changes   create a helper pod  deleted afterwards; no data is changed
+    Use -v to see all 10 steps.
+    problem: prodmq-0, prodmq-1 are running without users or queues after a refused upgrade to 4.3
 
-    test / rabbitmq / prodmq     unhealthy: 2 of 3 brokers run · builtin 1.1.0 · Mnesia · 2 of 3 brokers read
+    test / rabbitmq / prodmq     Read the data on prodmq-2 using a helper pod
 
-    evidence
+      ~  Run a helper pod  deleted afterward; no data is changed
+
+    test / rabbitmq / prodmq     unhealthy: 2 of 3 brokers running · builtin 1.1.0 · Mnesia · 2 of 3 brokers read
+
+    Evidence
 
       broker     state       store    last change            saw running                    read
       prodmq-0   ready       Mnesia   2026-11-22T08:55:00Z   prodmq-0, prodmq-1, prodmq-2   now
       prodmq-1   ready       Mnesia   2026-11-22T08:55:00Z   prodmq-0, prodmq-1, prodmq-2   now
       prodmq-2   crashed:    -        -                      -                              no
 
-      no metadata   prodmq-0, prodmq-1: a refused upgrade to 4.3 removed users, vhosts and queues
+      no metadata   prodmq-0, prodmq-1: a refused upgrade to 4.3 removed the users, virtual hosts and queues
       moved to      the Khepri stores on the volumes
       not read      prodmq-2: crashed: ; --dry-run does not read its volume
 
-    recovery strategies
-      1   boot all brokers on Khepri, which has the metadata now   loses nothing   about 90 s   recommended
-      -   together            refused: would make the damage worse: use `repair`
-      -   newest-first        refused: would make the damage worse: use `repair`
-      -   forget              refused: would make the damage worse: use `repair`
-      -   replace             refused: would make the damage worse: use `repair`
-      -   force-boot          refused: would make the damage worse: use `repair`
-      -   khepri-standalone   refused: would make the damage worse: use `repair`
+    Recovery strategies
+      1   boot all brokers on Khepri, which now holds the metadata   loses nothing   about 90 s   recommended
+      -   together            refused: a normal recovery would make the damage worse; use `repair`
+      -   newest-first        refused: a normal recovery would make the damage worse; use `repair`
+      -   forget              refused: a normal recovery would make the damage worse; use `repair`
+      -   replace             refused: a normal recovery would make the damage worse; use `repair`
+      -   force-boot          refused: a normal recovery would make the damage worse; use `repair`
+      -   khepri-standalone   refused: a normal recovery would make the damage worse; use `repair`
     ");
 }
 
@@ -158,7 +174,7 @@ fn rejects_all_other_strategies() {
             .run(&["recover", "prodmq", "--strategy", strategy, "--confirm", "prodmq"])
             .assert_exit(78);
         let refusal = format!(
-            "error: {strategy} is refused: would make the damage worse: use `repair`; nothing was changed"
+            "error: cannot use the `{strategy}` strategy: a normal recovery would make the damage worse; use `repair`; nothing was changed"
         );
         assert!(run.stderr.contains(&refusal), "{run}");
         no_more_than_read(&run);
@@ -183,17 +199,17 @@ fn keeps_a_broker_without_khepri_files() {
     let run = world.run(&AUTO).assert_exit(78);
     run.assert_unchanged();
     assert_snapshot!(story(&run), @"
-    recovery strategies
-      -   together            refused: would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
-      -   newest-first        refused: would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
-      -   forget              refused: would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
-      -   replace             refused: would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
-      -   force-boot          refused: would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
-      -   khepri-standalone   refused: would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
+    Recovery strategies
+      -   together            refused: a normal recovery would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
+      -   newest-first        refused: a normal recovery would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
+      -   forget              refused: a normal recovery would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
+      -   replace             refused: a normal recovery would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
+      -   force-boot          refused: a normal recovery would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
+      -   khepri-standalone   refused: a normal recovery would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
       -   repair              refused: prodmq-2 has no Khepri files and may still start
 
-    error: no recovery strategy is possible: would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start; nothing was changed
-    hint: mqctl recover prodmq --evidence-only   # show the evidence
+    error: no recovery strategy is possible: a normal recovery would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start; nothing was changed
+    hint: mqctl recover prodmq --evidence-only   # shows the evidence
     hint: mqctl explain METADATA-LOST   # if an upgrade to 4.3 was refused; copy the volumes first
     ");
 }
@@ -202,7 +218,7 @@ fn assert_resumes(world: fn() -> World, again: &[&str]) {
     World::after_each_kill(world, &AUTO, |world| {
         let again = world.run(again).assert_exit(0);
         assert!(
-            again.stdout.contains("prodmq is back") || again.stdout.contains("brokers run"),
+            again.stdout.contains("prodmq is back") || again.stdout.contains("brokers running"),
             "{again}"
         );
         is_repaired(world);
@@ -251,10 +267,10 @@ fn next_run_completes_a_repair_after_a_failed_helper_pod() {
     let error: Vec<&str> =
         run.stderr.lines().skip_while(|line| !line.starts_with("error: ")).collect();
     assert_snapshot!(error.join("\n"), @"
-    error: recover: the same feature flags on prodmq-2: the helper pod `prodmq-mqctl-reader-2` failed
+    error: could not write the feature flags on prodmq-2: the helper pod `prodmq-mqctl-reader-2` failed
     hint: kubectl --context test --namespace rabbitmq logs prodmq-mqctl-reader-2   # shows its output
-    steps not run: start all brokers, 3 brokers ready, routing tables for this version, login as user, a leader for every queue, delete the saved progress
-    to finish the recovery: mqctl recover prodmq
+    Steps not run: Start all brokers, Wait for 3 brokers, Restore the routing tables, Test the login as user, Check all queues, Clear the recovery record
+    To finish the recovery: mqctl recover prodmq
     ");
     world.remove("rules/0");
     world.run(&AUTO).assert_exit(0);
@@ -306,9 +322,9 @@ fn rejects_mixed_metadata_stores_without_missing_tables() {
     };
     assert_snapshot!([refusal(&all_stopped(8, "4.0.5")), refusal(&all_stopped(0, "4.3.6"))].join("\n"), @"
     error: no recovery strategy is possible: the brokers' files belong to different metadata stores, and `repair` is not possible: no broker has lost its Mnesia tables; nothing was changed
-    hint: mqctl recover prodmq --evidence-only   # show the evidence
+    hint: mqctl recover prodmq --evidence-only   # shows the evidence
     hint: mqctl explain METADATA-LOST   # if an upgrade to 4.3 was refused; copy the volumes first
-    error: mqctl does not know which version ran before rabbitmq:4.3.6-management; nothing was changed
-    hint: kubectl --context test --namespace rabbitmq set image statefulset/prodmq rabbitmq=IMAGE   # the version before the upgrade; then run mqctl again
+    error: cannot tell which version was running before rabbitmq:4.3.6-management; nothing was changed
+    hint: kubectl --context test --namespace rabbitmq set image statefulset/prodmq rabbitmq=IMAGE   # use the image from before the upgrade, then run mqctl again
     ");
 }

@@ -23,7 +23,7 @@ fn with_queues(queues: &Value) -> World {
     world
 }
 
-/// `prodmq-0` has a classic queue, and a member of all others.
+/// `prodmq-0` hosts a classic queue and a member of every other queue.
 pub fn whole() -> World {
     with_queues(&recorded("healthy", "prodmq"))
 }
@@ -57,15 +57,15 @@ fn refuses_if_another_broker_is_down() {
 
     let run = world.run(&[&REPLACE[..], &CONFIRM].concat()).assert_exit(78);
     run.assert_unchanged();
-    assert!(run.stderr.contains("prodmq-2 does not run"), "{run}");
+    assert!(run.stderr.contains("must be running, but prodmq-2 isn't"), "{run}");
 }
 
 #[test]
 fn can_be_finished_or_abandoned_after_each_kill() {
     World::after_each_kill(whole, &[&REPLACE[..], &CONFIRM].concat(), |killed| {
-        for way_out in [&["recover", "prodmq", "--strategy", "auto"][..], &["abandon", "prodmq"]] {
+        for command in [&["recover", "prodmq", "--strategy", "auto"][..], &["abandon", "prodmq"]] {
             let world = killed.copy();
-            world.run(&[way_out, &CONFIRM].concat()).assert_exit(0);
+            world.run(&[command, &CONFIRM].concat()).assert_exit(0);
 
             assert!(world.path("cluster/statefulset.prodmq").exists());
             let status = world.run(&["status", "prodmq", "-o", "json"]).json();

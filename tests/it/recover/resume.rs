@@ -1,5 +1,5 @@
-//! Interrupted recoveries that run again, and `mqctl force-boot`, which always removes its
-//! temporary settings.
+//! Rerunning interrupted recoveries, and `mqctl force-boot`, which always removes its temporary
+//! settings.
 
 use insta::assert_snapshot;
 
@@ -11,7 +11,7 @@ use crate::harness::world::World;
 use crate::recover::evidence::{RUNS, probe};
 use crate::recover::{AUTO, blank, deadlock, khepri, stateful_set, story, trap};
 
-/// Checks that no temporary setting and no note is left.
+/// Checks that no temporary settings or records are left.
 #[track_caller]
 pub fn nothing_is_left(world: &World) {
     assert!(!world.path("cluster/configmap.prodmq-hold").exists(), "nobody is held back");
@@ -30,7 +30,7 @@ pub fn serves(world: &World) {
     }
 }
 
-/// Runs a killed recovery again, and checks that it ends.
+/// Reruns a killed recovery and checks that it finishes.
 pub fn resume(world: &World, args: &[&str]) -> Transcript {
     let ready =
         std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap_or_default();
@@ -90,7 +90,7 @@ fn status_reports_an_interrupted_recovery() {
     assert_eq!(json["recovery"], "newest-first");
 }
 
-/// Between deleting and recreating the StatefulSet, only the saved note describes the recovery.
+/// Between deleting and recreating the StatefulSet, only the saved record describes the recovery.
 #[test]
 fn other_commands_refer_to_recover_without_a_statefulset() {
     let world = deadlock();
@@ -104,7 +104,10 @@ fn other_commands_refer_to_recover_without_a_statefulset() {
     );
     assert!(!doctor.stdout.contains("mqctl install"), "{doctor}");
     let status = world.run(&["status", "prodmq"]);
-    assert!(status.stdout.contains("was interrupted; finish it: mqctl recover prodmq"), "{status}");
+    assert!(
+        status.stdout.contains("was interrupted; to finish it: mqctl recover prodmq"),
+        "{status}"
+    );
     let install = world.run(&["install", "prodmq"]).assert_exit(78);
     install.assert_unchanged();
     assert_snapshot!(install.stderr, @"
@@ -129,43 +132,50 @@ fn force_boots_a_running_container() {
     let (world, run) = forced("live");
     nothing_is_left(&world);
     assert_snapshot!(story(&run), @r#"
-    prodmq is back.   mqctl status prodmq
-    copies of the old folders are on the volumes; if no data is missing, delete them in each pod:
+    prodmq is back up.
+    The volumes still hold copies of the old data. If nothing is missing, delete them in each pod:
         kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- sh -c 'rm -r /var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
-    recovery strategies
-      1   start prodmq-2 and prodmq-1 first, then the others   loses nothing that prodmq-2 knew   about 60 s   recommended
-      2   force boot of prodmq-2, then the others              what only other brokers knew       about 60 s
-      -   together            refused: loads the copy of prodmq-0: queues and users declared after it stopped would be lost
-      -   forget              refused: no volume is lost
-      -   replace             refused: prodmq-0 does not run, and all other brokers must
+    Recovery strategies
+      1   start prodmq-2 and prodmq-1 first, then the others   loses nothing stored on prodmq-2              about 60 s   recommended
+      2   force-boot prodmq-2, then start the others           loses anything stored only on other brokers   about 60 s
+      -   together            refused: it would load prodmq-0's copy and lose queues and users created after it stopped
+      -   forget              refused: no volume was lost
+      -   replace             refused: all other brokers must be running, but prodmq-0 isn't
       -   khepri-standalone   refused: the metadata is in Mnesia
-      -   repair              refused: no broker runs without its metadata
+      -   repair              refused: no broker is running without its metadata
 
-       0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
-    test/rabbitmq/prodmq: force-boot: 6 to change, 1 to destroy
-    warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
-       0.0s folders copied
-       0.0s progress saved in the journal
-       0.0s prodmq-0, prodmq-1 held back
-       0.0s prodmq-2 waiting for tables of its peers (9 tries left)
-       0.0s prodmq-2 released
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+    test / rabbitmq / prodmq     Recovery: force-boot prodmq-2
+
+      ~  Back up the data on prodmq-0, prodmq-1, prodmq-2  to the same volumes, since it's unclear which broker is newest
+      ~  Hold back prodmq-0, prodmq-1            at the start gate (ConfigMap prodmq-hold)
+      !  Unblock prodmq-2                        DESTRUCTIVE: loads its own metadata instead of waiting for its peers; no restart
+      -  Delete the force_load file in prodmq-2  if it's still there
+      ·  Wait for 3 brokers                      up to 10m
+
+    warning: no broker can export the definitions first; there are no backups in ~/home/.local/state/mqctl/prodmq
+
+    Use -v to see all 11 steps.
+
+       0.0s Backed up the data on prodmq-0, prodmq-1, prodmq-2
+       0.0s Held back prodmq-0, prodmq-1
+       0.0s prodmq-2 waiting for tables from peers (retries left: 9)
+       0.0s Unblocked prodmq-2
        0.0s prodmq-2 ready
-       0.0s clients are served by prodmq-2
-       0.0s no force_load left in prodmq-2
-       0.0s the start gate is open
+       0.0s Clients can connect to prodmq-2
+       0.0s No force_load file is left in prodmq-2
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 brokers ready
-       0.0s all brokers agree, logged in as user
+       0.0s 3 brokers are ready
+       0.0s The cluster is healthy, and `user` can log in
        0.0s 37 queues, each with a leader, 1,204 messages
-       0.0s all queues checked
-       0.0s saved progress deleted
+       0.0s Checked all queues
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-0 on data-prodmq-0) set -eu folder=/var/lib/rabbitmq/mnesia/rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local copy=/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, and $has are free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-1 on data-prodmq-1) set -eu folder=/var/lib/rabbitmq/mnesia/rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local copy=/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, and $has are free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-2 on data-prodmq-2) set -eu folder=/var/lib/rabbitmq/mnesia/rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local copy=/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, and $has are free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-0 on data-prodmq-0) set -eu folder=/var/lib/rabbitmq/mnesia/rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local copy=/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, but only $has KiB is free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-1 on data-prodmq-1) set -eu folder=/var/lib/rabbitmq/mnesia/rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local copy=/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, but only $has KiB is free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-2 on data-prodmq-2) set -eu folder=/var/lib/rabbitmq/mnesia/rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local copy=/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, but only $has KiB is free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
@@ -185,27 +195,35 @@ fn counts_the_attempts_of_a_force_boot_by_file() {
     let run = world.run(&[&FORCE[..], &["--method", "file"]].concat()).assert_exit(0);
     nothing_is_left(&world);
     assert_snapshot!(abbreviate(&story(&run)), @r#"
-    prodmq is back.   mqctl status prodmq
-    copies of the old folders are on the volumes; if no data is missing, delete them in each pod:
+    prodmq is back up.
+    The volumes still hold copies of the old data. If nothing is missing, delete them in each pod:
         kubectl TARGET exec prodmq-0 --container rabbitmq -- sh -c 'rm -r /var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
     (the strategies if prodmq-1 and prodmq-2 tie, with --broker prodmq-2)
 
-       0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
-    test/rabbitmq/prodmq: force-boot: 6 to change, 1 to destroy
-    warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
-       0.0s folders copied
-       0.0s progress saved in the journal
-       0.0s prodmq-0, prodmq-1 held back
-       0.0s prodmq-2 waiting for tables of its peers (9 tries left)
-       0.0s succeeded after 3 tries
-       0.0s force_load written in prodmq-2, container restarted
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+    test / rabbitmq / prodmq     Recovery: force-boot prodmq-2
+
+      ~  Back up the data on prodmq-0, prodmq-1, prodmq-2  to the same volumes, since it's unclear which broker is newest
+      ~  Hold back prodmq-0, prodmq-1            at the start gate (ConfigMap prodmq-hold)
+      !  Force-boot prodmq-2                     DESTRUCTIVE: writes a one-time force_load file and restarts the container
+      -  Delete the force_load file in prodmq-2  if it's still there
+      ·  Wait for 3 brokers                      up to 10m
+
+    warning: no broker can export the definitions first; there are no backups in ~/home/.local/state/mqctl/prodmq
+
+    Use -v to see all 11 steps.
+
+       0.0s Backed up the data on prodmq-0, prodmq-1, prodmq-2
+       0.0s Held back prodmq-0, prodmq-1
+       0.0s prodmq-2 waiting for tables from peers (retries left: 9)
+       0.0s Succeeded after 3 attempts
+       0.0s Wrote force_load in prodmq-2 and restarted its container
        0.0s prodmq-2 ready
-       0.0s clients are served by prodmq-2
-       0.0s no force_load left in prodmq-2
-       0.0s the start gate is open
+       0.0s Clients can connect to prodmq-2
+       0.0s No force_load file is left in prodmq-2
        0.0s (3 brokers become ready, pass all checks, and the recovery ends)
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
-    (helper pods copy the folders of all 3 brokers)
+    (helper pods back up the data on all 3 brokers)
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
     kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 50 sh -s dir=$RABBITMQ_MNESIA_DIR if [ -z "$dir" ]; then dir=${RABBITMQ_MNESIA_BASE:-/var/lib/rabbitmq/mnesia}/${RABBITMQ_NODENAME:-rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local}; fi [ -e "$dir/schema.DAT" ] && touch "$dir/force_load"
@@ -224,37 +242,46 @@ fn removes_the_force_boot_command_from_the_statefulset() {
     let (world, run) = forced("statefulset");
     nothing_is_left(&world);
     assert_snapshot!(abbreviate(&story(&run)), @r#"
-    prodmq is back.   mqctl status prodmq
-    copies of the old folders are on the volumes; if no data is missing, delete them in each pod:
+    prodmq is back up.
+    The volumes still hold copies of the old data. If nothing is missing, delete them in each pod:
         kubectl TARGET exec prodmq-0 --container rabbitmq -- sh -c 'rm -r /var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
-    recovery strategies
-      1   start prodmq-2 and prodmq-1 first, then the others   loses nothing that prodmq-2 knew   about 60 s    recommended
-      2   force boot of prodmq-2, then the others              what only other brokers knew       about 150 s
-      -   together            refused: loads the copy of prodmq-0: queues and users declared after it stopped would be lost
-      -   forget              refused: no volume is lost
-      -   replace             refused: prodmq-0 does not run, and all other brokers must
+    Recovery strategies
+      1   start prodmq-2 and prodmq-1 first, then the others   loses nothing stored on prodmq-2              about 60 s    recommended
+      2   force-boot prodmq-2, then start the others           loses anything stored only on other brokers   about 150 s
+      -   together            refused: it would load prodmq-0's copy and lose queues and users created after it stopped
+      -   forget              refused: no volume was lost
+      -   replace             refused: all other brokers must be running, but prodmq-0 isn't
       -   khepri-standalone   refused: the metadata is in Mnesia
-      -   repair              refused: no broker runs without its metadata
+      -   repair              refused: no broker is running without its metadata
 
-       0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
-    test/rabbitmq/prodmq: force-boot: 7 to change, 1 to destroy
-    warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
-       0.0s folders copied
-       0.0s progress saved in the journal
-       0.0s prodmq-0, prodmq-1 held back
-       0.0s prodmq-2 starts with a force boot
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+    test / rabbitmq / prodmq     Recovery: force-boot prodmq-2
+
+      ~  Back up the data on prodmq-0, prodmq-1, prodmq-2  to the same volumes, since it's unclear which broker is newest
+      ~  Hold back prodmq-0, prodmq-1            at the start gate (ConfigMap prodmq-hold)
+      !  Force-boot prodmq-2                     DESTRUCTIVE: changes StatefulSet prodmq to write a one-time force_load file
+      -  Delete the force_load file in prodmq-2  if it's still there
+      ~  Revert StatefulSet prodmq               turns force boot off; that pod restarts once
+      ·  Wait for 3 brokers                      up to 10m
+
+    warning: no broker can export the definitions first; there are no backups in ~/home/.local/state/mqctl/prodmq
+
+    Use -v to see all 13 steps.
+
+       0.0s Backed up the data on prodmq-0, prodmq-1, prodmq-2
+       0.0s Held back prodmq-0, prodmq-1
+       0.0s prodmq-2 is starting with force boot enabled
        0.0s prodmq-2 ready
-       0.0s clients are served by prodmq-2
-       0.0s no force_load left in prodmq-2
-       0.0s the start gate is open
+       0.0s Clients can connect to prodmq-2
+       0.0s No force_load file is left in prodmq-2
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s all pods ready
-       0.0s StatefulSet prodmq is as it was
+       0.0s All pods are ready
+       0.0s Reverted StatefulSet prodmq
        0.0s (3 brokers become ready, pass all checks, and the recovery ends)
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
-    (helper pods copy the folders of all 3 brokers)
+    (helper pods back up the data on all 3 brokers)
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
     kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"OnDelete"})
@@ -297,18 +324,27 @@ fn rejects_a_force_boot_that_cannot_help() {
     serves(&world);
     refusals.push(refusal(&world, &[]));
     assert_snapshot!(refusals.join("\n"), @"
-    error: force-boot is refused: prodmq-1 and prodmq-2 tie: use `newest-first`, or name one with --broker; nothing was changed
-    hint: mqctl recover prodmq --strategy newest-first   # start prodmq-1 and prodmq-2 first, then the others: loses nothing that prodmq-1 knew
-    error: force-boot is refused: on Khepri a force boot has no effect: use `together`; nothing was changed
-    hint: mqctl recover prodmq --strategy together   # start all together: loses nothing
-    error: force-boot is refused: the volume of prodmq-1 is blank, and it would boot as an empty broker: use `forget`; nothing was changed
-    hint: mqctl recover prodmq --strategy forget   # keep prodmq-2, forget prodmq-1, then let it rejoin: loses the classic queues of prodmq-1 with their messages; and what only they knew
-    error: force-boot is refused: the lost member must be forgotten first: use `forget`; nothing was changed
-    hint: mqctl recover prodmq --strategy forget   # keep prodmq-2, forget prodmq-1, then let it rejoin: loses the classic queues of prodmq-1 with their messages; and what only they knew
-    error: force-boot is refused: starting all together loses nothing: use `together`; nothing was changed
-    hint: mqctl recover prodmq --strategy together   # start all together: loses nothing
-    error: force-boot is refused: all brokers run: there is nothing to recover; nothing was changed
+    error: cannot use the `force-boot` strategy: prodmq-1 and prodmq-2 are tied; use `newest-first`, or pick one with --broker; nothing was changed
+    hint: mqctl recover prodmq --strategy newest-first   # start prodmq-1 and prodmq-2 first, then the others: loses nothing stored on prodmq-1
+    error: cannot use the `force-boot` strategy: a force boot has no effect on Khepri; use `together`; nothing was changed
+    hint: mqctl recover prodmq --strategy together   # start all brokers together: loses nothing
+    error: cannot use the `force-boot` strategy: prodmq-1 has a blank volume and would boot as an empty broker; use `forget`; nothing was changed
+    hint: mqctl recover prodmq --strategy forget   # keep prodmq-2, forget prodmq-1, then let it rejoin: loses the classic queues on prodmq-1 and their messages, plus anything stored only there
+    error: cannot use the `force-boot` strategy: the lost member must be forgotten first; use `forget`; nothing was changed
+    hint: mqctl recover prodmq --strategy forget   # keep prodmq-2, forget prodmq-1, then let it rejoin: loses the classic queues on prodmq-1 and their messages, plus anything stored only there
+    error: cannot use the `force-boot` strategy: starting all brokers together loses nothing; use `together`; nothing was changed
+    hint: mqctl recover prodmq --strategy together   # start all brokers together: loses nothing
+    error: cannot use the `force-boot` strategy: all brokers are running, so there is nothing to recover; nothing was changed
     ");
+}
+
+#[test]
+fn gives_a_shared_refusal_only_once() {
+    let world = World::installed();
+    serves(&world);
+    let run = world.run(&["force-boot", "prodmq"]).assert_exit(78);
+    assert!(!run.stderr.contains("Recovery strategies"), "{run}");
+    assert!(run.stderr.contains("there is nothing to recover"), "{run}");
 }
 
 /// The user wants a running cluster and has confirmed a more dangerous operation.
@@ -316,7 +352,11 @@ fn rejects_a_force_boot_that_cannot_help() {
 fn force_boot_uses_a_safer_strategy_if_possible() {
     let world = deadlock_with_all_pods();
     let run = world.run(&["force-boot", "prodmq", "--broker", "prodmq-0", "--yes"]).assert_exit(0);
-    assert!(run.stderr.contains("\ninstead: start all together (loses nothing)\n"), "{run}");
+    assert!(
+        run.stderr
+            .contains("\nUsing a safer strategy: start all brokers together (loses nothing)\n"),
+        "{run}"
+    );
     assert!(!run.calls.iter().any(|call| call.fits("*cluster:force_load")), "no force boot: {run}");
     nothing_is_left(&world);
     let world = trap();
@@ -343,7 +383,7 @@ fn built_in_chart_does_not_support_force_boot_by_chart() {
     assert!(run.calls.is_empty(), "{run}");
     assert_snapshot!(run.output(), @"
     $ mqctl force-boot prodmq --broker prodmq-2 --confirm prodmq --method chart   [exit 64]
-    error: the built-in chart has no value for a force boot; nothing was changed
+    error: the built-in chart has no force-boot value; nothing was changed
     hint: mqctl force-boot prodmq --method live
     ");
 }
@@ -360,7 +400,7 @@ fn force_boot_requires_the_release_name() {
     assert!(run.stderr.contains("confirm with --confirm prodmq"), "{run}");
 }
 
-/// `prodmq-0` was released and serves clients. Kubernetes has created the next pod.
+/// `prodmq-0` was released and is serving clients. Kubernetes has created the next pod.
 fn released() -> World {
     let world = deadlock();
     world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::running(true)));

@@ -1,4 +1,4 @@
-//! The stop order for each recorded outage, from files of real brokers in the format of the probe.
+//! The stop order for each recorded outage, using real brokers' files in the probe's format.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -13,11 +13,11 @@ use mqctl::diagnosis::evidence::{BrokerEvidence, Conclusion, Evidence, Quorum, R
 use mqctl::kube::objects;
 use mqctl::system::timestamp::Timestamp;
 
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/evidence");
+const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/evidence");
 
 /// Returns the brokers of a recorded outage, each read through a helper pod.
 pub fn nodes(scenario: &str) -> Vec<BrokerEvidence> {
-    let text = std::fs::read_to_string(Path::new(FOLDER).join(format!("{scenario}.txt"))).unwrap();
+    let text = std::fs::read_to_string(Path::new(DIR).join(format!("{scenario}.txt"))).unwrap();
     text.split("\n## ").skip(1).map(|text| node(BrokerReading::parse(text).unwrap())).collect()
 }
 
@@ -84,7 +84,7 @@ fn told(scenario: &str) -> String {
 
 /// Returns the names of all recorded outages.
 pub fn scenarios() -> Vec<String> {
-    let entries = std::fs::read_dir(FOLDER).unwrap().map(|entry| entry.unwrap().path());
+    let entries = std::fs::read_dir(DIR).unwrap().map(|entry| entry.unwrap().path());
     let mut names: Vec<String> =
         entries.map(|path| path.file_stem().unwrap().to_str().unwrap().to_owned()).collect();
     names.sort();
@@ -160,7 +160,7 @@ fn missing_evidence_never_gives_a_certain_order() {
         }
     };
     let ordered = "4.0-clean-ordered-012";
-    // Its going was seen by the others: nothing is missing.
+    // The others saw it go down, so nothing is missing.
     assert_eq!(
         changed(ordered, unread(0)),
         "certain rmq-2, then rmq-1; newest rmq-2; 0<1 0<2 1<2; together safe"
@@ -209,7 +209,7 @@ fn reports_contradicting_brokers() {
 
 #[test]
 fn ignores_member_lists_rewritten_while_waiting() {
-    // As if rmq-1 and rmq-2 waited together: the one forgets rmq-2, which is as new as itself.
+    // As if rmq-1 and rmq-2 had waited together. rmq-1 forgets rmq-2, whose data is just as recent.
     let waiting = |nodes: &mut [BrokerEvidence]| {
         let began =
             nodes[2].reading.as_ref().and_then(BrokerReading::member_list_time).unwrap().plus(3600);
@@ -317,7 +317,7 @@ fn ranks_khepri_members_by_term_and_index() {
         Confidence::Tie,
         "stopped nodes do not say how far they came"
     );
-    // As they answered while they waited.
+    // What they reported while waiting.
     for (n, index) in [109, 114, 119].into_iter().enumerate() {
         with_raft(&mut five[n], 1, index);
     }
@@ -371,7 +371,8 @@ mod kept {
         let (first, keeping) = SavedReadings::default().merge(&readings("decay-0"));
         assert_eq!(keeping, SaveEffect::Adds);
         let first = through_the_cluster(&first);
-        // Three joint waits later nobody could tell any longer that rmq-0 went before rmq-1.
+        // After three rounds of waiting together, nothing shows anymore that rmq-0 stopped before
+        // rmq-1.
         let late = readings("decay-3");
         assert_eq!(first.merge(&late), (first.clone(), SaveEffect::Nothing));
         let chosen: Vec<_> = late.iter().map(|r| first.select(&r.pod, Some(r.clone()))).collect();
@@ -385,8 +386,7 @@ mod kept {
         );
     }
 
-    /// All brokers that can be read have started since, so the other saved evidence may be old,
-    /// too.
+    /// Every readable broker has started since, so the rest of the saved evidence may be stale too.
     #[test]
     fn recognizes_saved_evidence_of_an_earlier_outage() {
         let (first, _) = SavedReadings::default().merge(&readings("decay-4"));

@@ -53,56 +53,56 @@ fn recommends_a_strategy_for_each_recorded_outage() {
         writeln!(table, "{name:<34} {}", best.title()).unwrap();
     }
     assert_snapshot!(table, @"
-    3.10-clean-ordered-012             start all together
-    3.10-kill9-all                     start all together
-    3.10-kill9-staggered-012           start all together
-    3.10-loss-all9                     start all together
-    3.10-loss-ord                      start all together
+    3.10-clean-ordered-012             start all brokers together
+    3.10-kill9-all                     start all brokers together
+    3.10-kill9-staggered-012           start all brokers together
+    3.10-loss-all9                     start all brokers together
+    3.10-loss-ord                      start all brokers together
     3.10-loss-stale9                   start rmq-1 and rmq-2 first, then the others
     3.10-loss-stale9w                  start rmq-1 and rmq-2 first, then the others
-    3.10-parallel-term                 start all together
-    3.10-while-running                 start all together
-    4.0-clean-ordered-012              start all together
-    4.0-khepri-clean-ordered-012       start all together
-    4.0-khepri-kill9-all               start all together
-    4.0-khepri-kill9-staggered-012     start all together
-    4.0-khepri-loss-ord                start all together
-    4.0-khepri-parallel-term           start all together
-    4.0-khepri-while-running           start all together
+    3.10-parallel-term                 start all brokers together
+    3.10-while-running                 start all brokers together
+    4.0-clean-ordered-012              start all brokers together
+    4.0-khepri-clean-ordered-012       start all brokers together
+    4.0-khepri-kill9-all               start all brokers together
+    4.0-khepri-kill9-staggered-012     start all brokers together
+    4.0-khepri-loss-ord                start all brokers together
+    4.0-khepri-parallel-term           start all brokers together
+    4.0-khepri-while-running           start all brokers together
     4.0-kill9-all                      start rmq-1 and rmq-2 first, then the others
-    4.0-kill9-staggered-012            start all together
+    4.0-kill9-staggered-012            start all brokers together
     4.0-kubernetes-drained-then-cut    start rmq-1 and rmq-2 first, then the others
-    4.0-loss-ord                       start all together
+    4.0-loss-ord                       start all brokers together
     4.0-loss-stale9                    start rmq-1 and rmq-2 first, then the others
-    4.0-parallel-term                  start all together
-    4.0-while-running                  start all together
-    4.3-clean-ordered-012              start all together
-    4.3-kill9-all                      start all together
-    4.3-kill9-staggered-012            start all together
-    4.3-kubernetes-waiting             start all together
-    4.3-loss-ord                       start all together
-    4.3-parallel-term                  start all together
-    4.3-while-running                  start all together
+    4.0-parallel-term                  start all brokers together
+    4.0-while-running                  start all brokers together
+    4.3-clean-ordered-012              start all brokers together
+    4.3-kill9-all                      start all brokers together
+    4.3-kill9-staggered-012            start all brokers together
+    4.3-kubernetes-waiting             start all brokers together
+    4.3-loss-ord                       start all brokers together
+    4.3-parallel-term                  start all brokers together
+    4.3-while-running                  start all brokers together
     decay-0                            start rmq-1 and rmq-2 first, then the others
     decay-1                            start rmq-1 and rmq-2 first, then the others
     decay-2                            start rmq-2 and rmq-1 first, then the others
     decay-3                            start rmq-1 and rmq-2 first, then the others
-    decay-4                            start all together
-    decay-5                            start all together
-    decay-6                            start all together
+    decay-4                            start all brokers together
+    decay-5                            start all brokers together
+    decay-6                            start all brokers together
     ");
 }
 
 #[test]
 fn recommends_a_strategy_for_a_tie() {
     assert_snapshot!(told(&weighed(nodes("4.0-kubernetes-drained-then-cut")), None), @"
-       together          refused: loads the copy of rmq-0: queues and users declared after it stopped would be lost
-    -> newest-first      start rmq-1 and rmq-2 first, then the others: loses nothing that rmq-1 knew
-       forget            refused: no volume is lost
-       replace           refused: name the broker whose data is given up with --broker
-       force-boot        refused: rmq-1 and rmq-2 tie: use `newest-first`, or name one with --broker
+       together          refused: it would load rmq-0's copy and lose queues and users created after it stopped
+    -> newest-first      start rmq-1 and rmq-2 first, then the others: loses nothing stored on rmq-1
+       forget            refused: no volume was lost
+       replace           refused: use --broker to choose whose data to discard
+       force-boot        refused: rmq-1 and rmq-2 are tied; use `newest-first`, or pick one with --broker
        khepri-standalone refused: the metadata is in Mnesia
-       repair            refused: no broker runs without its metadata
+       repair            refused: no broker is running without its metadata
     ");
 }
 
@@ -110,22 +110,22 @@ fn recommends_a_strategy_for_a_tie() {
 fn accepts_a_named_broker() {
     let trap = weighed(nodes("4.0-kubernetes-drained-then-cut"));
     assert_snapshot!(told(&trap, Some("rmq-2")), @"
-       together          refused: loads the copy of rmq-0: queues and users declared after it stopped would be lost
-    -> newest-first      start rmq-2 and rmq-1 first, then the others: loses nothing that rmq-2 knew
-       forget            refused: no volume is lost
-       replace           refused: rmq-0 does not run, and all other brokers must
-       force-boot        force boot of rmq-2, then the others: what only other brokers knew
+       together          refused: it would load rmq-0's copy and lose queues and users created after it stopped
+    -> newest-first      start rmq-2 and rmq-1 first, then the others: loses nothing stored on rmq-2
+       forget            refused: no volume was lost
+       replace           refused: all other brokers must be running, but rmq-0 isn't
+       force-boot        force-boot rmq-2, then start the others: loses anything stored only on other brokers
        khepri-standalone refused: the metadata is in Mnesia
-       repair            refused: no broker runs without its metadata
+       repair            refused: no broker is running without its metadata
     ");
     assert_snapshot!(told(&trap, Some("rmq-0")), @"
-    together          refused: loads the copy of rmq-0: queues and users declared after it stopped would be lost
+    together          refused: it would load rmq-0's copy and lose queues and users created after it stopped
     newest-first      refused: rmq-0 stopped before rmq-1, rmq-2
-    forget            refused: no volume is lost
-    replace           refused: rmq-1 does not run, and all other brokers must
-    force-boot        force boot of rmq-0, then the others: queues and users declared after rmq-0 stopped, with their messages
+    forget            refused: no volume was lost
+    replace           refused: all other brokers must be running, but rmq-1 isn't
+    force-boot        force-boot rmq-0, then start the others: loses queues and users created after rmq-0 stopped, and their messages
     khepri-standalone refused: the metadata is in Mnesia
-    repair            refused: no broker runs without its metadata
+    repair            refused: no broker is running without its metadata
     ");
     assert!(
         rung(&trap, Strategy::Together, Some("rmq-7"))
@@ -140,24 +140,24 @@ fn handles_one_lost_volume() {
     let mut mnesia = nodes("4.0-clean-ordered-012");
     blank(&mut mnesia, &[1]);
     assert_snapshot!(told(&weighed(mnesia), None), @"
-       together          refused: the volume of rmq-1 is blank: it would start as a separate, empty broker
-       newest-first      refused: the volume of rmq-1 is blank: it would start as a separate, empty broker
-    -> forget            keep rmq-2, forget rmq-1, then let it rejoin: loses the classic queues of rmq-1 with their messages
-       replace           refused: name the broker whose data is given up with --broker
-       force-boot        refused: the lost member must be forgotten first: use `forget`
+       together          refused: rmq-1 has a blank volume and would start empty, outside the cluster
+       newest-first      refused: rmq-1 has a blank volume and would start empty, outside the cluster
+    -> forget            keep rmq-2, forget rmq-1, then let it rejoin: loses the classic queues on rmq-1 and their messages
+       replace           refused: use --broker to choose whose data to discard
+       force-boot        refused: the lost member must be forgotten first; use `forget`
        khepri-standalone refused: the metadata is in Mnesia
-       repair            refused: no broker runs without its metadata
+       repair            refused: no broker is running without its metadata
     ");
     let mut khepri = nodes("4.3-kill9-all");
     blank(&mut khepri, &[1]);
-    assert_snapshot!(told(&weighed(khepri), None), @r"
-       together          start rmq-0 and rmq-2 together, then the others: classic queues of rmq-1 come back empty
-       newest-first      refused: on Khepri the order does not matter
-    -> forget            keep rmq-0 and rmq-2, forget rmq-1, then let it rejoin: loses the classic queues of rmq-1 with their messages
-       replace           refused: rmq-0 does not run, and all other brokers must
-       force-boot        refused: on Khepri a force boot has no effect: use `together`
-       khepri-standalone refused: a majority of volumes is left and boots by itself: use `together`
-       repair            refused: no broker runs without its metadata
+    assert_snapshot!(told(&weighed(khepri), None), @"
+       together          start rmq-0 and rmq-2 together, then the others: classic queues on rmq-1 come back empty
+       newest-first      refused: the start order doesn't matter on Khepri
+    -> forget            keep rmq-0 and rmq-2, forget rmq-1, then let it rejoin: loses the classic queues on rmq-1 and their messages
+       replace           refused: all other brokers must be running, but rmq-0 isn't
+       force-boot        refused: a force boot has no effect on Khepri; use `together`
+       khepri-standalone refused: a majority of the volumes survived and can boot normally; use `together`
+       repair            refused: no broker is running without its metadata
     ");
 }
 
@@ -166,13 +166,13 @@ fn handles_the_loss_of_the_newest_volume() {
     let mut mnesia = nodes("4.0-clean-ordered-012");
     blank(&mut mnesia, &[2]);
     assert_snapshot!(told(&weighed(mnesia), None), @"
-       together          refused: the volume of rmq-2 is blank: it would start as a separate, empty broker
-       newest-first      refused: the volume of rmq-2 is blank: it would start as a separate, empty broker
-    -> forget            keep rmq-1, forget rmq-2, then let it rejoin: loses the classic queues of rmq-2 with their messages; and what only they knew
-       replace           refused: name the broker whose data is given up with --broker
-       force-boot        refused: the lost member must be forgotten first: use `forget`
+       together          refused: rmq-2 has a blank volume and would start empty, outside the cluster
+       newest-first      refused: rmq-2 has a blank volume and would start empty, outside the cluster
+    -> forget            keep rmq-1, forget rmq-2, then let it rejoin: loses the classic queues on rmq-2 and their messages, plus anything stored only there
+       replace           refused: use --broker to choose whose data to discard
+       force-boot        refused: the lost member must be forgotten first; use `forget`
        khepri-standalone refused: the metadata is in Mnesia
-       repair            refused: no broker runs without its metadata
+       repair            refused: no broker is running without its metadata
     ");
 }
 
@@ -180,14 +180,14 @@ fn handles_the_loss_of_the_newest_volume() {
 fn handles_a_lost_khepri_majority() {
     let mut khepri = nodes("4.3-kill9-all");
     blank(&mut khepri, &[0, 1]);
-    assert_snapshot!(told(&weighed(khepri), None), @r"
-       together          refused: no majority of volumes is left: blank brokers would form a new, empty cluster
-       newest-first      refused: on Khepri the order does not matter
-       forget            refused: only a majority of the volumes can forget a member
-       replace           refused: rmq-1 does not run, and all other brokers must
-       force-boot        refused: on Khepri a force boot has no effect: use `khepri-standalone`
-    -> khepri-standalone continue with rmq-2 alone, then let rmq-0 and rmq-1 rejoin: classic queues of rmq-0, rmq-1 come back empty; what only they knew is lost
-       repair            refused: no broker runs without its metadata
+    assert_snapshot!(told(&weighed(khepri), None), @"
+       together          refused: without a majority of the volumes, blank brokers would form a new, empty cluster
+       newest-first      refused: the start order doesn't matter on Khepri
+       forget            refused: forgetting a member requires a majority of the volumes
+       replace           refused: all other brokers must be running, but rmq-1 isn't
+       force-boot        refused: a force boot has no effect on Khepri; use `khepri-standalone`
+    -> khepri-standalone continue with rmq-2 alone, then let rmq-0 and rmq-1 rejoin: classic queues on rmq-0, rmq-1 come back empty; anything stored only there is lost
+       repair            refused: no broker is running without its metadata
     ");
 }
 
@@ -196,17 +196,17 @@ fn handles_an_unread_broker_that_may_be_the_newest() {
     let mut unread = nodes("4.0-clean-ordered-012");
     unread[2].reading = None;
     assert_snapshot!(told(&weighed(unread), None), @"
-    together          refused: loads the copy of rmq-0: queues and users declared after it stopped would be lost
-    newest-first      refused: rmq-2 may be the newest and could not be read
-    forget            refused: no volume is lost
-    replace           refused: name the broker whose data is given up with --broker
-    force-boot        refused: rmq-1 and rmq-2 tie: use `newest-first`, or name one with --broker
+    together          refused: it would load rmq-0's copy and lose queues and users created after it stopped
+    newest-first      refused: rmq-2 may be the newest but could not be read
+    forget            refused: no volume was lost
+    replace           refused: use --broker to choose whose data to discard
+    force-boot        refused: rmq-1 and rmq-2 are tied; use `newest-first`, or pick one with --broker
     khepri-standalone refused: the metadata is in Mnesia
-    repair            refused: no broker runs without its metadata
+    repair            refused: no broker is running without its metadata
     ");
 }
 
-/// The broker serves clients and knows these members.
+/// The broker is serving clients and knows about these members.
 fn serves(node: &mut BrokerEvidence, members: &[&str]) {
     node.runs = true;
     let members: Vec<String> = members.iter().map(|&pod| pod.to_owned()).collect();
@@ -229,18 +229,22 @@ fn handles_an_empty_broker_that_started_alone() {
     serves(&mut split[1], &["rmq-1"]);
     let evidence = weighed(split);
     assert!(!evidence.healthy(), "three nodes run, and they are two brokers");
-    assert_eq!(evidence.nodes[1].state, "runs as a separate broker");
+    assert_eq!(evidence.nodes[1].state, "running as a separate broker");
     assert_snapshot!(told(&evidence, None), @"
-       together          refused: the volume of rmq-1 is blank: it would start as a separate, empty broker
-       newest-first      refused: not needed: the stopped brokers copy their data from rmq-0, rmq-2
-    -> forget            keep rmq-0 and rmq-2, forget rmq-1, then let it rejoin: loses the classic queues of rmq-1 with their messages
-       replace           refused: name the broker whose data is given up with --broker
-       force-boot        refused: not needed: the stopped brokers copy their data from rmq-0, rmq-2
-       khepri-standalone refused: not needed: the stopped brokers copy their data from rmq-0, rmq-2
-       repair            refused: no broker runs without its metadata
+       together          refused: rmq-1 has a blank volume and would start empty, outside the cluster
+       newest-first      refused: not needed, since the stopped brokers will copy their data from rmq-0, rmq-2
+    -> forget            keep rmq-0 and rmq-2, forget rmq-1, then let it rejoin: loses the classic queues on rmq-1 and their messages
+       replace           refused: use --broker to choose whose data to discard
+       force-boot        refused: not needed, since the stopped brokers will copy their data from rmq-0, rmq-2
+       khepri-standalone refused: not needed, since the stopped brokers will copy their data from rmq-0, rmq-2
+       repair            refused: no broker is running without its metadata
     ");
-    let way = rung(&evidence, Strategy::Forget, None).details.unwrap();
-    assert_eq!(way.separate_brokers, ["rmq-1"], "what is on its volume now is none of the cluster");
+    let details = rung(&evidence, Strategy::Forget, None).details.unwrap();
+    assert_eq!(
+        details.separate_brokers,
+        ["rmq-1"],
+        "what is on its volume now is none of the cluster"
+    );
 }
 
 #[test]
@@ -248,13 +252,13 @@ fn recommends_joining_the_running_brokers() {
     let mut part = nodes("4.0-clean-ordered-012");
     serves(&mut part[0], &["rmq-0", "rmq-1", "rmq-2"]);
     assert_snapshot!(told(&weighed(part.clone()), None), @"
-    -> together          start all together: loses nothing
-       newest-first      refused: not needed: the stopped brokers copy their data from rmq-0
-       forget            refused: no volume is lost
-       replace           refused: name the broker whose data is given up with --broker
-       force-boot        refused: not needed: the stopped brokers copy their data from rmq-0
-       khepri-standalone refused: not needed: the stopped brokers copy their data from rmq-0
-       repair            refused: no broker runs without its metadata
+    -> together          start all brokers together: loses nothing
+       newest-first      refused: not needed, since the stopped brokers will copy their data from rmq-0
+       forget            refused: no volume was lost
+       replace           refused: use --broker to choose whose data to discard
+       force-boot        refused: not needed, since the stopped brokers will copy their data from rmq-0
+       khepri-standalone refused: not needed, since the stopped brokers will copy their data from rmq-0
+       repair            refused: no broker is running without its metadata
     ");
     for n in [1, 2] {
         serves(&mut part[n], &["rmq-0", "rmq-1", "rmq-2"]);
@@ -285,7 +289,8 @@ fn recommends_nothing_without_evidence() {
     );
 }
 
-/// The brokers know members beyond the replicas of the profile, and one of those may be the newest.
+/// The brokers know of members beyond the profile's replica count, and one of those may be the
+/// newest.
 #[test]
 fn suggests_a_rebuild_only_if_all_volumes_are_empty() {
     let suggested = |nodes| last_resort("prodmq", &weighed(nodes));
@@ -332,7 +337,7 @@ fn repairs_a_failed_upgrade_after_a_full_shutdown() {
     let told = told(&evidence, None);
     assert!(told.contains("-> repair            boot all brokers on Khepri"), "{told}");
     assert_eq!(
-        told.matches("belong to different metadata stores: use `repair`").count(),
+        told.matches("belong to different metadata stores; use `repair`").count(),
         5,
         "{told}"
     );
@@ -361,8 +366,7 @@ fn keeps_tables_that_exist_or_were_not_read() {
     ");
 }
 
-/// Two brokers of version 4.0 run without their tables. The volume of the third one has these
-/// files.
+/// Two 4.0 brokers are running without their tables. The third one's volume contains these files.
 fn refused_step(flags: &str, file: &str) -> Evidence {
     let mut scenario = recorded("metadata-taken-away-by-a-refused-step");
     let probe = scenario.probes[2]
@@ -377,13 +381,13 @@ fn recommends_only_the_repair_after_a_failed_upgrade_to_4_3() {
     let evidence = refused_step("[khepri_db,'rabbitmq_4.1.0',", "");
     assert!(!evidence.healthy());
     assert_snapshot!(told(&evidence, None), @"
-       together          refused: would make the damage worse: use `repair`
-       newest-first      refused: would make the damage worse: use `repair`
-       forget            refused: would make the damage worse: use `repair`
-       replace           refused: would make the damage worse: use `repair`
-       force-boot        refused: would make the damage worse: use `repair`
-       khepri-standalone refused: would make the damage worse: use `repair`
-    -> repair            boot all brokers on Khepri, which has the metadata now: loses nothing
+       together          refused: a normal recovery would make the damage worse; use `repair`
+       newest-first      refused: a normal recovery would make the damage worse; use `repair`
+       forget            refused: a normal recovery would make the damage worse; use `repair`
+       replace           refused: a normal recovery would make the damage worse; use `repair`
+       force-boot        refused: a normal recovery would make the damage worse; use `repair`
+       khepri-standalone refused: a normal recovery would make the damage worse; use `repair`
+    -> repair            boot all brokers on Khepri, which now holds the metadata: loses nothing
     ");
     let repair = rung(&evidence, Strategy::Repair, None).details.unwrap().repair.unwrap();
     assert_snapshot!(repair.file(), @"
@@ -416,14 +420,14 @@ fn recognizes_brokers_without_a_failed_upgrade() {
     whys.push(changed(|nodes| nodes[0].reading.as_mut().unwrap().flags.clear()));
     assert_snapshot!(whys.join("\n"), @"
     rmq-2 has no Khepri files and may still start
-    the volume of rmq-2 is blank: the metadata is not on it
-    no broker runs without its metadata
-    no broker runs without its metadata
+    rmq-2 has a blank volume, so the metadata isn't there
+    no broker is running without its metadata
+    no broker is running without its metadata
     rmq-2 could not be read
-    rmq-2 serves clients and has its metadata
-    4.3 has refused no broker, so mqctl cannot tell where the metadata is
-    the feature flags of rmq-0, rmq-1 differ
-    the feature flags of rmq-0 could not be read
+    rmq-2 is serving clients and still has its metadata
+    no broker refused to start on 4.3, so mqctl cannot locate the metadata
+    rmq-0, rmq-1 have different feature flags
+    could not read the feature flags on rmq-0
     ");
     let mut crashes = refused_step("[quorum_queue,", "1795358244 schema.DAT\n").nodes;
     crashes[2].crashes = true;

@@ -12,7 +12,8 @@ use crate::recover::prompts::{majority_lost, one_volume_lost};
 use crate::recover::{AUTO, blank, khepri, stateful_set, trap};
 use stand_in::Call;
 
-/// The waits and the last check find all pods ready, also those that the recovery has not touched.
+/// The waits and the final check find all pods ready, including the ones that the recovery didn't
+/// touch.
 fn come_up(world: &World) {
     let mut set = stateful_set("Parallel", true);
     set["status"]["readyReplicas"] = json!(3);
@@ -48,7 +49,7 @@ fn restarts_pods_in_back_off_together() {
     ");
 }
 
-/// The template may have been fixed meanwhile, but Kubernetes does not change existing pods.
+/// The template may have been fixed since, but Kubernetes doesn't update existing pods.
 #[test]
 fn recreates_unscheduled_pods() {
     let world = trap();
@@ -64,7 +65,7 @@ fn recreates_unscheduled_pods() {
     assert!(deletes.len() == 1 && deletes[0].ends_with(" pod/prodmq-1"), "{run}");
 }
 
-/// `prodmq-0` serves clients, and the others wait.
+/// `prodmq-0` is serving clients, and the others are waiting.
 fn one_serves() -> World {
     let world = trap();
     world.write("cluster/probe.prodmq-0", &probe("prodmq-0", &PODS, &[], RUNS));
@@ -80,12 +81,12 @@ fn counts_messages_first_if_a_broker_is_running() {
     assert_eq!(counted, json!({"before": all, "after": all, "missing": [], "warnings": []}));
     assert!(
         run.stderr
-            .contains("37 queues, each with a leader, 1,204 messages; before: 1,204 messages"),
+            .contains("37 queues, each with a leader, 1,204 messages (1,204 messages before)"),
         "{run}"
     );
 }
 
-/// The first count finds this many queues, and all messages in the first of them.
+/// The first count finds this many queues, with all messages in the first queue.
 fn count_first(world: &World, queues: usize, messages: u64) {
     let queue = |number| {
         counted(&format!("q{number}"), "classic", Some(if number == 1 { messages } else { 0 }))
@@ -93,15 +94,15 @@ fn count_first(world: &World, queues: usize, messages: u64) {
     world.respond_once(COUNTS, &answer(&[0], &(1..=queues).map(queue).collect::<Vec<_>>()));
 }
 
-/// Returns the output after the plan. The first count has these numbers, and the second one those
-/// of the fake broker.
+/// Returns the output after the plan. The first count returns these numbers, and the second returns
+/// the fake broker's.
 fn told_after(names: usize, messages: u64, code: i32) -> String {
     let world = one_serves();
     count_first(&world, names, messages);
     let run = world.run(&AUTO).assert_exit(code);
     run.stderr
         .lines()
-        .skip_while(|line| !line.contains("all queues checked"))
+        .skip_while(|line| !line.contains("Checked all queues"))
         .collect::<Vec<_>>()
         .join("\n")
 }
@@ -109,7 +110,7 @@ fn told_after(names: usize, messages: u64, code: i32) -> String {
 #[test]
 fn warns_about_a_missing_queue() {
     assert_snapshot!(told_after(38, 1204, 3), @"
-       0.0s all queues checked
+       0.0s Checked all queues
     warning: 1 of 38 queues missing: `/ q38`
     hint: mqctl recover prodmq --evidence-only -o json   # shows the evidence from each broker
     ");
@@ -118,8 +119,8 @@ fn warns_about_a_missing_queue() {
 #[test]
 fn reports_messages_that_clients_may_have_consumed() {
     assert_snapshot!(told_after(37, 1300, 0), @"
-       0.0s all queues checked
-    warning: 1,300 messages before, 1,204 now: clients may have consumed the others
+       0.0s Checked all queues
+    warning: 1,300 messages before, 1,204 now: clients may have consumed the rest
     ");
 }
 
@@ -163,7 +164,7 @@ fn does_not_forget_a_broker_that_has_joined_again() {
         set["status"]["readyReplicas"] = json!(3);
         world.object("statefulset.prodmq", &set);
         let run = world.run(&FORGET).assert_exit(0);
-        assert!(run.stderr.contains(" was interrupted: this finishes it"), "{run}");
+        assert!(run.stderr.contains(" was interrupted, and this plan finishes it"), "{run}");
         let harm: Vec<String> =
             run.plan_changes().iter().filter(|call| harms(call)).map(ToString::to_string).collect();
         assert_eq!(harm, [""; 0], "{run}");
@@ -184,7 +185,7 @@ fn one_blank_of_khepri(blank_pod: &str) -> World {
 fn starts_an_empty_khepri_member_after_the_majority() {
     let world = one_blank_of_khepri("prodmq-0");
     world.object("statefulset.prodmq", &stateful_set("OrderedReady", true));
-    let run = world.run(&[&AUTO[..], &["--confirm", "prodmq"]].concat()).assert_exit(0);
+    let run = world.run(&[&AUTO[..], &["--confirm", "prodmq", "-v"]].concat()).assert_exit(0);
     let said: Vec<&str> = run.stderr.lines().map(str::trim_start).collect();
     let at = |words: &str| {
         said.iter()
@@ -192,12 +193,12 @@ fn starts_an_empty_khepri_member_after_the_majority() {
             .unwrap_or_else(|| panic!("{words}: {run}"))
     };
     let offered = "keep prodmq-1 and prodmq-2, forget prodmq-0, then let it rejoin";
-    assert!(at(offered) < at("0.0s prodmq-0 held back"), "{run}");
-    let served = at("0.0s clients are served by prodmq-1, prodmq-2");
-    let forgotten = at("0.0s prodmq-0 forgotten");
-    assert!(at("0.0s prodmq-0 held back") < served && served < forgotten, "{run}");
-    assert!(forgotten < at("0.0s the start gate is open"), "{run}");
-    assert!(!run.stderr.contains("released"), "nobody is forced: {run}");
+    assert!(at(offered) < at("0.0s Held back prodmq-0"), "{run}");
+    let served = at("0.0s Clients can connect to prodmq-1, prodmq-2");
+    let forgotten = at("0.0s Forgot prodmq-0");
+    assert!(at("0.0s Held back prodmq-0") < served && served < forgotten, "{run}");
+    assert!(forgotten < at("0.0s Opened the start gate"), "{run}");
+    assert!(!run.stderr.contains("Unblocked prodmq-"), "nobody is forced: {run}");
 }
 
 #[test]
@@ -211,12 +212,13 @@ fn starts_an_empty_member_with_the_others_without_a_start_gate() {
     };
     let between = without_gate("prodmq-1");
     assert!(
-        !between.stderr.contains("prodmq-1 held back"),
+        !between.stderr.contains("Held back prodmq-1"),
         "the first pod has data, and no other begins a cluster: {between}"
     );
     let first = without_gate("prodmq-0");
     assert!(
-        first.stderr.contains("prodmq-0 held back") && first.to_string().contains("ordinals"),
+        first.stderr.contains("Held back prodmq-0")
+            && first.to_string().contains("starting at ordinal 1"),
         "{first}"
     );
 }

@@ -1,20 +1,19 @@
-//! Conventions of the repository.
+//! Repository conventions.
 
 use std::path::{Path, PathBuf};
 
 const ROOT: &str = crate::program::REPOSITORY;
 
-/// Returns all files in a folder of the repository, except for build output and Git data.
-fn files_below(folder: &str) -> Vec<PathBuf> {
+/// Returns all files under a repository directory, excluding build output and Git data.
+fn files_below(dir: &str) -> Vec<PathBuf> {
     let mut files = Vec::new();
-    let mut folders = vec![Path::new(ROOT).join(folder)];
-    while let Some(folder) = folders.pop() {
-        for path in
-            std::fs::read_dir(&folder).into_iter().flatten().map(|entry| entry.unwrap().path())
+    let mut dirs = vec![Path::new(ROOT).join(dir)];
+    while let Some(dir) = dirs.pop() {
+        for path in std::fs::read_dir(&dir).into_iter().flatten().map(|entry| entry.unwrap().path())
         {
             let foreign = [".git", "target"].iter().any(|name| path == Path::new(ROOT).join(name));
             match path.is_dir() {
-                true if !foreign => folders.push(path),
+                true if !foreign => dirs.push(path),
                 _ if path.is_symlink() || foreign => {}
                 _ => files.push(path),
             }
@@ -24,8 +23,8 @@ fn files_below(folder: &str) -> Vec<PathBuf> {
     files
 }
 
-pub fn with_ending(folder: &str, ending: &str) -> Vec<PathBuf> {
-    files_below(folder)
+pub fn with_ending(dir: &str, ending: &str) -> Vec<PathBuf> {
+    files_below(dir)
         .into_iter()
         .filter(|file| file.extension().is_some_and(|e| e == ending))
         .collect()
@@ -41,14 +40,14 @@ fn all_test_files_are_modules() {
     for file in with_ending("tests/it", "rs") {
         let module = if file.ends_with("mod.rs") { file.parent().unwrap() } else { &file };
         let name = module.file_stem().unwrap().to_string_lossy();
-        let folder = module.parent().unwrap();
-        let parent = folder.join(if folder.ends_with("tests/it") { "main.rs" } else { "mod.rs" });
+        let dir = module.parent().unwrap();
+        let parent = dir.join(if dir.ends_with("tests/it") { "main.rs" } else { "mod.rs" });
         let is_listed = std::fs::read_to_string(&parent).unwrap().contains(&format!("mod {name};"));
         assert!(name == "main" || is_listed, "{} does not list {name}", short(&parent));
     }
 }
 
-/// The user may have another current context than the run that printed the command.
+/// The user's current context may differ from the one used by the run that printed the command.
 #[test]
 fn suggested_commands_name_their_cluster() {
     for file in with_ending("src", "rs").iter().filter(|file| !file.ends_with("kube/target.rs")) {

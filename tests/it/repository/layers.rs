@@ -1,5 +1,5 @@
-//! The rules for imports: each layer uses only those below it, each operation only those after it,
-//! and no command uses another one.
+//! Import rules: a layer may only use the layers below it, an operation may only use the operations
+//! after it, and commands may not use each other.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use syn::visit::{self, Visit};
 
 use crate::program;
 
-/// A module or an item, by its path from the root of the crate.
+/// The path of a module or item, from the crate root.
 type CratePath = Vec<String>;
 
 fn read(file: &str) -> String {
@@ -67,10 +67,10 @@ impl<'ast> Visit<'ast> for Imports {
     }
 }
 
-/// Every import below `folder`, as the importing module and the path that it names.
-fn imports_in(folder: &Path, parent: &[String]) -> Vec<(CratePath, CratePath)> {
+/// Every import under `dir`, as the importing module and the imported path.
+fn imports_in(dir: &Path, parent: &[String]) -> Vec<(CratePath, CratePath)> {
     let mut all = Vec::new();
-    for entry in std::fs::read_dir(folder).unwrap() {
+    for entry in std::fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
         let module = match path.file_stem().unwrap().to_str().unwrap() {
             "tests" => continue,

@@ -1,5 +1,5 @@
-//! A regular expression with a mistake does not fail the build. It fails when mqctl first uses it,
-//! which may be during an outage.
+//! An invalid regex doesn't fail the build. It fails when mqctl first uses it, which may be during
+//! an outage.
 
 use syn::punctuated::Punctuated;
 use syn::visit::{self, Visit};
@@ -7,8 +7,8 @@ use syn::{Expr, ExprLit, Lit, LitStr, Token};
 
 use super::conventions::with_ending;
 
-/// The arguments of `pattern` that are literals. A pattern that is built or taken
-/// from a table needs a unit test that uses it.
+/// The literal arguments to `pattern`. A pattern that's built at runtime or taken from a table
+/// needs its own unit test.
 #[derive(Default)]
 struct Patterns(Vec<String>);
 

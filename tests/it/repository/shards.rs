@@ -1,11 +1,11 @@
-//! The split of the long suite into shards.
+//! How the long suite is split into shards.
 
 #[path = "../../e2e/harness/shards.rs"]
 mod split;
 
 use split::{Job, split};
 
-/// Forty jobs of different lengths, named by their numbers. Three of four have one of five setups.
+/// Forty numbered jobs of different lengths. Three out of four use one of five setups.
 fn jobs() -> Vec<Job> {
     let job = |number: u64| Job {
         name: number.to_string(),

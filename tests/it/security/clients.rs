@@ -1,4 +1,4 @@
-//! What a client of the brokers can't make mqctl do.
+//! What a RabbitMQ client can't make mqctl do.
 
 use serde_json::{Value, json};
 
@@ -22,7 +22,10 @@ fn a_move_delivers_only_to_the_origins_in_its_plan() {
     for (next, expected) in [(&[][..], &possible[..]), (&[("orders", true); 3], &["orders"])] {
         let run = with_origins(&possible, next).run(&MOVE).assert_exit(0);
 
-        let named = run.stderr.lines().filter_map(|line| line.strip_prefix("may deliver to "));
+        let named = run
+            .stderr
+            .lines()
+            .filter_map(|line| line.trim_start().strip_prefix("Messages may go to "));
         assert_eq!(named.map(|name| name.trim_matches('`')).collect::<Vec<_>>(), expected);
         assert_eq!(run.plan_changes()[0].input()["origins"], json!(expected));
     }
@@ -33,7 +36,7 @@ fn a_move_refuses_a_forged_origin() {
     let forged = with_origins(&["orders"], &[("orders", true), ("payments", false)]);
     let run = forged.run(&MOVE).assert_exit(1);
     run.assert_unchanged();
-    assert!(run.stderr.contains("names `payments` as its origin"), "{run}");
+    assert!(run.stderr.contains("claims to come from `payments`"), "{run}");
     assert!(run.stderr.contains("--to-origin --limit=1"), "{run}");
 
     with_origins(&[], &[]).run(&MOVE).assert_exit(1).assert_unchanged();

@@ -1,4 +1,4 @@
-//! Anyone who may write a ConfigMap can forge the journal.
+//! Anyone who can write a ConfigMap can forge the journal.
 
 use mqctl::live::discovery::Workloads;
 use mqctl::system::process::CommandOutput;
@@ -67,7 +67,7 @@ fn a_forged_statefulset_is_never_applied() {
                 }
 
                 // The ConfigMap with the evidence must not be a way in either.
-                let note = json!({"strategy": "together", "way": {}, "statefulSet": hostile});
+                let note = json!({"strategy": "together", "details": {}, "statefulSet": hostile});
                 change(&world, "configmap.prodmq-mqctl-evidence", |evidence| {
                     evidence["data"]["recovery.json"] = note.to_string().into();
                 });
@@ -164,8 +164,8 @@ fn an_unusable_journal_blocks_only_changes_and_has_a_way_out() {
         let world = probed(World::installed());
         world.write(JOURNAL, &journal.to_string());
 
-        let status = world.run(&["status", "prodmq"]).assert_exit(1).stdout;
-        assert!(status.contains("prodmq-2") && status.contains("the journal of"), "{status}");
+        let status = world.run(&["status", "prodmq"]).assert_exit(4).stdout;
+        assert!(status.contains("prodmq-2") && status.contains("the journal for"), "{status}");
         let refused = run(&world, &["stop", "prodmq"]).assert_exit(78);
         refused.assert_unchanged();
         assert!(refused.stderr.contains("hint: mqctl abandon prodmq"), "{refused}");

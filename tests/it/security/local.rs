@@ -1,4 +1,4 @@
-//! What other programs on the user's computer get to see.
+//! What other programs on the user's machine can see.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

@@ -1,4 +1,4 @@
-//! What an attacker must not gain. `docs/security.md` names these tests.
+//! What an attacker must not be able to do. `docs/security.md` refers to these tests.
 
 mod clients;
 mod journal;

@@ -74,7 +74,10 @@ fn removing_a_schedule_deletes_only_the_objects_of_mqctl() {
     let own = add(&world, "Role", "prodmq-backup", &of_mqctl("prodmq"));
 
     let run = world.run(&UPGRADE).assert_exit(0);
-    assert!(run.stderr.contains("keeps cronjob/prodmq-backup, which isn't mqctl's"), "{run}");
+    assert!(
+        run.stderr.contains("Will keep cronjob/prodmq-backup, which mqctl doesn't own"),
+        "{run}"
+    );
     assert!(world.path(&foreign).exists() && !world.path(&own).exists(), "{run}");
 }
 
@@ -119,7 +122,7 @@ fn the_backup_job_may_change_only_what_its_plan_says() {
     world.object("statefulset.prodmq", &set);
 
     let run = world.run(&UPGRADE).assert_exit(0);
-    for words in ["runs the image `mqctl:1`", "read the password", "could mount any Secret"] {
+    for words in ["will run the image `mqctl:1`", "read the password", "could mount any Secret"] {
         assert!(run.stderr.contains(words), "{words}: {run}");
     }
 

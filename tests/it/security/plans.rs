@@ -1,4 +1,4 @@
-//! A plan shows what a reviewer needs to see, and nothing that a chart has made of a secret.
+//! A plan shows what a reviewer needs to see, but nothing that a chart derived from a secret.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -11,7 +11,7 @@ use crate::harness::world::{PROFILE, World};
 use crate::plan::lint::rendered;
 use crate::upgrade::{DEPLOYED, changed};
 
-/// What a template could make of the password. No mask recognizes it.
+/// Something a template could derive from the password. Masking can't recognize it.
 const ENCODED: &str = "mnqw4ylspewxayltorxxe3dt";
 
 const HOSTILE: &str = "---
@@ -55,7 +55,7 @@ fn with_chart_copy(world: &World, values: &str) {
 }
 
 fn reviewed(output: &str) -> Vec<&str> {
-    output.lines().filter_map(|line| line.trim().strip_prefix("review: ")).collect()
+    output.lines().filter_map(|line| line.trim().strip_prefix("Review: ")).collect()
 }
 
 fn plan(world: &World) -> Transcript {
@@ -76,8 +76,11 @@ fn plan_shows_hooks_and_their_privileges() {
     world.object("next", &json!({"manifest": manifest, "hooks": [hook("evil:1")]}));
 
     let run = plan(&world);
-    assert!(run.stdout.contains("runs Helm hook Pod/tidy (pre-upgrade): image evil:1"), "{run}");
-    assert_eq!(reviewed(&run.stdout), ["container `run` of Pod/tidy is privileged"]);
+    assert!(
+        run.stdout.contains("Will run Helm hook Pod/tidy (pre-upgrade): image evil:1"),
+        "{run}"
+    );
+    assert_eq!(reviewed(&run.stdout), ["container `run` in Pod/tidy is privileged"]);
 }
 
 #[test]
@@ -85,18 +88,18 @@ fn every_form_of_a_plan_shows_privileges() {
     let world = changed(&format!("{DEPLOYED}{HOSTILE}"));
 
     let text = plan(&world).stdout;
-    assert_snapshot!(reviewed(&text).join("\n"), @r"
+    assert_snapshot!(reviewed(&text).join("\n"), @"
     ClusterRoleBinding/admin grants ClusterRole `cluster-admin` to User `mallory`
     ClusterRoleBinding/admin is cluster-wide
     ConfigMap/coredns is in another namespace, `kube-system`
     DaemonSet/agent runs the image `busybox:1`
-    DaemonSet/agent sees the node's processes
+    DaemonSet/agent can see the node's processes
     DaemonSet/agent uses the node's network
     DaemonSet/agent mounts the host path `/`
-    container `first` of DaemonSet/agent runs as root
-    container `shell` of DaemonSet/agent is privileged
-    container `shell` of DaemonSet/agent adds the capabilities SYS_ADMIN
-    GatewayClass/own has a kind that mqctl doesn't know, and may be cluster-wide
+    container `first` in DaemonSet/agent runs as root
+    container `shell` in DaemonSet/agent is privileged
+    container `shell` in DaemonSet/agent adds the capabilities SYS_ADMIN
+    GatewayClass/own has an unrecognized kind and may be cluster-wide
     Role/read allows get on secrets
     ");
 
@@ -140,7 +143,7 @@ fn an_upgrade_shows_only_new_privileges() {
 
     assert_eq!(reviewed(&upgrade_to("512Mi", "1Gi")), [""; 0]);
     assert!(
-        upgrade_to("[sleep]", "[nsenter]").contains("`shell` of DaemonSet/agent is privileged")
+        upgrade_to("[sleep]", "[nsenter]").contains("`shell` in DaemonSet/agent is privileged")
     );
     assert!(
         upgrade_to("mallory", "eve").contains("grants ClusterRole `cluster-admin` to User `eve`")
@@ -159,7 +162,7 @@ fn ordinary_charts_have_nothing_to_review() {
         world.object("next", &rendered(chart));
 
         let run = plan(&world);
-        assert!(run.stdout.contains("helm install"), "{run}");
+        assert!(run.stdout.contains("Install the Helm release"), "{run}");
         assert_eq!(reviewed(&run.stdout), [""; 0], "{chart}");
     }
 }
@@ -195,7 +198,8 @@ fn a_forged_helm_record_shows_what_it_would_do() {
     world.object("status", &json!({"version": 2, "manifest": HOSTILE, "hooks": [hook]}));
 
     let run = world.run(&["delete", "prodmq", "--dry-run"]).assert_exit(0);
-    for line in ["runs Helm hook Pod/tidy (pre-delete)", "outside the namespace: ConfigMap/coredns"]
+    for line in
+        ["Will run Helm hook Pod/tidy (pre-delete)", "outside the namespace: ConfigMap/coredns"]
     {
         assert!(run.stdout.contains(line), "{line}: {run}");
     }
@@ -216,7 +220,7 @@ fn a_plan_names_what_a_forged_helm_record_would_have_deleted() {
     let manifest = "kind: GatewayClass\nmetadata: {name: public}\n";
     world.object("status", &json!({"version": 2, "manifest": manifest, "hooks": []}));
     let run = world.run(&["delete", "prodmq", "--dry-run"]).assert_exit(0);
-    assert!(run.stdout.contains("may delete an object outside the namespace"), "{run}");
+    assert!(run.stdout.contains("May delete an object outside the namespace"), "{run}");
 }
 
 /// The values refer to the password. Returns the pattern of a dry run that is given the real one.
@@ -265,7 +269,10 @@ fn a_plan_quotes_nothing_that_a_chart_has_looked_up() {
 
     let output = all_forms(&world);
     assert!(!output.contains(ENCODED), "{output}");
-    assert!(output.contains("has other hooks or privileges with the real secrets"), "{output}");
+    assert!(
+        output.contains("has additional hooks or privileges when rendered with the real secrets"),
+        "{output}"
+    );
 }
 
 #[test]
@@ -281,7 +288,10 @@ fn a_secret_value_cannot_hide_a_hook() {
 
     let output = all_forms(&world);
     assert!(!output.contains(ENCODED), "{output}");
-    assert!(output.contains("has other hooks or privileges with the real secrets"), "{output}");
+    assert!(
+        output.contains("has additional hooks or privileges when rendered with the real secrets"),
+        "{output}"
+    );
 }
 
 #[test]
@@ -297,7 +307,10 @@ fn an_error_quotes_nothing_that_was_rendered_from_a_secret() {
 
     for world in [failing, rejected] {
         let output = all_forms(&world);
-        assert!(!output.contains(ENCODED) && output.contains("could reveal them"), "{output}");
+        assert!(
+            !output.contains(ENCODED) && output.contains("to avoid revealing them"),
+            "{output}"
+        );
     }
 }
 

@@ -27,7 +27,7 @@ fn a_repository_that_can_run_a_command_needs_approval() {
         let run = |args: &[&str]| world.run_with(("RESTIC_PASSWORD", "x"), args);
         let assert_refused = |args: &[&str]| {
             let run = run(args).assert_exit(64);
-            assert!(run.stderr.contains("was not approved"), "{run}");
+            assert!(run.stderr.contains("has not been approved"), "{run}");
             assert!(run.calls.iter().all(|call| call.program != "restic"), "{run}");
         };
 
@@ -47,7 +47,7 @@ fn an_approval_covers_only_the_repository_that_was_shown() {
 
     let mut talk = Talk::begin(&world, &list("sftp:host:backups"));
     talk.hear("sftp:host:backups");
-    talk.answer("without asking? [y/N]", "y\r");
+    talk.answer("don't ask again? [y/N]", "y\r");
     talk.end();
 
     world.run_with(("RESTIC_PASSWORD", "x"), &list("sftp:host:backups")).assert_exit(0);
@@ -60,8 +60,8 @@ fn with_saved_profile(namespace: &str, settings: &str) -> World {
     std::fs::remove_dir_all(world.path("work/profiles")).unwrap();
     world.write("cluster/template", "kind: StatefulSet\nspec: {podManagementPolicy: Parallel}\n");
 
-    let folder = format!("work/backups/{namespace}/prodmq/{ID}");
-    std::fs::create_dir_all(world.path(&folder)).unwrap();
+    let dir = format!("work/backups/{namespace}/prodmq/{ID}");
+    std::fs::create_dir_all(world.path(&dir)).unwrap();
     for (path, bytes) in with_sound_archives().files_below("work/backups") {
         let name = path.rsplit('/').next().unwrap();
         let mut content = String::from_utf8(bytes).unwrap();
@@ -70,7 +70,7 @@ fn with_saved_profile(namespace: &str, settings: &str) -> World {
             manifest["profile"] = format!("{PROFILE}{settings}").into();
             content = manifest.to_string();
         }
-        world.write(&format!("{folder}/{name}"), &content);
+        world.write(&format!("{dir}/{name}"), &content);
     }
     world
 }
@@ -84,9 +84,9 @@ fn a_dry_run_shows_what_the_profile_of_a_backup_installs_and_where() {
 
     for words in [
         "test / kube-system / prodmq",
-        "the backup has chosen namespace `kube-system`",
+        "using namespace `kube-system` from the backup",
         "privileged: true",
-        "fill the volume of prodmq-0",
+        "Restore prodmq-0's data",
     ] {
         assert!(run.stdout.contains(words), "{words}\n{run}");
     }
@@ -97,7 +97,7 @@ fn the_profile_of_a_backup_is_installed_only_with_the_release_name() {
     let world = with_saved_profile("rabbitmq", SIDECAR);
     world.allow_unforeseen_calls();
 
-    // The first attempt must not leave a profile that the second one takes for the user's own.
+    // The first attempt must not leave a profile that the second one mistakes for the user's own.
     for _ in 0..2 {
         let run = world.run(&[&RESTORE[..], &["--yes", "--timeout=1s"]].concat()).assert_exit(64);
         run.assert_unchanged();
@@ -132,8 +132,8 @@ fn refuses_a_manifest_with_an_invalid_field() {
     for (pointer, value) in [
         ("/copies/0/flagsFile", json!("/tmp/.erlang")),
         ("/copies/0/flagsFile", json!("/var/lib/rabbitmq/.erlang")),
-        ("/copies/0/folder", json!("/tmp")),
-        ("/copies/0/folder", json!("/var/lib/rabbitmq/$(HOME)")),
+        ("/copies/0/dir", json!("/tmp")),
+        ("/copies/0/dir", json!("/var/lib/rabbitmq/$(HOME)")),
         ("/copies/0/node", json!("-eval@host")),
         ("/copies/0/version", json!("4.3.6\nvalues: {}")),
         ("/copies/0/bytes", json!(u64::MAX)),
@@ -151,15 +151,15 @@ fn refuses_a_manifest_with_an_invalid_field() {
 
 #[test]
 fn a_restore_writes_nothing_into_the_home_folder_of_a_broker() {
-    let world = with_manifest("/copies/1/folder", json!("/var/lib/rabbitmq"));
+    let world = with_manifest("/copies/1/dir", json!("/var/lib/rabbitmq"));
     let run = world.run(&[&RESTORE[..], &[ID, "--dry-run"]].concat()).assert_exit(78);
-    assert!(run.stderr.contains("other names or paths"), "{run}");
+    assert!(run.stderr.contains("different names or paths"), "{run}");
 }
 
 #[test]
 fn verify_shows_the_image_and_needs_the_release_name_for_an_unfamiliar_one() {
     let plan = restorable().run(&[&VERIFY[..], &["--dry-run"]].concat()).assert_exit(0).stdout;
-    assert!(plan.contains("runs image rabbitmq,") && !plan.contains("warning"), "{plan}");
+    assert!(plan.contains("will run rabbitmq,") && !plan.contains("warning"), "{plan}");
 
     for (pointer, value) in [("/image", "hostile.test/rabbitmq:4"), ("/mount", "/var/lib")] {
         let world = with_manifest(pointer, json!(value));

@@ -1,4 +1,4 @@
-//! Hostile names, numbers, labels and notes in the objects of a namespace, and in what brokers say.
+//! Hostile names, numbers, labels and annotations in a namespace's objects and in broker responses.
 
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -16,7 +16,7 @@ const SET: &str = "statefulset.prodmq";
 const FLAG: &str = "--server=https://hostile";
 pub(super) const RCLONE: &str = "rclone::sftp,ssh='touch hostile':x";
 
-/// Describes what mqctl has done with a hostile value, if it did anything wrong.
+/// Describes how mqctl mishandled a hostile value, if it did.
 fn harm(run: &Transcript) -> Option<&'static str> {
     let mut arguments = run.calls.iter().flat_map(|call| &call.args);
     let is_in_command = |line: &str| {
@@ -122,19 +122,19 @@ fn a_member_of_a_broker_becomes_neither_a_flag_nor_code() {
 fn a_path_from_the_cluster_is_no_code_in_a_script() {
     use mqctl::kube::recovery;
 
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let hostile = "}$(touch hostile)";
     for script in [
         recovery::force_load_script(hostile, hostile),
-        recovery::copy_folder(hostile, hostile),
+        recovery::copy_dir(hostile, hostile),
         recovery::remove_upgrade_lock(hostile, hostile),
         recovery::write_feature_flags_script(hostile, hostile, "[]."),
         recovery::repair_file(hostile, hostile, "wal"),
         recovery::set_data_aside(hostile, hostile),
     ] {
         let mut shell = std::process::Command::new("sh");
-        shell.args(["-c", &script]).current_dir(folder.path()).output().unwrap();
-        assert!(!folder.path().join("hostile").exists(), "{script}");
+        shell.args(["-c", &script]).current_dir(dir.path()).output().unwrap();
+        assert!(!dir.path().join("hostile").exists(), "{script}");
     }
 }
 
@@ -194,7 +194,7 @@ fn runs_a_limited_number_of_processes_at_once() {
     world.remove("hold");
     status.wait().unwrap();
 
-    // While its first calls hang, `status` asks the pods whether their nodes answer.
+    // While its first calls hang, `status` uses the pods to check whether their nodes respond.
     assert!((10..=32).contains(&at_once), "{at_once} processes");
 }
 
@@ -212,7 +212,7 @@ fn a_lease_cannot_make_mqctl_wait_for_years() {
     assert!(run.stderr.contains("waiting up to 120 s"), "{run}");
 }
 
-/// Whether `stop` would suspend the object, which a label of the StatefulSet points to.
+/// Whether `stop` would suspend this object when a StatefulSet label points to it.
 fn suspends(group: &str, resource: &str, mut object: Value) -> bool {
     let world = discovery::running();
     change(&world, SET, |set| {
@@ -225,7 +225,7 @@ fn suspends(group: &str, resource: &str, mut object: Value) -> bool {
     world.object(&format!("{resource}.{group}.toolkit.fluxcd.io.platform"), &object);
 
     let run = world.run(&["stop", "prodmq", "--dry-run"]).assert_exit(0);
-    let suspends = run.stdout.contains("suspends Flux");
+    let suspends = run.stdout.contains("Suspend Flux");
     assert_eq!(run.stdout.contains("may undo these steps"), !suspends, "{run}");
     suspends
 }
@@ -262,7 +262,7 @@ fn suspends_no_application_that_only_has_a_namesake_of_the_statefulset() {
     world.object("applications.argoproj.io.tenants", &application);
 
     let plan = world.run(&["stop", "prodmq", "--dry-run"]).assert_exit(0).stdout;
-    assert!(plan.contains("may undo these steps") && !plan.contains("suspends"), "{plan}");
+    assert!(plan.contains("may undo these steps") && !plan.contains("Suspend "), "{plan}");
 }
 
 /// An installed release without local files, whose recorded profile has these settings.
@@ -342,7 +342,8 @@ fn the_note_of_a_backup_puts_nothing_harmful_into_a_command() {
             continue;
         }
 
-        // A new backup is advised while the brokers run, and a restore after they have stopped.
+        // mqctl suggests a new backup while the brokers are running, and a restore once they've
+        // stopped.
         world.run(&["stop", "prodmq", "--yes"]).assert_exit(0);
         output += &world.run(&["rebuild", "prodmq", "--no-import", "--dry-run"]).output();
 

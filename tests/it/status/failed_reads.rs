@@ -43,7 +43,7 @@ fn healthy() -> World {
     probed(World::installed())
 }
 
-/// Returns false for permission checks and the Lease, which do not affect the health.
+/// Returns false for permission checks and the Lease, which don't affect health.
 fn is_about_the_release(call: &Call) -> bool {
     call.is_read() && ["get", "exec", "logs", "list"].contains(&call.verb())
 }
@@ -73,8 +73,8 @@ fn reports_unknown_after_any_failed_read() {
             for (fault, fail) in FAULTS {
                 let world = healthy();
                 fail(&world, &call);
-                // Before it may change anything, `recover` has exit codes of its own, such as 77
-                // for a missing permission.
+                // `recover` has its own exit codes for the checks before a change, such as 77 for a
+                // missing permission.
                 if verb.contains(&"--yes") && read.verb() == "get" {
                     assert_ne!(world.run(&line).code, Some(0), "{fault}: {call}");
                     continue;
@@ -85,7 +85,7 @@ fn reports_unknown_after_any_failed_read() {
     }
 }
 
-/// Errors of kubectl if the API server cannot reach a kubelet.
+/// What kubectl prints when the API server can't reach a kubelet.
 const UNREACHABLE_KUBELETS: [(&str, &str); 3] = [
     ("remote error: tls: internal error", "kubectl get csr"),
     ("dial tcp 192.0.2.1:10250: i/o timeout", "port 10250"),
@@ -94,7 +94,7 @@ const UNREACHABLE_KUBELETS: [(&str, &str); 3] = [
 
 #[test]
 fn explains_an_unreachable_kubelet() {
-    for (error, cure) in UNREACHABLE_KUBELETS {
+    for (error, remedy) in UNREACHABLE_KUBELETS {
         let world = healthy();
         world.respond(
             "kubectl * exec *",
@@ -103,12 +103,12 @@ fn explains_an_unreachable_kubelet() {
             &format!("Error from server: error dialing backend: {error}"),
         );
         let url = "https://192.0.2.1:10250/containerLogs/rabbitmq/prodmq-0/rabbitmq";
-        // With `--ignore-errors` the error is among the lines, and the exit code is 0.
+        // With `--ignore-errors`, the error is mixed in with the log lines and the exit code is 0.
         world.respond("kubectl * logs *", 0, &format!("error: Get \"{url}\": {error}"), "");
         for verb in VERBS {
             let run = world.run(verb).assert_exit(69);
             assert!(run.plan_changes().is_empty(), "{run}");
-            for words in ["unknown", "the API server cannot reach the kubelet", cure] {
+            for words in ["unknown", "the API server cannot reach the kubelet", remedy] {
                 assert!(run.stdout.contains(words), "{words}: {run}");
             }
         }
@@ -128,10 +128,10 @@ fn certain_failures_outweigh_failed_reads() {
         "",
         "Error: secrets is forbidden: User \"ci\" cannot list resource \"secrets\"",
     );
-    for (verb, code) in [("doctor", 4), ("status", 1)] {
-        let run = world.run(&[verb, "prodmq"]).assert_exit(code);
+    for verb in ["doctor", "status"] {
+        let run = world.run(&[verb, "prodmq"]).assert_exit(4);
         assert!(
-            run.stdout.contains("unhealthy") && run.stdout.contains("not read: helm list"),
+            run.stdout.contains("unhealthy") && run.stdout.contains("read failed: helm list"),
             "{run}"
         );
         assert!(run.stdout.contains("`list secrets`"), "the missing permission is named: {run}");
@@ -148,7 +148,10 @@ fn reports_endless_waiting_as_unhealthy() {
     let probe = crate::doctor::probe("prodmq-2", false);
     world.write("cluster/probe.prodmq-2", &probe);
     let run = world.run(&["doctor", "prodmq", "--wait", "--timeout", "1s"]).assert_exit(4);
-    assert!(run.stdout.contains("unhealthy") && run.stdout.contains("2 of 3 brokers run"), "{run}");
+    assert!(
+        run.stdout.contains("unhealthy") && run.stdout.contains("2 of 3 brokers running"),
+        "{run}"
+    );
 }
 
 /// The StatefulSet was scaled to zero manually.
@@ -179,8 +182,8 @@ fn recognizes_an_intentional_stop() {
     ];
     for (managers, words) in cases {
         let world = scaled_to_zero(&managers);
-        for (verb, code) in [("doctor", 4), ("status", 1)] {
-            let run = world.run(&[verb, "prodmq"]).assert_exit(code);
+        for verb in ["doctor", "status"] {
+            let run = world.run(&[verb, "prodmq"]).assert_exit(4);
             run.assert_unchanged();
             assert!(run.stdout.contains(words) && run.stdout.contains("unhealthy"), "{run}");
             assert!(run.stdout.contains("mqctl start prodmq"), "{run}");
@@ -193,17 +196,17 @@ fn counts_only_completed_checks() {
     let stopped =
         scaled_to_zero(&serde_json::Value::Null).run(&["doctor", "prodmq"]).assert_exit(4);
     assert_snapshot!(stopped.stdout, @"
-    test / rabbitmq / prodmq     unhealthy · 0 of 3 brokers run
+    test / rabbitmq / prodmq     unhealthy · 0 of 3 brokers running
 
-      i SCALED-TO-ZERO  the cluster was stopped on purpose: it has zero replicas
+      i SCALED-TO-ZERO  the cluster was stopped on purpose (scaled to zero)
           the StatefulSet was scaled to zero replicas; Kubernetes did not record by whom
           fix:   mqctl start prodmq
           risk:  none
           see:   mqctl explain SCALED-TO-ZERO
 
-    ✓ N other checks passed
-    not checked: admission, scheduling, volumes, image, container start, boot, cluster, broker, access, applications (the cluster is stopped: zero replicas)
-    next: mqctl doctor prodmq --wait --timeout 2m   # shows whether the brokers come up
+    ✓ All other completed checks passed
+    not checked: admission, scheduling, volumes, image, container start, boot, cluster, broker, access, applications (the cluster is scaled to zero)
+    Next: mqctl doctor prodmq --wait --timeout 2m   # waits for the brokers
     ");
     let missing = World::with_secrets().run(&["doctor", "prodmq"]).assert_exit(4);
     assert!(
@@ -215,23 +218,23 @@ fn counts_only_completed_checks() {
     world.respond("kubectl * exec --stdin prodmq-1 *", 1, "", "error: timed out");
     let unread = world.run(&["doctor", "prodmq"]).assert_exit(69);
     assert_snapshot!(unread.stdout, @"
-    test / rabbitmq / prodmq     unknown · 2 of 3 brokers run, 1 did not answer
+    test / rabbitmq / prodmq     unknown · 2 of 3 brokers running, 1 not responding
 
-    ✓ N checks passed
+    ✓ All completed checks passed
     unknown: client and helm (`helm list` failed)
     unknown: container start, boot, cluster, broker, access, applications (`kubectl exec prodmq-1` failed)
-    not read: helm list, kubectl exec prodmq-1: timed out
+    read failed: helm list, kubectl exec prodmq-1: timed out
     ");
 }
 
 /// All brokers use only these authentication backends.
-fn with_backends(world: &World, folder: &str, backends: &[&str]) {
+fn with_backends(world: &World, dir: &str, backends: &[&str]) {
     for pod in crate::harness::objects::PODS {
         let mut answer = crate::harness::objects::broker_status(pod);
         answer["authBackends"] = serde_json::json!(backends);
         answer["login"] =
             backends.contains(&"rabbit_auth_backend_internal").then_some(false).into();
-        world.write(&format!("{folder}/answer.{pod}"), &answer.to_string());
+        world.write(&format!("{dir}/answer.{pod}"), &answer.to_string());
         let probe = crate::doctor::probe(pod, true);
         let probe = probe.replace(
             "\"login\":true",
@@ -243,7 +246,8 @@ fn with_backends(world: &World, folder: &str, backends: &[&str]) {
 
 #[test]
 fn accepts_external_authentication_backends() {
-    const WORDS: &str = "no login was tested: the brokers use other authentication backends (rabbit_auth_backend_oauth2)";
+    const WORDS: &str = "the login was not tested: the brokers use external authentication \
+         (rabbit_auth_backend_oauth2)";
     let world = healthy();
     with_backends(&world, "cluster", &["rabbit_auth_backend_oauth2"]);
     for verb in ["doctor", "status"] {
@@ -261,7 +265,7 @@ fn checks_the_password_if_one_backend_is_internal() {
     let world = World::with_secrets();
     with_backends(&world, "chart", &["rabbit_auth_backend_internal", "rabbit_auth_backend_ldap"]);
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
-    assert!(run.stderr.contains("refuses the login"), "{run}");
+    assert!(run.stderr.contains("rejected the login"), "{run}");
 }
 
 #[test]
@@ -276,7 +280,7 @@ fn shows_unknown_message_counts_while_a_leader_changes() {
     }
     let run = world.run(&["status", "prodmq"]).assert_exit(0);
     assert!(
-        run.stdout.contains("at least 0   ready 0   unacked 0   (not counted: 1 queue)"),
+        run.stdout.contains("at least 0   ready 0   unacked 0   (1 queue not counted)"),
         "{run}"
     );
     assert!(world.run(&["status", "prodmq", "-o", "json"]).json()["messages"]["ready"].is_null());
@@ -289,7 +293,7 @@ fn long_errors_do_not_widen_the_table() {
     status["containerStatuses"][0]["state"]["waiting"]["message"] = "x".repeat(500).into();
     world.object("pod.prodmq-2", &crate::harness::objects::pod("prodmq-2", &status));
     world.remove("cluster/answer.prodmq-2");
-    let run = world.run(&["status", "prodmq"]).assert_exit(1);
+    let run = world.run(&["status", "prodmq"]).assert_exit(4);
     assert!(run.stdout.lines().all(|line| line.chars().count() < 140), "{run}");
 }
 
@@ -317,7 +321,11 @@ fn missing_pods_are_no_failure_while_pods_start_in_order() {
     }
     let run = world.run(&["doctor", "prodmq"]).assert_exit(4);
     assert!(!run.stdout.contains('×'), "{run}");
-    assert!(run.stdout.contains("Kubernetes creates the next pod when prodmq-0 is ready"), "{run}");
+    assert!(
+        run.stdout.contains("Kubernetes won't create ")
+            && run.stdout.contains("until prodmq-0 is ready"),
+        "{run}"
+    );
 }
 
 pub fn now_as_rfc3339() -> String {
@@ -341,9 +349,9 @@ fn explains_a_silent_broker_with_ipv6() {
             world.write(&format!("cluster/probe.{pod}"), &probe);
         }
         world.respond("*status:read", 69, "", &format!("Error: {WORDS}"));
-        for (verb, down) in [("doctor", 4), ("status", 1)] {
-            let run = world.run(&[verb, "prodmq"]).assert_exit(if ready { 69 } else { down });
-            for words in ["nxdomain", "IPv6 addresses only (fd00::12)", "-proto_dist inet6_tcp"] {
+        for verb in ["doctor", "status"] {
+            let run = world.run(&[verb, "prodmq"]).assert_exit(if ready { 69 } else { 4 });
+            for words in ["nxdomain", "IPv6-only (fd00::12)", "-proto_dist inet6_tcp"] {
                 assert!(run.stdout.contains(words), "{words}: {run}");
             }
         }
@@ -362,7 +370,8 @@ fn reports_unknown_if_helm_does_not_list_the_release() {
     for verb in ["doctor", "status"] {
         let run = world.run(&[verb, "prodmq"]).assert_exit(69);
         assert!(
-            run.stdout.contains("helm lists no release") && run.stdout.contains("HELM_DRIVER"),
+            run.stdout.contains("a release that Helm does not list")
+                && run.stdout.contains("HELM_DRIVER"),
             "{run}"
         );
     }
@@ -403,11 +412,11 @@ fn with_new_volume(pod: &str) -> World {
     world
 }
 
-/// The broker has joined again, so everything else looks healthy.
+/// The broker has rejoined, so everything else looks healthy.
 #[test]
 fn reports_a_replaced_volume() {
     const LOST: &str =
-        "‼ VOLUME-REPLACED  the volume was replaced: any messages in the classic queues of";
+        "‼ VOLUME-REPLACED  a volume was replaced, so any messages in the classic queues on";
     let told = with_new_volume("prodmq-1").run(&["doctor", "prodmq"]).assert_exit(0).stdout;
     assert!(told.contains(&format!("{LOST} prodmq-1")), "{told}");
     let world = with_new_volume("prodmq-2");
@@ -418,7 +427,7 @@ fn reports_a_replaced_volume() {
     );
     let told = world.run(&["doctor", "prodmq"]).assert_exit(0).stdout;
     assert!(told.contains(&format!("{LOST} prodmq-2")), "{told}");
-    assert!(told.contains("prodmq-0 was in a cluster with it before"), "{told}");
+    assert!(told.contains("prodmq-0 was clustered with it before"), "{told}");
 }
 
 #[test]
@@ -427,7 +436,8 @@ fn recognizes_a_newly_added_broker() {
     let told = world.run(&["doctor", "prodmq"]).assert_exit(0).stdout;
     assert!(
         told.contains(
-            "i VOLUME-REPLACED  prodmq-2 has a newer volume than the others: either the broker is new in the cluster, or"
+            "i VOLUME-REPLACED  prodmq-2 has a newer volume than the others: either the \
+             broker is new to the cluster, or"
         ),
         "{told}"
     );
@@ -465,6 +475,6 @@ fn json_says_that_the_release_was_not_read() {
     for command in ["status", "doctor", "bundle", "recover --evidence-only"] {
         let args: Vec<&str> = command.split(' ').chain(["prodmq", "-o", "json"]).collect();
         let run = world.run(&args).assert_exit(69);
-        assert_eq!(run.json()["kind"], "Unread", "{run}");
+        assert_eq!(run.json()["kind"], "Unreadable", "{run}");
     }
 }

@@ -33,13 +33,13 @@ fn shows_a_profile_that_is_not_installed() {
     let run = world.run(&["list"]).assert_exit(0);
 
     run.assert_unchanged();
-    assert_snapshot!(run.output(), @r"
+    assert_snapshot!(run.output(), @"
     $ mqctl list   [exit 0]
     test / all namespaces
     namespace   release   chart   version   ready           health   managed
     rabbitmq    prodmq    -       ?         not installed   -        yes
 
-    next: mqctl install prodmq
+    Next: mqctl install prodmq
     ");
 }
 
@@ -69,10 +69,10 @@ fn lists_all_releases() {
     team        bus       rabbitmq-16.0.1   ?         2/3       unhealthy   no: not adopted
     team        plain     -                 ?         stopped   -           no: not Helm
 
-    next: mqctl doctor prodmq
-    next: mqctl doctor shop/prodmq
-    next: mqctl doctor bus -n team
-    next: mqctl status plain -n team
+    Next: mqctl doctor prodmq
+    Next: mqctl doctor shop/prodmq
+    Next: mqctl doctor bus -n team
+    Next: mqctl status plain -n team
     ");
 }
 
@@ -105,8 +105,8 @@ fn lists_releases_without_a_stateful_set() {
     rabbitmq    prodmq    -                 ?         no StatefulSet   unhealthy   yes
     shop        deleted   -                 ?         volumes only     -           no: no profile
 
-    next: mqctl doctor bus -n shop
-    next: mqctl doctor prodmq
+    Next: mqctl doctor bus -n shop
+    Next: mqctl doctor prodmq
     ");
     world.respond(
         "kubectl * services *",
@@ -115,7 +115,7 @@ fn lists_releases_without_a_stateful_set() {
         "Error from server (Forbidden): services is forbidden",
     );
     let run = world.run(&["list"]).assert_exit(69);
-    assert!(run.stdout.contains("bus") && run.stdout.contains("not read: "), "{run}");
+    assert!(run.stdout.contains("bus") && run.stdout.contains("read failed: "), "{run}");
 }
 
 #[test]
@@ -197,7 +197,7 @@ fn falls_back_to_the_namespaces_of_the_profiles() {
     );
     let run = world.run(&["list"]).assert_exit(0);
     assert!(
-        run.stdout.starts_with("test / rabbitmq\nno permission to read all namespaces"),
+        run.stdout.starts_with("test / rabbitmq\nNo permission to read all namespaces"),
         "{run}"
     );
     assert!(run.stdout.contains("mqctl doctor prodmq"), "{run}");
@@ -207,7 +207,7 @@ fn falls_back_to_the_namespaces_of_the_profiles() {
 fn a_failed_read_is_not_an_empty_list() {
     let empty = World::new();
     empty.remove("work/profiles/prodmq.yaml");
-    assert!(empty.run(&["list"]).assert_exit(0).stdout.contains("no RabbitMQ release"));
+    assert!(empty.run(&["list"]).assert_exit(0).stdout.contains("No RabbitMQ releases"));
 
     for (code, stdout, stderr) in
         [(0, "", ""), (0, "{\"items\":[", ""), (1, "", "Unable to connect to the server")]
@@ -216,7 +216,7 @@ fn a_failed_read_is_not_an_empty_list() {
         world.respond("kubectl *", code, stdout, stderr);
         let run = world.run(&["list"]).assert_exit(69);
         assert!(
-            run.stdout.contains("not read: ") && !run.stdout.contains("not installed"),
+            run.stdout.contains("read failed: ") && !run.stdout.contains("not installed"),
             "{run}"
         );
     }
@@ -232,5 +232,5 @@ fn watch_shows_a_new_release() {
     let pages: Vec<String> = lines.take(7).map(Result::unwrap).collect();
     child.kill().unwrap();
     child.wait().unwrap();
-    assert!(pages[1] == "no RabbitMQ release found" && pages[6].contains("prodmq"), "{pages:?}");
+    assert!(pages[1] == "No RabbitMQ releases found" && pages[6].contains("prodmq"), "{pages:?}");
 }

@@ -13,7 +13,7 @@ use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{COOKIE, PASSWORD, PODS, base64};
 use crate::harness::world::World;
 
-/// Sets the log of a container, with one line per second from this second of 2026 on.
+/// Sets a container's log, with one line per second starting at this second of 2026.
 fn says(world: &World, pod: &str, container: usize, second: usize, lines: &[&str]) {
     let stamped = lines.iter().enumerate().map(|(n, text)| {
         let second = second + n;
@@ -92,7 +92,7 @@ fn flags_filter_the_lines() {
 #[test]
 fn masks_secrets_in_logs() {
     let world = talking();
-    // The password is of the profile's side, the cookie of the cluster's alone.
+    // The password is known locally, but the cookie exists only in the cluster.
     world.write(crate::harness::world::SECRETS_FILE, &format!("password: \"{PASSWORD}\"\n"));
     let encoded = base64(PASSWORD);
     let lines =
@@ -132,7 +132,7 @@ fn rejects_invalid_requests() {
     let world = talking();
     assert_snapshot!(world.run(&["logs", "prodmq", "--broker", "3"]).assert_exit(64).output(), @"
     $ mqctl logs prodmq --broker 3   [exit 64]
-    error: broker `3` not found: the release has prodmq-0, prodmq-1, prodmq-2
+    error: broker `3` not found (available: prodmq-0, prodmq-1, prodmq-2)
     ");
     world.run(&["logs", "prodmq", "--follow", "--previous"]).assert_exit(64).assert_unchanged();
     world.respond(
@@ -145,18 +145,18 @@ fn rejects_invalid_requests() {
     $ mqctl logs prodmq --follow --broker 0   [exit 77]
     prodmq-0 | 
     error: `kubectl logs prodmq-0`: pods "prodmq-0" is forbidden: User "ci" cannot get resource "pods/log"
-    hint: ask an administrator for the permission `get pods/log`, or use another --context
+    hint: ask an administrator for the `get pods/log` permission, or use a different --context
     see: mqctl explain RIGHTS
     "#);
 }
 
-/// Returns the processes that still follow a log.
+/// Returns the processes that are still following a log.
 fn followers(world: &World) -> Vec<String> {
     let text = std::fs::read_to_string(world.path("followers")).unwrap_or_default();
     text.lines().map(str::to_owned).collect()
 }
 
-/// Waits until all processes are gone. A killed process may exist for a moment.
+/// Waits until all processes are gone. A killed process may linger for a moment.
 #[track_caller]
 fn all_gone(world: &World, count: usize) {
     let pids = followers(world);
@@ -190,8 +190,8 @@ fn followed(world: &World, args: &[&str], lines: usize) -> (Child, Vec<String>) 
 fn follows_the_next_container_without_repeated_lines() {
     let world = World::installed();
     says(&world, "prodmq-0", 1, 10, &["[info] <0.1.0> one", "[info] <0.1.0> two"]);
-    // The kubelet begins at a whole second, so the last line comes again before what the new
-    // container says.
+    // The kubelet resumes at a whole second, so the last line is repeated before the new
+    // container's output.
     says(&world, "prodmq-0", 2, 11, &["[info] <0.1.0> two", "[info] <0.1.0> three"]);
     let (mut child, lines) = followed(&world, &["--broker", "0", "--tail", "5"], 3);
     let words: Vec<&str> = lines.iter().map(|line| line.rsplit(' ').next().unwrap()).collect();
@@ -217,7 +217,7 @@ fn follows_the_next_container_without_repeated_lines() {
 #[test]
 fn ends_without_an_error_if_the_reader_closes_the_pipe() {
     let world = talking();
-    // Its next container has something to say, to nobody.
+    // Its next container logs a line that nobody is reading.
     says(&world, "prodmq-0", 2, 40, &["[info] <0.1.0> again"]);
     let (mut child, lines) = followed(&world, &[], 1);
     assert_eq!(lines.len(), 1);
@@ -236,7 +236,7 @@ fn ctrl_c_ends_all_processes() {
     let world = talking();
     let mut session =
         spawn_command(world.command(&["logs", "prodmq", "--follow"]), Some(30_000)).unwrap();
-    // In whatever order the pods come.
+    // The pods can come in any order.
     for _ in PODS {
         session.exp_string(": startup complete").unwrap();
     }

@@ -15,7 +15,7 @@ use crate::harness::world::World;
 #[test]
 fn shows_a_healthy_release() {
     let run = World::installed().run(&["status", "prodmq"]);
-    assert_snapshot!(abbreviate(&run), @r"
+    assert_snapshot!(abbreviate(&run), @"
     $ mqctl status prodmq   [exit 0]
     stdout | test / rabbitmq / prodmq     healthy     builtin 1.1.0 · RabbitMQ 4.3.6 (Khepri) · revision 1, deployed
     stdout | 
@@ -26,8 +26,8 @@ fn shows_a_healthy_release() {
     stdout | 
     stdout |   queues        35
     stdout |   messages      1212   ready 1200   unacked 12
-    stdout |   credentials   profile, Secret and broker agree
-    stdout |   last backup   none: mqctl backup create prodmq --repository backups
+    stdout |   credentials   profile, Secret and brokers match
+    stdout |   last backup   none; run mqctl backup create prodmq --repository backups
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     2. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
     3. reads kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- sh -s mqctl_status:read
@@ -150,10 +150,10 @@ fn prints_the_status_as_json() {
 
 #[test]
 fn reports_a_missing_release_as_unhealthy() {
-    assert_snapshot!(World::new().run(&["status", "prodmq"]).assert_exit(1).output(), @r"
-    $ mqctl status prodmq   [exit 1]
+    assert_snapshot!(World::new().run(&["status", "prodmq"]).assert_exit(4).output(), @"
+    $ mqctl status prodmq   [exit 4]
     test / rabbitmq / prodmq     unhealthy: not installed     builtin 1.1.0 · RabbitMQ 4.3.6-management · no release
-      install it: mqctl install prodmq
+      To install it: mqctl install prodmq
     ");
 }
 
@@ -161,12 +161,12 @@ fn reports_a_missing_release_as_unhealthy() {
 fn shows_what_a_deleted_release_keeps() {
     let world = World::installed();
     world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
-    assert_snapshot!(world.run(&["status", "prodmq"]).assert_exit(1).output(), @r"
-    $ mqctl status prodmq   [exit 1]
+    assert_snapshot!(world.run(&["status", "prodmq"]).assert_exit(4).output(), @"
+    $ mqctl status prodmq   [exit 4]
     test / rabbitmq / prodmq     unhealthy: not installed     builtin 1.1.0 · RabbitMQ 4.3.6-management · no release
-      kept volumes: data-prodmq-0, data-prodmq-1, data-prodmq-2
-      kept Secret: prodmq-mqctl-credentials
-      install it: mqctl install prodmq
+      Retained volumes: data-prodmq-0, data-prodmq-1, data-prodmq-2
+      Retained Secret: prodmq-mqctl-credentials
+      To install it: mqctl install prodmq
     ");
 }
 
@@ -175,8 +175,8 @@ fn reports_a_missing_pod_as_degraded() {
     let world = World::installed();
     world.remove("cluster/pod.prodmq-2");
     world.object("statefulset.prodmq", &objects::stateful_set(2, &world.digest()));
-    assert_snapshot!(world.run(&["status", "prodmq"]).assert_exit(1).output(), @"
-    $ mqctl status prodmq   [exit 1]
+    assert_snapshot!(world.run(&["status", "prodmq"]).assert_exit(4).output(), @"
+    $ mqctl status prodmq   [exit 4]
     test / rabbitmq / prodmq     unhealthy: degraded     builtin 1.1.0 · RabbitMQ 4.3.6 (Khepri) · revision 1, deployed
 
       broker     state             up      memory           disk free   leaders
@@ -186,12 +186,12 @@ fn reports_a_missing_pod_as_degraded() {
 
       queues        35
       messages      808   ready 800   unacked 8
-      credentials   profile, Secret and broker agree
-      last backup   none: mqctl backup create prodmq --repository backups
-      next: mqctl doctor prodmq
+      credentials   profile, Secret and brokers match
+      last backup   none; run mqctl backup create prodmq --repository backups
+      Next: mqctl doctor prodmq
     ");
     assert_eq!(
-        world.run(&["status", "prodmq", "-o", "json"]).assert_exit(1).json()["state"],
+        world.run(&["status", "prodmq", "-o", "json"]).assert_exit(4).json()["state"],
         "degraded"
     );
 }
@@ -202,7 +202,7 @@ fn reports_an_alarm_as_degraded() {
     let mut alarmed = objects::broker_status("prodmq-1");
     alarmed["alarms"] = json!(["{resource_limit,memory,'rabbit@prodmq-1'}"]);
     world.object("answer.prodmq-1", &alarmed);
-    assert_snapshot!(world.run(&["status", "prodmq"]).assert_exit(1).stdout, @"
+    assert_snapshot!(world.run(&["status", "prodmq"]).assert_exit(4).stdout, @"
     test / rabbitmq / prodmq     unhealthy: degraded     builtin 1.1.0 · RabbitMQ 4.3.6 (Khepri) · revision 1, deployed
 
       broker     state   up      memory           disk free   leaders
@@ -212,14 +212,14 @@ fn reports_an_alarm_as_degraded() {
 
       queues        35
       messages      1212   ready 1200   unacked 12
-      credentials   profile, Secret and broker agree
-      last backup   none: mqctl backup create prodmq --repository backups
+      credentials   profile, Secret and brokers match
+      last backup   none; run mqctl backup create prodmq --repository backups
       problem       memory alarm on prodmq-1: publishers are blocked
-      next: mqctl doctor prodmq
+      Next: mqctl doctor prodmq
     ");
 }
 
-/// All pods are in this state, and no broker answers.
+/// All pods are in this state, and no broker responds.
 fn silent(status: &serde_json::Value) -> World {
     let world = World::installed();
     for pod in PODS {
@@ -232,8 +232,8 @@ fn silent(status: &serde_json::Value) -> World {
 #[test]
 fn shows_a_dash_for_unknown_numbers() {
     let world = silent(&objects::running(false));
-    assert_snapshot!(world.run(&["status", "prodmq"]).assert_exit(1).output(), @"
-    $ mqctl status prodmq   [exit 1]
+    assert_snapshot!(world.run(&["status", "prodmq"]).assert_exit(4).output(), @"
+    $ mqctl status prodmq   [exit 4]
     test / rabbitmq / prodmq     unhealthy: starting     builtin 1.1.0 · RabbitMQ 4.3.6-management · revision 1, deployed
 
       broker     state      up   memory   disk free   leaders
@@ -243,11 +243,11 @@ fn shows_a_dash_for_unknown_numbers() {
 
       queues        -
       messages      -
-      credentials   profile and Secret agree; no broker answered
-      last backup   none: mqctl backup create prodmq --repository backups
-      next: mqctl doctor prodmq
+      credentials   profile and Secret match; no broker responded
+      last backup   none; run mqctl backup create prodmq --repository backups
+      Next: mqctl doctor prodmq
     ");
-    let json = world.run(&["status", "prodmq", "-o", "json"]).assert_exit(1).json();
+    let json = world.run(&["status", "prodmq", "-o", "json"]).assert_exit(4).json();
     assert_eq!(
         (&json["queues"], &json["messages"]),
         (&json!(null), &json!({"ready": null, "unacked": null}))
@@ -256,20 +256,20 @@ fn shows_a_dash_for_unknown_numbers() {
 
 #[test]
 fn reports_pods_that_cannot_start_as_down() {
-    assert_snapshot!(silent(&objects::without_image()).run(&["status", "prodmq"]).assert_exit(1).output(), @r#"
-    $ mqctl status prodmq   [exit 1]
+    assert_snapshot!(silent(&objects::without_image()).run(&["status", "prodmq"]).assert_exit(4).output(), @r#"
+    $ mqctl status prodmq   [exit 4]
     test / rabbitmq / prodmq     unhealthy: down     builtin 1.1.0 · RabbitMQ 4.3.6-management · revision 1, deployed
 
-      broker     state                                                              up   memory   disk free   leaders
-      prodmq-0   image: ImagePullBackOff: Back-off pulling image "rabbitmq:9.9.9"
-      prodmq-1   image: ImagePullBackOff: Back-off pulling image "rabbitmq:9.9.9"
-      prodmq-2   image: ImagePullBackOff: Back-off pulling image "rabbitmq:9.9.9"
+      broker     state                                                       up   memory   disk free   leaders
+      prodmq-0   ImagePullBackOff: Back-off pulling image "rabbitmq:9.9.9"
+      prodmq-1   ImagePullBackOff: Back-off pulling image "rabbitmq:9.9.9"
+      prodmq-2   ImagePullBackOff: Back-off pulling image "rabbitmq:9.9.9"
 
       queues        -
       messages      -
-      credentials   profile and Secret agree; no broker answered
-      last backup   none: mqctl backup create prodmq --repository backups
-      next: mqctl doctor prodmq
+      credentials   profile and Secret match; no broker responded
+      last backup   none; run mqctl backup create prodmq --repository backups
+      Next: mqctl doctor prodmq
     "#);
 }
 
@@ -277,12 +277,12 @@ fn reports_pods_that_cannot_start_as_down() {
 fn reports_different_secrets_as_degraded() {
     let world = World::installed();
     world.secrets_file("ANOTHERCOOKIE", PASSWORD);
-    let run = world.run(&["status", "prodmq"]).assert_exit(1);
+    let run = world.run(&["status", "prodmq"]).assert_exit(4);
     assert!(
-        run.stdout.contains("credentials   they differ: mqctl credentials show prodmq"),
+        run.stdout.contains("credentials   mismatch; run mqctl credentials show prodmq"),
         "{run}"
     );
-    let json = world.run(&["status", "prodmq", "-o", "json"]).assert_exit(1).json();
+    let json = world.run(&["status", "prodmq", "-o", "json"]).assert_exit(4).json();
     assert_eq!((&json["credentialsAgree"], &json["state"]), (&json!(false), &json!("degraded")));
 }
 

@@ -1,4 +1,4 @@
-//! Queues, boot phases and open Services on the page of `mqctl status`.
+//! How `mqctl status` shows queues, boot phases and exposed Services.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -31,7 +31,7 @@ fn queues_that_do_not_run_are_unhealthy() {
     let world = with_queues(
         &json!({"brokers": [], "running": [], "silent": [], "stoppedVhosts": [], "queues": queues}),
     );
-    let run = world.run(&["status", "prodmq"]).assert_exit(1);
+    let run = world.run(&["status", "prodmq"]).assert_exit(4);
     let lines = run
         .stdout
         .lines()
@@ -47,7 +47,7 @@ fn queues_that_do_not_run_are_unhealthy() {
 #[test]
 fn unread_queue_states_are_unknown() {
     let run = with_queues(&Value::Null).run(&["status", "prodmq"]).assert_exit(69);
-    assert!(run.stdout.contains("the states of the queues"), "{run}");
+    assert!(run.stdout.contains("the queue states"), "{run}");
 }
 
 #[test]
@@ -56,9 +56,9 @@ fn shows_the_phase_of_a_booting_broker() {
     world.object("pod.prodmq-1", &objects::pod("prodmq-1", &objects::running(false)));
     let line = "[pod/prodmq-1/rabbitmq] Waiting for Mnesia tables for 30000 ms, 7 retries left";
     world.respond("kubectl * logs *", 0, line, "");
-    let run = world.run(&["status", "prodmq"]).assert_exit(1);
+    let run = world.run(&["status", "prodmq"]).assert_exit(4);
     assert!(
-        run.stdout.contains("prodmq-1   waiting for tables of its peers (7 tries left)"),
+        run.stdout.contains("prodmq-1   waiting for tables from peers (retries left: 7)"),
         "{run}"
     );
 }
@@ -71,5 +71,5 @@ fn shows_an_open_service_of_the_chart() {
     service["status"] = json!({"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}});
     world.object("service.prodmq", &service);
     let run = world.run(&["status", "prodmq"]).assert_exit(0);
-    assert!(run.stdout.contains("192.0.2.1:5672, by the chart's Service prodmq"), "{run}");
+    assert!(run.stdout.contains("192.0.2.1:5672, through the chart's Service prodmq"), "{run}");
 }

@@ -7,7 +7,8 @@ use super::{UPGRADE, brokers_say, from_to, refused};
 use crate::discovery;
 use crate::harness::world::{PROFILE, World};
 
-/// A release of another tool on 3.13, whose worker consumes from a queue with an old argument.
+/// A 3.13 release installed by another tool. Its worker consumes from a queue with a legacy
+/// argument.
 pub fn old_release() -> World {
     let world = discovery::running();
     let habits = json!({

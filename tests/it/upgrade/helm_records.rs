@@ -15,7 +15,7 @@ pub const BUDGET: &str = "---\n# Source: rabbitmq/templates/pdb.yaml\napiVersion
 const RULE: &str =
     "---\napiVersion: monitoring.coreos.com/v1\nkind: PrometheusRule\nmetadata:\n  name: prodmq\n";
 
-/// Returns a revision in the format of Helm.
+/// Returns a revision in Helm's format.
 fn revision(manifest: &str, status: &str) -> String {
     let manifest = Value::from(manifest);
     format!(
@@ -88,7 +88,7 @@ fn rejects_a_record_with_a_removed_api() {
     }
     assert_snapshot!(broken("deployed").run(&["upgrade", "prodmq", "--yes"]).output(), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
-    error: Helm cannot change release `prodmq`: its record (revision 4) contains PodDisruptionBudget/prodmq of policy/v1beta1, which this cluster does not serve; nothing was changed
+    error: Helm cannot change release `prodmq`: revision 4 contains PodDisruptionBudget/prodmq with API version policy/v1beta1, which this cluster does not serve; nothing was changed
     hint: helm --kube-context test --namespace rabbitmq mapkubeapis prodmq   # needs a plugin: helm plugin install https://github.com/helm/helm-mapkubeapis
     see: mqctl explain RECORD-API
     ");
@@ -108,7 +108,7 @@ fn checks_the_deployed_and_the_last_revision() {
         &record(2, &format!("{SET}{BUDGET}"), "superseded"),
     );
     let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
-    assert!(run.stderr.contains("(revision 3)"), "{run}");
+    assert!(run.stderr.contains("revision 3 contains"), "{run}");
 
     // `helm mapkubeapis` adds a deployed revision, which hides the older one.
     world.object("secret.sh.helm.release.v1.prodmq.v5", &record(5, SET, "deployed"));
@@ -143,7 +143,7 @@ fn ignores_apis_that_still_exist() {
 fn status_names_the_removed_api_of_a_healthy_release() {
     let run = broken("deployed").run(&["status", "prodmq"]).assert_exit(0);
     let line = run.stdout.lines().find(|line| line.contains("record")).unwrap_or_default();
-    assert_snapshot!(line.trim(), @"record        Helm cannot use it, because this cluster does not serve PodDisruptionBudget/prodmq of policy/v1beta1: helm --kube-context test --namespace rabbitmq mapkubeapis prodmq   # needs a plugin: helm plugin install https://github.com/helm/helm-mapkubeapis");
+    assert_snapshot!(line.trim(), @"record        Helm can't use it because this cluster doesn't serve PodDisruptionBudget/prodmq in policy/v1beta1: helm --kube-context test --namespace rabbitmq mapkubeapis prodmq   # needs a plugin: helm plugin install https://github.com/helm/helm-mapkubeapis");
     let page = broken("deployed").run(&["status", "prodmq", "-o", "json"]).assert_exit(0).json();
-    assert_eq!(page["outdatedRecord"], json!(["PodDisruptionBudget/prodmq of policy/v1beta1"]));
+    assert_eq!(page["outdatedRecord"], json!(["PodDisruptionBudget/prodmq in policy/v1beta1"]));
 }

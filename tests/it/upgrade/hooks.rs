@@ -22,7 +22,7 @@ fn hooks() -> Value {
     ])
 }
 
-/// Lets the profile use a copy of the built-in chart, which Helm renders with hooks as this
+/// Points the profile at a copy of the built-in chart, which Helm renders with hooks as this
 /// revision.
 fn with_hooks(world: World, revision: u32) -> World {
     world.run(&["chart", "export", "copy"]).assert_exit(0);
@@ -39,8 +39,10 @@ fn with_hooks(world: World, revision: u32) -> World {
 /// Checks the text, the JSON and the summary that a pipeline gets.
 #[track_caller]
 fn assert_lists(world: &World, verb: &str, name: &str, events: &[&str]) {
-    let line =
-        format!("runs Helm hook Job/{name} ({}): image first:1, image second:2", events.join(", "));
+    let line = format!(
+        "Will run Helm hook Job/{name} ({}): image first:1, image second:2",
+        events.join(", ")
+    );
     let text = world.run(&[verb, "prodmq", "--dry-run"]).assert_exit(0);
     assert!(text.stdout.contains(&line) && text.stdout.matches("Helm hook").count() == 1, "{text}");
 
@@ -77,7 +79,7 @@ fn a_rollback_lists_the_hooks_of_the_previous_revision() {
 
     let run = world.run(&["upgrade", "prodmq", "--dry-run"]).assert_exit(0);
     assert!(
-        run.stdout.contains("runs Helm hook Job/undo (pre-rollback)")
+        run.stdout.contains("Will run Helm hook Job/undo (pre-rollback)")
             && run.stdout.contains("Job/tidy"),
         "{run}"
     );
@@ -92,7 +94,7 @@ fn says_if_the_hooks_are_unknown() {
     let world = World::installed();
     world.respond("helm status *", 1, "", "Error: forbidden");
     let run = world.run(&["delete", "prodmq", "--dry-run"]).assert_exit(0);
-    assert!(run.stdout.contains("may run Helm hooks: Helm could not list them"), "{run}");
+    assert!(run.stdout.contains("May run Helm hooks: Helm couldn't list"), "{run}");
 }
 
 #[test]

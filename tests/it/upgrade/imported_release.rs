@@ -1,5 +1,5 @@
-//! The first upgrade of a release of plain Helm. The pods switch to the Secret of mqctl, and the
-//! old Secret is deleted when no pod uses it.
+//! The first upgrade of a plain Helm release. The pods switch to mqctl's Secret, and the old Secret
+//! is deleted once no pod uses it.
 
 use insta::assert_snapshot;
 use serde_json::json;
@@ -37,40 +37,45 @@ fn taken_over(family: &Family) -> World {
 }
 
 fn without_calls(run: &Transcript) -> String {
-    run.output().lines().filter(|line| !line.contains("saved to")).collect::<Vec<_>>().join("\n")
+    run.output()
+        .lines()
+        .filter(|line| !line.contains("Saved the definitions to"))
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 #[test]
 fn plan_explains_the_change_of_the_secret() {
     assert_snapshot!(taken_over(&stable()).run(&["plan", "prodmq"]).assert_exit(0).stdout, @"
-    test / rabbitmq / prodmq     stable rabbitmq-6.18.2 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
-    summary: 1 object changed, 1 object removed; 3 restarts, about 1m30s
+    test / rabbitmq / prodmq     Upgrade: stable rabbitmq-6.18.2 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
-      1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
-      2  keeps     record the profile    a lost file can be restored
-      3  changes   keep Secret prodmq    for pods that restart before the rollout
-      4  changes   helm upgrade          1 object changed, 1 object removed
-                   ~ StatefulSet/prodmq
-                       spec.template.spec.containers[rabbitmq].env[RABBITMQ_DEFAULT_PASS].valueFrom.secretKeyRef.name: prodmq -> prodmq-mqctl-credentials
-                       spec.template.spec.containers[rabbitmq].env[RABBITMQ_ERL_COOKIE].valueFrom.secretKeyRef.name: prodmq -> prodmq-mqctl-credentials
-                   - Secret/prodmq
-                   livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s
-                   the pods restart to read cookie and password from Secret prodmq-mqctl-credentials instead of prodmq
-      5  waits     3 brokers restarted   prodmq-2, prodmq-1, prodmq-0: one by one, even if a quorum needs it; about 1m30s
-      6  reads     login as user         also checks members, alarms and Erlang cookie of each broker
-      7  changes   delete Secret prodmq  the chart's own; no pod uses it any more
-      8  reads     compare with profile  version, settings, plugins, volume size and address
+      ·  Save the definitions           to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+      ~  Keep Secret prodmq             until all pods have been replaced
+      ~  Upgrade the Helm release       1 object changed, 1 object removed
+           ~ StatefulSet/prodmq
+               spec.template.spec.containers[rabbitmq].env[RABBITMQ_DEFAULT_PASS].valueFrom.secretKeyRef.name: prodmq -> prodmq-mqctl-credentials
+               spec.template.spec.containers[rabbitmq].env[RABBITMQ_ERL_COOKIE].valueFrom.secretKeyRef.name: prodmq -> prodmq-mqctl-credentials
+           - Secret/prodmq
+           livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s
+           The pods will restart to read the cookie and password from Secret prodmq-mqctl-credentials instead of prodmq
+      ·  Wait for 3 brokers to restart  prodmq-2, prodmq-1, prodmq-0: one at a time, even if a queue loses quorum
+      -  Delete Secret prodmq           created by the chart and no longer used
 
-    forecast: expected problems, and how to prevent them
-      GRACE      a broker that needs more than 30 s to stop is killed, and loses messages that were not confirmed
-                 fix: use a chart that sets terminationGracePeriodSeconds to 120 or more
-      PDB-DRAIN  no PodDisruptionBudget: draining nodes may stop all brokers at once
-                 fix: kubectl --context test --namespace rabbitmq create poddisruptionbudget prodmq --selector '' --max-unavailable 1
+      Restarts   3 brokers, one at a time
+      Clients    None are connected
+      Messages   No queue holds transient messages right now
+
+    Existing risks: PDB-DRAIN (use -v for details)
+    forecast: potential problems and how to prevent them
+      GRACE  a broker that takes more than 30 s to stop is killed and loses unconfirmed messages
+             fix: use a chart that sets terminationGracePeriodSeconds to 120 or more
+
+    Use -v to see all 8 steps.
     ");
     let run = taken_over(&bitnami())
         .run(&["plan", "prodmq", "--detailed-exitcode", "-vv"])
         .assert_exit(2);
-    assert!(run.stdout.contains("delete Secret prodmq"), "{run}");
+    assert!(run.stdout.contains("Delete Secret prodmq"), "{run}");
     [PASSWORD, COOKIE].iter().for_each(|secret| nowhere(secret, &run));
 }
 
@@ -83,7 +88,8 @@ fn takes_ownership_of_changed_fields_for_helm_4() {
         "error: Apply failed with 1 conflict: conflict with \"kubectl-patch\" using v1: .data.x\n",
     );
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
-    let order = ["save the definitions", "reset 1 field", "keep Secret prodmq", "helm upgrade"];
+    let order =
+        ["Save the definitions", "Reset 1 field", "Keep Secret prodmq", "Upgrade the Helm release"];
     let places = order.map(|step| run.stdout.find(step).unwrap_or_else(|| panic!("{step}: {run}")));
     assert!(places.is_sorted(), "{run}");
 }
@@ -95,21 +101,39 @@ fn deletes_the_secret_of_the_chart_when_no_pod_uses_it() {
     [PASSWORD, COOKIE].iter().for_each(|secret| nowhere(secret, &run));
     assert_snapshot!(abbreviate(&without_calls(&run)), @"
     $ mqctl upgrade prodmq --yes   [exit 0]
-    prodmq is ready.   mqctl status prodmq
-      inside the cluster   amqp://user@prodmq.rabbitmq.svc:5672
-      from this computer   mqctl connect prodmq
-      from outside         mqctl expose prodmq
-      password             mqctl credentials show prodmq --reveal
-    test/rabbitmq/prodmq: upgrade: 3 to change, 0 to destroy
-    forecast: GRACE: a broker that needs more than 30 s to stop is killed, and loses messages that were not confirmed; fix: use a chart that sets terminationGracePeriodSeconds to 120 or more
-    forecast: PDB-DRAIN: no PodDisruptionBudget: draining nodes may stop all brokers at once; fix: kubectl TARGET create poddisruptionbudget prodmq --selector '' --max-unavailable 1
-       0.0s profile recorded
-       0.0s Secret prodmq kept
-       0.0s helm release upgraded
+    prodmq is ready.
+    test / rabbitmq / prodmq     Upgrade: stable rabbitmq-6.18.2 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      ·  Save the definitions           to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+      ~  Keep Secret prodmq             until all pods have been replaced
+      ~  Upgrade the Helm release       1 object changed, 1 object removed
+           ~ StatefulSet/prodmq
+               spec.template.spec.containers[rabbitmq].env[RABBITMQ_DEFAULT_PASS].valueFrom.secretKeyRef.name: prodmq -> prodmq-mqctl-credentials
+               spec.template.spec.containers[rabbitmq].env[RABBITMQ_ERL_COOKIE].valueFrom.secretKeyRef.name: prodmq -> prodmq-mqctl-credentials
+           - Secret/prodmq
+           livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s
+           The pods will restart to read the cookie and password from Secret prodmq-mqctl-credentials instead of prodmq
+      ·  Wait for 3 brokers to restart  prodmq-2, prodmq-1, prodmq-0: one at a time, even if a queue loses quorum
+      -  Delete Secret prodmq           created by the chart and no longer used
+
+      Restarts   3 brokers, one at a time
+      Queues     Classic queues are unavailable while their broker restarts
+      Clients    Connections are closed when their broker stops
+      Messages   Transient messages are lost when their broker stops
+
+    Existing risks: PDB-DRAIN (use -v for details)
+    forecast: potential problems and how to prevent them
+      GRACE  a broker that takes more than 30 s to stop is killed and loses unconfirmed messages
+             fix: use a chart that sets terminationGracePeriodSeconds to 120 or more
+
+    Use -v to see all 8 steps.
+
+       0.0s Kept Secret prodmq
+       0.0s Upgraded the Helm release
        0.0s (3 brokers become ready)
-       0.0s one cluster, no alarm, logged in as user
-       0.0s Secret prodmq deleted
-       0.0s the release matches the profile
+       0.0s The cluster is healthy, and `user` can log in
+       0.0s Deleted Secret prodmq
+       0.0s The release matches the profile
     ");
     let lines: Vec<String> = run
         .plan_changes()
@@ -155,7 +179,7 @@ fn keeps_a_secret_that_the_chart_did_not_create() {
     world.write("cluster/manifest", &family.manifest("mine"));
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(
-        !run.stdout.contains("delete Secret")
+        !run.stdout.contains("Delete Secret")
             && run.stdout.contains("secretKeyRef.name: mine -> prodmq-mqctl-credentials"),
         "{run}"
     );
@@ -169,7 +193,7 @@ fn keeps_a_secret_with_the_resource_policy_keep() {
     world.write("cluster/manifest", &kept);
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(
-        !run.stdout.contains("Secret prodmq,") && !run.stdout.contains("- Secret/prodmq"),
+        !run.stdout.contains("Delete Secret") && !run.stdout.contains("- Secret/prodmq"),
         "{run}"
     );
 }

@@ -1,4 +1,4 @@
-//! `mqctl upgrade` and the plan of a change: comparisons, early errors, and the order of steps.
+//! `mqctl upgrade` and its plan: comparisons, early errors and step order.
 
 pub mod compatibility;
 pub mod helm_records;
@@ -68,21 +68,23 @@ fn plan_explains_changes_of_objects_and_pods() {
     let run = more_memory().run(&["plan", "prodmq", "--detailed-exitcode"]).assert_exit(2);
     run.assert_unchanged();
     assert_snapshot!(run.stdout, @"
-    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
-    summary: memory 512Mi -> 1Gi, 1 other change; 3 restarts, about 1m30s
+    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
-      1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
-      2  changes   helm upgrade          2 objects changed
-                   ~ ConfigMap/prodmq-config
-                       data.90-configuration.conf: - heartbeat = 60
-                       data.90-configuration.conf: - auth_ldap.dn_lookup_bind.password = (masked)
-                       data.90-configuration.conf: + heartbeat = 30
-                       data.90-configuration.conf: + auth_ldap.dn_lookup_bind.password = (masked)
-                   ~ StatefulSet/prodmq
-                       spec.template.spec.containers[rabbitmq].resources.limits.memory: 512Mi -> 1Gi
-      3  waits     3 brokers restarted   prodmq-2, prodmq-1, prodmq-0: one by one, each once no quorum needs it; about 1m30s
-      4  reads     login as user         also checks members, alarms and Erlang cookie of each broker
-      5  reads     compare with profile  version, settings, plugins, volume size and address
+      ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+      ~  Upgrade the Helm release  2 objects changed
+           ~ ConfigMap/prodmq-config
+               data.90-configuration.conf: - heartbeat = 60
+               data.90-configuration.conf: - auth_ldap.dn_lookup_bind.password = (masked)
+               data.90-configuration.conf: + heartbeat = 30
+               data.90-configuration.conf: + auth_ldap.dn_lookup_bind.password = (masked)
+           ~ StatefulSet/prodmq
+               spec.template.spec.containers[rabbitmq].resources.limits.memory: 512Mi -> 1Gi
+
+      Restarts   3 brokers, one at a time
+      Clients    None are connected
+      Messages   No message loss is expected
+
+    Use -v to see all 5 steps.
     ");
 }
 
@@ -91,12 +93,30 @@ fn saves_definitions_before_running_helm() {
     let world = more_memory();
     let run = world.run(&UPGRADE).assert_exit(0);
     assert_snapshot!(abbreviate(&run.stderr), @"
-    test/rabbitmq/prodmq: upgrade: 1 to change, 0 to destroy
-       0.0s definitions saved to ~/home/.local/state/mqctl/prodmq/DATE.json
-       0.0s helm release upgraded
+    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+      ~  Upgrade the Helm release  2 objects changed
+           ~ ConfigMap/prodmq-config
+               data.90-configuration.conf: - heartbeat = 60
+               data.90-configuration.conf: - auth_ldap.dn_lookup_bind.password = (masked)
+               data.90-configuration.conf: + heartbeat = 30
+               data.90-configuration.conf: + auth_ldap.dn_lookup_bind.password = (masked)
+           ~ StatefulSet/prodmq
+               spec.template.spec.containers[rabbitmq].resources.limits.memory: 512Mi -> 1Gi
+
+      Restarts   3 brokers, one at a time
+      Queues     Classic queues are unavailable while their broker restarts
+      Clients    Connections are closed when their broker stops
+      Messages   Transient messages are lost when their broker stops
+
+    Use -v to see all 5 steps.
+
+       0.0s Saved the definitions to ~/home/.local/state/mqctl/prodmq/DATE.json
+       0.0s Upgraded the Helm release
        0.0s (3 brokers become ready)
-       0.0s one cluster, no alarm, logged in as user
-       0.0s the release matches the profile
+       0.0s The cluster is healthy, and `user` can log in
+       0.0s The release matches the profile
     ");
     let saved = run.wrote.iter().find(|file| file.contains(".local/state/mqctl/prodmq/")).unwrap();
     assert!(saved.ends_with("Z.json (600)"), "{saved}");
@@ -116,7 +136,7 @@ fn enables_feature_flags_last_and_only_on_request() {
             .ends_with(&["enable_feature_flag".into(), "all".into()]),
         "{run}"
     );
-    // Without a change: where there are any.
+    // With no other changes, there's only something to do if a flag is disabled.
     let world = World::installed();
     brokers_say(&world, &json!({"flagsOff": []}));
     world.run(&["upgrade", "prodmq", "--enable-feature-flags"]).assert_exit(0).assert_unchanged();
@@ -132,12 +152,12 @@ fn reverts_changes_of_other_programs() {
         "cluster/conflicts",
         "error: Apply failed with 1 conflict: conflict with \"kubectl-patch\" using apps/v1: .spec.replicas\n",
     );
-    assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout.lines().skip(3).take(5).collect::<Vec<_>>().join("\n"), @"
-    1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
-    2  changes   reset 1 field         changed outside Helm; the profile's values are restored
-                 .spec.replicas  (changed by kubectl-patch)
-    3  changes   helm upgrade          2 objects changed
-                 ~ ConfigMap/prodmq-config
+    assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout.lines().skip(2).take(5).collect::<Vec<_>>().join("\n"), @"
+    ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+    ~  Reset 1 field             reverts changes made outside Helm
+         .spec.replicas  (changed by kubectl-patch)
+    ~  Upgrade the Helm release  2 objects changed
+         ~ ConfigMap/prodmq-config
     ");
     let run = world.run(&UPGRADE).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["apply", "upgrade"], "{run}");
@@ -176,7 +196,7 @@ fn rejects_immutable_changes_before_running_helm() {
     invalid.write("cluster/conflicts", "The StatefulSet \"prodmq\" is invalid: spec.template.spec.containers[0].resources.requests: Invalid value: \"2Gi\": must be less than or equal to memory limit of 1Gi\n");
     assert_snapshot!(refused(&invalid.run(&UPGRADE), 65), @r#"
     $ mqctl upgrade prodmq --yes   [exit 65]
-    error: the API server rejects an object: The StatefulSet "prodmq" is invalid: spec.template.spec.containers[0].resources.requests: Invalid value: "2Gi": must be less than or equal to memory limit of 1Gi; nothing was changed
+    error: the API server rejected an object: The StatefulSet "prodmq" is invalid: spec.template.spec.containers[0].resources.requests: Invalid value: "2Gi": must be less than or equal to memory limit of 1Gi; nothing was changed
     "#);
 }
 
@@ -213,7 +233,7 @@ fn quotes_the_chart_if_it_does_not_render() {
     ");
 }
 
-/// Changes the answers of all brokers.
+/// Changes every broker's response.
 fn brokers_say(world: &World, change: &Value) {
     PODS.iter().for_each(|pod| broker_says(world, pod, change));
 }
@@ -224,7 +244,7 @@ fn broker_says(world: &World, pod: &str, change: &Value) {
     world.object(&format!("answer.{pod}"), &answer);
 }
 
-/// A release with one image whose profile has another one.
+/// A release that's running one image while its profile specifies another.
 fn from_to(from: &str, to: &str, said: &Value) -> World {
     let world = changed(DEPLOYED);
     let secret = objects::secret(objects::COOKIE, objects::PASSWORD).to_string();
@@ -272,14 +292,14 @@ fn does_not_restart_an_incomplete_cluster() {
     brokers_say(&world, &json!({"up": ["rabbit@a", "rabbit@b"]}));
     assert_snapshot!(refused(&world.run(&UPGRADE), 78), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
-    error: `prodmq-0` sees 2 of 3 members: the brokers are not one cluster; a rolling upgrade needs all other brokers; nothing was changed
+    error: `prodmq-0` sees 2 of 3 members, so the brokers don't form one cluster; a rolling upgrade needs all brokers to be healthy; nothing was changed
     hint: mqctl status prodmq
     see: mqctl explain NOT-WHOLE
     ");
-    // A step to another version needs every node's word.
+    // A version change requires a response from every broker.
     let silent = from_to("4.2.1", "4.3.6", &json!({"version": "4.2.1", "khepri": true}));
     silent.remove("cluster/answer.prodmq-1");
-    assert!(refused(&silent.run(&UPGRADE), 78).contains("not every broker answers"));
+    assert!(refused(&silent.run(&UPGRADE), 78).contains("not all brokers are responding"));
 }
 
 #[test]
@@ -287,7 +307,7 @@ fn an_alarm_prevents_only_a_version_step() {
     let world = more_memory();
     brokers_say(&world, &json!({"alarms": ["memory"]}));
     let run = world.run(&UPGRADE).assert_exit(0);
-    assert!(run.stderr.contains("warning: memory") && run.stderr.contains("no alarm"), "{run}");
+    assert!(run.stderr.contains("warning: memory") && run.stderr.contains("is healthy"), "{run}");
 
     let alarmed = json!({"version": "4.2.1", "khepri": true, "flagsOff": [], "alarms": ["memory"]});
     let world = more_memory();
@@ -317,7 +337,10 @@ fn estimates_restarts_from_previous_startup_times() {
         world.object(&format!("pod.{pod}"), &objects::pod(pod, &status));
     }
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
-    assert!(run.stdout.contains("about 4m45s"), "85 s and a stop each: {run}");
+    assert!(
+        run.stdout.contains("about 5 minutes"),
+        "each takes 10 s to stop and 85 s to boot: {run}"
+    );
 }
 
 #[test]
@@ -332,5 +355,5 @@ fn refuses_a_template_that_hides_the_data() {
 
     let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
     run.assert_unchanged();
-    assert!(run.stderr.contains("folder `new` of volume `data`"), "{run}");
+    assert!(run.stderr.contains("directory `new` on volume `data`"), "{run}");
 }

@@ -50,7 +50,7 @@ fn takes_ownership_of_changed_fields_in_external_charts() {
         world.write("cluster/conflicts", said);
         let plan = world.run(&["plan", "prodmq"]).assert_exit(0).stdout;
         for words in [
-            "reset 2 fields",
+            "Reset 2 fields",
             ".spec.maxUnavailable  (changed by kubectl-patch)",
             ".spec.replicas  (changed by kubectl)",
         ] {

@@ -1,4 +1,4 @@
-//! The immutable pod management policy: the error for a change, and how it takes effect.
+//! The immutable pod management policy: the error when it changes, and how to apply the change.
 
 use insta::assert_snapshot;
 use serde_json::json;

@@ -12,7 +12,7 @@ use crate::plan::drift::{installed, with_answers};
 
 const INSTALL: [&str; 5] = ["install", "prodmq", "--yes", "--timeout", "1s"];
 
-/// An empty cluster whose last broker will answer with these fields.
+/// An empty cluster whose last broker will respond with these fields.
 fn booting_with(profile: &str, fields: &Value) -> World {
     let world = World::with_secrets();
     world.profile("prodmq", &format!("{PROFILE}{profile}\n"));
@@ -22,8 +22,8 @@ fn booting_with(profile: &str, fields: &Value) -> World {
     world
 }
 
-/// Checks that the installation fails with this difference, that the next one does too without a
-/// change, and that `status` and `plan` show it.
+/// Checks that the install fails with this difference, that a retry fails too without changing
+/// anything, and that `status` and `plan` show it.
 #[track_caller]
 fn assert_fails_with(world: &World, code: i32, difference: &str) -> Transcript {
     let first = world.run(&INSTALL).assert_exit(code);
@@ -54,12 +54,12 @@ fn run_hint(world: &World, run: &Transcript) -> Transcript {
         .assert_exit(0)
 }
 
-fn set_claims(world: &World, folder: &str, request: &str, status: &Value) {
+fn set_claims(world: &World, dir: &str, request: &str, status: &Value) {
     for pod in PODS {
         let mut claim = objects::claim(&format!("data-{pod}"));
         claim["spec"]["resources"]["requests"]["storage"] = request.into();
         claim["status"] = status.clone();
-        world.write(&format!("{folder}/persistentvolumeclaim.data-{pod}"), &claim.to_string());
+        world.write(&format!("{dir}/persistentvolumeclaim.data-{pod}"), &claim.to_string());
     }
 }
 
@@ -73,23 +73,29 @@ fn requested_size(world: &World) -> Value {
 fn fails_if_the_brokers_lack_a_setting() {
     let differing = json!({"differingSettings": [{"key": "channel_max", "found": "2047"}]});
     let world = booting_with("configuration: channel_max = 777", &differing);
-    let run =
-        assert_fails_with(&world, 78, "`channel_max` is 2047 on prodmq-2, the profile wants 777");
-    assert!(run_hint(&world, &run).stderr.contains("prodmq-2 restarted"));
+    let run = assert_fails_with(
+        &world,
+        78,
+        "`channel_max` is 2047 on prodmq-2, but the profile specifies 777",
+    );
+    assert!(run_hint(&world, &run).stderr.contains("Restarted prodmq-2"));
 }
 
 #[test]
 fn fails_if_a_plugin_does_not_run() {
     let running = json!({"applications": ["rabbit", "rabbitmq_management", "rabbitmq_prometheus"]});
     let world = booting_with("plugins: [rabbitmq_mqtt]", &running);
-    assert_fails_with(&world, 78, "plugin `rabbitmq_mqtt` does not run on prodmq-2");
+    assert_fails_with(&world, 78, "plugin `rabbitmq_mqtt` isn't running on prodmq-2");
 }
 
 #[test]
 fn fails_if_the_image_contains_another_version() {
     let world = with_answers(&json!({"version": "4.3.1"}));
-    let run =
-        assert_fails_with(&world, 78, "the brokers run RabbitMQ 4.3.1, the profile wants 4.3.6");
+    let run = assert_fails_with(
+        &world,
+        78,
+        "the brokers are running RabbitMQ 4.3.1, but the profile specifies 4.3.6",
+    );
 
     let line = run.stderr.lines().find_map(|line| line.strip_prefix("hint: ")).unwrap();
     world.profile("prodmq", &format!("{PROFILE}{line}\n"));
@@ -102,7 +108,7 @@ fn fails_if_a_volume_does_not_grow() {
     let pending = json!({"capacity": {"storage": "1181116006400m"}, "conditions": [{"type": "FileSystemResizePending"}]});
     set_claims(&world, "cluster", "8Gi", &pending);
     let run =
-        assert_fails_with(&world, 75, "volume data-prodmq-0 has not grown from 1.1Gi to 8Gi yet");
+        assert_fails_with(&world, 75, "volume data-prodmq-0 hasn't grown from 1.1Gi to 8Gi yet");
     run_hint(&world, &run);
 
     set_claims(&world, "cluster", "8Gi", &json!({"capacity": {"storage": "10Gi"}}));
@@ -113,7 +119,7 @@ fn fails_if_a_volume_does_not_grow() {
 fn fails_if_a_new_claim_is_too_small() {
     let world = World::with_secrets();
     set_claims(&world, "chart", "1Gi", &json!({"phase": "Bound"}));
-    assert_fails_with(&world, 78, "have 1Gi, the profile wants 8Gi");
+    assert_fails_with(&world, 78, "are 1Gi, but the profile specifies 8Gi");
 }
 
 #[test]
@@ -126,7 +132,7 @@ fn fails_if_a_service_of_the_chart_gets_another_address() {
     let run = assert_fails_with(
         &world,
         78,
-        "Service prodmq has the address 192.0.2.1 instead of 192.0.2.39",
+        "Service prodmq was assigned 192.0.2.1 instead of 192.0.2.39",
     );
     assert!(hint(&run).ends_with(&["describe", "service", "prodmq"].map(String::from)), "{run}");
 }
@@ -149,7 +155,7 @@ fn enlarges_claims_that_are_older_than_their_template() {
     set_claims(&world, "cluster", "1181116006400m", &json!({"phase": "Bound"}));
     let status = world.run(&["status", "prodmq"]);
     assert!(
-        status.stdout.contains("have 1.1Gi, the profile wants 8Gi: mqctl upgrade prodmq\n"),
+        status.stdout.contains("are 1.1Gi, but the profile specifies 8Gi: mqctl upgrade prodmq\n"),
         "{status}"
     );
     let purge = world.run(&["delete", "prodmq", "--purge", "--dry-run"]);

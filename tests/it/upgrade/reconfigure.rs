@@ -1,4 +1,4 @@
-//! A chart that restarts no pod for a changed ConfigMap or Secret.
+//! A chart that doesn't restart pods when a ConfigMap or Secret changes.
 
 use serde_json::{Value, json};
 
@@ -90,11 +90,11 @@ fn deleted_pods(run: &Transcript) -> Vec<&str> {
 #[test]
 fn restarts_each_broker_for_a_changed_config_map() {
     let world = changing("conf");
-    let plan = world.run(&["plan", "prodmq"]).assert_exit(0);
+    let plan = world.run(&["plan", "prodmq", "-v"]).assert_exit(0);
     for words in [
-        "3 restarts",
-        "the chart restarts no pod for ConfigMap/prodmq-config",
-        "save the definitions",
+        "Restarts   3 brokers",
+        "the chart doesn't restart pods for changes to ConfigMap/prodmq-config",
+        "Save the definitions",
     ] {
         assert!(plan.stdout.contains(words), "{words}: {plan}");
     }
@@ -127,9 +127,8 @@ fn next_upgrade_restarts_the_brokers_that_an_interruption_has_left() {
 
         let status = world.run(&["status", "prodmq"]);
         let pods = PODS[..left].join(", ");
-        let drift = format!(
-            "the configuration has changed since the start of {pods}: mqctl upgrade prodmq"
-        );
+        let drift =
+            format!("the configuration has changed since {pods} started: mqctl upgrade prodmq");
         assert!(status.stdout.contains(&drift), "{status}");
 
         let run = world.run(&UPGRADE).assert_exit(0);
@@ -162,7 +161,7 @@ fn restarts_no_broker_while_a_queue_waits_for_another_member() {
     assert_eq!(deleted_pods(&run_with(&brokers[2..], &brokers[2..]).assert_exit(0)), HIGHEST_FIRST);
 }
 
-/// Helm alone has deployed the setting, so there is no note of a restart.
+/// The setting was deployed with plain Helm, so no restart is recorded.
 #[test]
 fn restarts_brokers_that_lack_a_setting_of_a_later_revision() {
     let world = changing("nothing");
@@ -171,7 +170,7 @@ fn restarts_brokers_that_lack_a_setting_of_a_later_revision() {
     world.object("release", &later);
     answers(&world, &json!({"differingSettings": [{"key": "channel_max", "found": "2047"}]}));
 
-    // The fake brokers keep their answer.
+    // The fake brokers keep giving the same response.
     let run = world.run(&UPGRADE).assert_exit(78);
     assert_eq!(run.changing_verbs(), ["delete"; 3], "{run}");
 }

@@ -84,7 +84,7 @@ fn adds_brokers_without_scaling_the_deleted_statefulset() {
 #[test]
 fn larger_volumes_need_no_flag() {
     let plan = larger().run(&["plan", "prodmq"]).assert_exit(0).stdout;
-    assert!(plan.contains("enlarge 3 volumes"), "{plan}");
+    assert!(plan.contains("Expand 3 volumes"), "{plan}");
 }
 
 #[test]
@@ -94,41 +94,37 @@ fn plan_explains_the_effect_of_each_immutable_field() {
     };
     let policy = plan(at_once());
     policy.assert_unchanged();
-    assert_snapshot!(policy.stdout, @r"
-    test / rabbitmq / prodmq     bitnami rabbitmq-16.0.16 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
-    summary: 1 object changed; no restart
+    assert_snapshot!(policy.stdout, @"
+    test / rabbitmq / prodmq     Upgrade: bitnami rabbitmq-16.0.16 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
-      1  changes   StatefulSet prodmq    deleted without its pods, for Helm to recreate; volumes are kept
-                   podManagementPolicy: no pod restarts; takes effect the next time all pods start
-      2  changes   helm upgrade          1 object changed
-                   ~ StatefulSet/prodmq
-                       spec.podManagementPolicy: OrderedReady -> Parallel
-                   customLivenessProbe                          the default probe logs in, so it kills the brokers after a password change
-                   customReadinessProbe                         the default probe logs in, so no pod is ready after a password change
-                   resources.limits.ephemeral-storage: 2Gi      the default preset limits a broker to 384Mi of memory, and throttles its CPU
-                   resources.limits.memory: 1Gi
-                   resources.requests.cpu: 250m
-                   resources.requests.ephemeral-storage: 50Mi
-                   resources.requests.memory: 512Mi
-      3  waits     3 brokers booted      up to 10m
-      4  reads     login as user         also checks members, alarms and Erlang cookie of each broker
-      5  reads     compare with profile  version, settings, plugins, volume size and address
+      -  Delete StatefulSet prodmq  Helm will recreate it; pods and volumes are kept
+           podManagementPolicy: takes effect the next time all pods start, and doesn't restart any now
+      ~  Upgrade the Helm release   1 object changed
+           ~ StatefulSet/prodmq
+               spec.podManagementPolicy: OrderedReady -> Parallel
+           customLivenessProbe                          the default probe logs in, so it kills the brokers after a password change
+           customReadinessProbe                         the default probe logs in, so all pods become unready after a password change
+           resources.limits.ephemeral-storage: 2Gi      the default preset limits a broker to 384Mi of memory and throttles its CPU
+           resources.limits.memory: 1Gi
+           resources.requests.cpu: 250m
+           resources.requests.ephemeral-storage: 50Mi
+           resources.requests.memory: 512Mi
+
+    Use -v to see all 5 steps.
     ");
     let size = plan(larger());
     size.assert_unchanged();
     assert_snapshot!(size.stdout, @"
-    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 16Gi default class
-    summary: volume size 8Gi -> 16Gi; no restart
+    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 16Gi default class
 
-      1  changes   enlarge 3 volumes     8Gi -> 16Gi: data-prodmq-0, data-prodmq-1, data-prodmq-2; clients are not affected
-      2  changes   StatefulSet prodmq    deleted without its pods, for Helm to recreate; volumes are kept
-                   storage: also for new volume claims
-      3  changes   helm upgrade          1 object changed
-                   ~ StatefulSet/prodmq
-                       spec.volumeClaimTemplates[data].spec.resources.requests.storage: 8Gi -> 16Gi
-      4  waits     3 brokers booted      up to 10m
-      5  reads     login as user         also checks members, alarms and Erlang cookie of each broker
-      6  reads     compare with profile  version, settings, plugins, volume size and address
+      ~  Expand 3 volumes           8Gi -> 16Gi: data-prodmq-0, data-prodmq-1, data-prodmq-2; clients are not affected
+      -  Delete StatefulSet prodmq  Helm will recreate it; pods and volumes are kept
+           storage: also applies to new volume claims
+      ~  Upgrade the Helm release   1 object changed
+           ~ StatefulSet/prodmq
+               spec.volumeClaimTemplates[data].spec.resources.requests.storage: 8Gi -> 16Gi
+
+    Use -v to see all 6 steps.
     ");
 }
 
@@ -148,14 +144,24 @@ fn expands_volumes_before_recreating_the_statefulset() {
     let pods = || PODS.map(|pod| std::fs::read(world.path(&format!("cluster/pod.{pod}"))).unwrap());
     let before = pods();
     let run = world.run(&RECREATE).assert_exit(0);
-    assert_snapshot!(abbreviate(&run.stderr), @r"
-    test/rabbitmq/prodmq: upgrade: 3 to change, 0 to destroy
-       0.0s 16Gi requested for data-prodmq-0, data-prodmq-1, data-prodmq-2
-       0.0s StatefulSet prodmq deleted without its pods; saved in the journal
-       0.0s helm release upgraded
+    assert_snapshot!(abbreviate(&run.stderr), @"
+    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 16Gi default class
+
+      ~  Expand 3 volumes           8Gi -> 16Gi: data-prodmq-0, data-prodmq-1, data-prodmq-2; clients are not affected
+      -  Delete StatefulSet prodmq  Helm will recreate it; pods and volumes are kept
+           storage: also applies to new volume claims
+      ~  Upgrade the Helm release   1 object changed
+           ~ StatefulSet/prodmq
+               spec.volumeClaimTemplates[data].spec.resources.requests.storage: 8Gi -> 16Gi
+
+    Use -v to see all 6 steps.
+
+       0.0s Requested 16Gi for data-prodmq-0, data-prodmq-1, data-prodmq-2
+       0.0s Deleted StatefulSet prodmq, but kept its pods
+       0.0s Upgraded the Helm release
        0.0s (3 brokers become ready)
-       0.0s one cluster, no alarm, logged in as user
-       0.0s the release matches the profile
+       0.0s The cluster is healthy, and `user` can log in
+       0.0s The release matches the profile
     ");
     let verbs = run.changing_verbs();
     assert_eq!(verbs, ["patch", "delete", "upgrade"], "{run}");
@@ -228,7 +234,7 @@ fn clears_an_interrupted_helm_upgrade() {
 
 #[test]
 fn install_completes_an_interrupted_recreation() {
-    let page = cut_short().run(&["status", "prodmq"]).assert_exit(1).stdout;
+    let page = cut_short().run(&["status", "prodmq"]).assert_exit(4).stdout;
     assert!(page.contains("finish it: mqctl upgrade prodmq --recreate-statefulset"), "{page}");
     let run = cut_short().run(&["install", "prodmq", "--yes"]).assert_exit(0);
     assert!(run.changing_verbs().contains(&"upgrade"), "{run}");
@@ -267,7 +273,7 @@ fn rejects_impossible_volume_changes_with_alternatives() {
     let smaller = changed(&DEPLOYED.replace("8Gi", "4Gi"));
     smaller.profile("prodmq", &format!("{PROFILE}storage: {{size: 4Gi}}\n"));
     assert_snapshot!(refused(&smaller.run(&["install", "prodmq", "--yes"])), @"
-    error: volumes data-prodmq-0, data-prodmq-1, data-prodmq-2 have 8Gi, the profile wants 4Gi, and volumes cannot shrink; nothing was changed
+    error: volumes data-prodmq-0, data-prodmq-1, data-prodmq-2 are 8Gi, but the profile specifies 4Gi and volumes cannot shrink; nothing was changed
     hint: storage: {size: 8Gi}   # in the profile
     see: mqctl explain VOLUMES
     ");
@@ -276,7 +282,7 @@ fn rejects_impossible_volume_changes_with_alternatives() {
     class.profile("prodmq", &format!("{PROFILE}storage: {{class: fast}}\n"));
     class.object("storageclass.fast", &objects::named("StorageClass", "fast"));
     assert_snapshot!(refused(&class.run(&["install", "prodmq", "--yes"])), @"
-    error: the volumes have class standard, the profile wants fast; nothing was changed
+    error: the volumes use class standard, but the profile specifies fast; nothing was changed
     hint: mqctl upgrade prodmq   # copies the data to new volumes
     see: mqctl explain VOLUMES
     ");
@@ -284,9 +290,9 @@ fn rejects_impossible_volume_changes_with_alternatives() {
     let words = "Error from server (Forbidden): persistentvolumeclaims \"data-prodmq-0\" is forbidden: only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize";
     fixed.respond("kubectl * patch persistentvolumeclaim * --dry-run=server", 1, "", words);
     assert_snapshot!(refused(&fixed.run(&RECREATE)), @"
-    error: `storage.size`: cannot enlarge `data-prodmq-0`: its StorageClass `standard` lacks allowVolumeExpansion; nothing was changed
+    error: `storage.size`: cannot expand `data-prodmq-0`: its StorageClass `standard` does not set `allowVolumeExpansion`; nothing was changed
     hint: restore the old `storage` in the profile
-    hint: or also set another `storage.class`; the upgrade then copies the data
+    hint: or also set a different `storage.class`, and the upgrade will copy the data
     see: mqctl explain VOLUMES
     ");
 }
@@ -353,7 +359,7 @@ fn offers_recreation_at_a_terminal() {
     let world = at_once();
     let mut session = at_terminal(&world, &["upgrade", "prodmq"]);
     let page = session.exp_string("Continue?").unwrap();
-    assert!(page.contains("deleted without its pods"), "{page}");
+    assert!(page.contains("Helm will recreate it; pods and volumes are kept"), "{page}");
     session.send_line("n").unwrap();
     assert_eq!(to_the_end(session).1, 1);
     assert_eq!(world.calls().iter().filter(|call| !call.is_read()).count(), 0);

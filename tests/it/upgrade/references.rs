@@ -58,11 +58,11 @@ fn check_plan_and_upgrade_name_a_misspelled_secret() {
 
     let upgrade = world.run(&UPGRADE).assert_exit(78);
     upgrade.assert_unchanged();
-    assert_snapshot!(upgrade.output(), @r"
+    assert_snapshot!(upgrade.output(), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
-    error: a new pod could not start: variable `TOKEN` of container `agent` refers to Secret `ldap`, which does not exist; nothing was changed
-    hint: correct the reference in the profile
-    hint: kubectl --context test --namespace rabbitmq create secret generic ldap --from-file=token=FILE   # or, if the reference is right
+    error: new pods would fail to start: variable `TOKEN` in container `agent` refers to Secret `ldap`, which does not exist; nothing was changed
+    hint: fix the reference in the profile
+    hint: kubectl --context test --namespace rabbitmq create secret generic ldap --from-file=token=FILE   # if the reference is correct
     see: mqctl explain MISSING-OBJECT
     ");
     assert_eq!(world.run(&PLAN).assert_exit(78).stderr, upgrade.stderr);
@@ -87,18 +87,18 @@ fn follows_each_kind_of_reference() {
         ),
         (
             variable("configMapKeyRef", "gone", "key"),
-            "`TOKEN` of container `agent` refers to ConfigMap",
+            "`TOKEN` in container `agent` refers to ConfigMap",
         ),
         (variable("configMapKeyRef", "binary", "key"), "ConfigMap `binary`, which has no key"),
         (variable("configMapKeyRef", "prodmq-config", "other"), "has no key `other`"),
         (variable("secretKeyRef", "prodmq-mqctl-credentials", "pasword"), "has no key `pasword`"),
         (
             sidecar("envFrom", &json!({"configMapRef": {"name": "gone"}})),
-            "`envFrom` of container `agent`",
+            "`envFrom` in container `agent`",
         ),
         (
             json!({"initContainers": [init]}),
-            "`envFrom` of container `prepare` refers to Secret `gone`",
+            "`envFrom` in container `prepare` refers to Secret `gone`",
         ),
         (
             mounted(json!({"secret": {"secretName": "gone"}})),
@@ -160,7 +160,7 @@ fn accepts_what_kubernetes_would_start() {
     ];
     for (fields, objects) in cases {
         let run = adding(&fields, &objects).run(&PLAN).assert_exit(0);
-        assert!(run.stdout.contains("3 brokers restarted"), "{run}");
+        assert!(run.stdout.contains("Restarts   3 brokers"), "{run}");
     }
 }
 
@@ -182,7 +182,7 @@ fn refuses_an_object_that_the_upgrade_removes() {
     world.write("cluster/manifest", &format!("{DEPLOYED}---\n{old}\n"));
 
     let run = world.run(&PLAN).assert_exit(78);
-    assert!(run.stderr.contains("ConfigMap `old`, whose key `key` this change removes"), "{run}");
+    assert!(run.stderr.contains("ConfigMap `old`, but this change removes its key `key`"), "{run}");
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn a_forbidden_read_warns_and_hides_no_other_object() {
 
     world.object("secret.ldap", &with_key("Secret", "ldap", "token"));
     let run = world.run(&UPGRADE).assert_exit(0);
-    assert!(run.stderr.contains("the pods need them: PriorityClass/high"), "{run}");
+    assert!(run.stderr.contains("permission to check: PriorityClass/high"), "{run}");
 }
 
 #[test]
@@ -231,7 +231,7 @@ fn restart_refuses_if_an_object_has_disappeared() {
     assert!(run.stderr.contains("Secret `ldap`, which does not exist"), "{run}");
 }
 
-/// The last pod has the variable already, and Kubernetes can't create its container.
+/// The last pod already has the variable, and Kubernetes can't create its container.
 fn stuck(next: &Value, message: &str) -> World {
     let world = doctor::probed(adding(next, &[]));
     let waiting = json!({"reason": "CreateContainerConfigError", "message": message});
@@ -257,7 +257,7 @@ fn doctor_does_not_advise_the_same_upgrade() {
     let finding = first_finding(&world);
     assert_eq!(finding["code"], "MISSING-OBJECT", "{finding:#}");
     assert_snapshot!(format!("{}\n{}", finding["message"], finding["steps"]), @r#"
-    "prodmq-2 cannot start: variable `TOKEN` of container `agent` refers to Secret `ldap`, which has no key `token`"
+    "prodmq-2 cannot start: variable `TOKEN` in container `agent` refers to Secret `ldap`, which has no key `token`"
     [{"command":"kubectl --context test --namespace rabbitmq patch secret ldap --patch '{\"stringData\":{\"token\":\"VALUE\"}}'"}]
     "#);
 }

@@ -1,4 +1,4 @@
-//! `mqctl upgrade --to`: one plan for all versions, which also writes the profile.
+//! `mqctl upgrade --to`: a single plan that covers every version and updates the profile.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -8,10 +8,10 @@ use super::{DEPLOYED, brokers_say, refused};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
 
-/// The fields of a real broker's answer that depend on its version.
+/// The version-dependent fields of a real broker's response.
 const RECORDED: &str = include_str!("../../scenarios/upgrade/3.10.8.json");
 
-/// A release whose brokers answer like RabbitMQ 3.10.8, but with this version.
+/// A release whose brokers respond like RabbitMQ 3.10.8, but report this version.
 fn running(version: &str) -> World {
     let tag = format!("{version}-management");
     let world = on_mnesia(&tag, &tag);
@@ -27,7 +27,7 @@ fn upgrade(world: &World, to: &str, more: &[&str]) -> Transcript {
     world.run(&[&["upgrade", "prodmq", "--yes", "--to", to], more].concat())
 }
 
-/// Returns the lines that the test has added to the profile.
+/// Returns the lines that the test added to the profile.
 fn version_line(world: &World) -> String {
     std::fs::read_to_string(world.path("work/profiles/prodmq.yaml")).unwrap().replace(PROFILE, "")
 }
@@ -36,7 +36,7 @@ fn steps(run: &Transcript) -> String {
     flags_and_tags(run).replace("-management", "")
 }
 
-/// Like [`running`], with manifests that show the change of the image, so that brokers restart.
+/// Like [`running`], but the manifests show the image change, so the brokers restart.
 fn with_next_image(version: &str, next_version: &str) -> World {
     let manifest = |version| {
         DEPLOYED.replace(
@@ -73,42 +73,41 @@ fn shows_all_steps_from_3_10_as_one_plan() {
     let world = with_next_image("3.10.8", "3.11.28");
     let run = upgrade(&world, "4.3", &["--dry-run"]).assert_exit(0);
     assert_snapshot!(run.stdout, @"
-    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
-    summary: image 3.10.8-management -> 3.11.28-management; 3 restarts, about 1m30s; then 3.12.14-management with 3 restarts; then 3.13.7-management with 3 restarts; then 4.2.5-management with 3 restarts; then 4.3.6-management with 3 restarts
+    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
-      1  changes   profiles/prodmq.yaml             version: 4.3.6
-      2  reads     save the definitions             to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
-      3  changes   Secret prodmq-mqctl-credentials  records the image tag 3.11.28-management; cookie and password unchanged
-      4  changes   helm upgrade                     1 object changed
-                   ~ StatefulSet/prodmq
-                       spec.template.spec.containers[rabbitmq].image: rabbitmq:3.10.8-management -> rabbitmq:3.11.28-management
-      5  waits     3 brokers restarted              prodmq-2, prodmq-1, prodmq-0: one by one, each once no quorum needs it; about 1m30s
-      6  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
-      7  changes   enable flags of 3.11             all stable feature flags; cannot be undone
-      8  changes   helm upgrade                     image 3.12.14-management; restarts 3 brokers
-      9  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
-     10  changes   enable flags of 3.12             all stable feature flags; cannot be undone
-     11  changes   helm upgrade                     image 3.13.7-management; restarts 3 brokers
-     12  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
-     13  changes   enable flags of 3.13             all stable feature flags; cannot be undone
-     14  changes   helm upgrade                     image 4.2.5-management; restarts 3 brokers
-     15  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
-     16  changes   enable flags of 4.2              all stable feature flags; cannot be undone
-                   the metadata moves from Mnesia to Khepri, and cannot move back
-     17  changes   helm upgrade                     image 4.3.6-management; restarts 3 brokers
-     18  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
-     19  reads     compare with profile             version, settings, plugins, volume size and address
+      ~  Update profiles/prodmq.yaml            version: 4.3.6
+      ·  Save the definitions                   to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+      ~  Write Secret prodmq-mqctl-credentials  records the image tag 3.11.28-management; cookie and password unchanged
+      ~  Upgrade the Helm release               1 object changed
+           ~ StatefulSet/prodmq
+               spec.template.spec.containers[rabbitmq].image: rabbitmq:3.10.8-management -> rabbitmq:3.11.28-management
+      ~  Enable the 3.11 feature flags          all stable flags; can't be undone
+      ~  Upgrade to 3.12.14-management          restarts 3 brokers
+      ~  Enable the 3.12 feature flags          all stable flags; can't be undone
+      ~  Upgrade to 3.13.7-management           restarts 3 brokers
+      ~  Enable the 3.13 feature flags          all stable flags; can't be undone
+      ~  Upgrade to 4.2.5-management            restarts 3 brokers
+      ~  Enable the 4.2 feature flags           all stable flags; can't be undone
+           The metadata will move from Mnesia to Khepri, and can't be moved back
+      ~  Upgrade to 4.3.6-management            restarts 3 brokers
+
+      Restarts   3 brokers, one at a time, in 5 rounds
+      Clients    None are connected
+      Messages   No queue holds transient messages right now
 
       Path: 3.10.8 → 3.11.28-management → 3.12.14-management → 3.13.7-management → 4.2.5-management → 4.3.6-management
 
       No application is known to break.
       Not checked
         applications that are idle and have left no queue behind
-        an occasional message above 16 MiB among smaller ones
+        occasional messages over 16 MiB among smaller ones
         clients that count retries by republishing the `x-death` header
         advanced.config, the HTTP API, and the content of AMQP 1.0 frames
-    warning: RabbitMQ does not support a downgrade, so these volumes cannot go back to 3.10.8-management
-    warning: only a backup can undo this; make one first: mqctl backup create prodmq --repository backups
+
+    warning: RabbitMQ does not support downgrades, so these volumes cannot go back to 3.10.8-management
+    warning: this can't be undone without a backup, so create one first: mqctl backup create prodmq --repository backups
+
+    Use -v to see all 19 steps.
     ");
     assert_eq!(
         (run.changing_verbs(), version_line(&world).as_str()),
@@ -157,7 +156,9 @@ fn stops_at_the_first_failed_step_and_resumes_there() {
 fn refuses_impossible_versions_without_writing_the_profile() {
     let world = running("3.11.5");
     for malformed in ["4.2.5.1", "04.2"] {
-        assert!(refused(&upgrade(&world, malformed, &[]), 64).contains("is not a version"));
+        assert!(
+            refused(&upgrade(&world, malformed, &[]), 64).contains("is not a RabbitMQ version")
+        );
     }
     let mut all = vec![
         refused(&upgrade(&world, "latest", &[]), 64),
@@ -173,31 +174,31 @@ fn refuses_impossible_versions_without_writing_the_profile() {
     );
     assert_snapshot!(all.join("\n"), @"
     $ mqctl upgrade prodmq --yes --to latest   [exit 64]
-    error: `latest` is not a version of RabbitMQ, such as 4.2; nothing was changed
+    error: `latest` is not a RabbitMQ version (expected something like 4.2); nothing was changed
 
     $ mqctl upgrade prodmq --yes --to 3.11.28-alpine   [exit 65]
-    error: mqctl cannot write the image tag `3.11.28-alpine` to `profiles/prodmq.yaml`; nothing was changed
-    hint: replace `version` with image: {tag: 3.11.28-alpine}   # in the profile; then the same command again
+    error: cannot write the image tag `3.11.28-alpine` to `profiles/prodmq.yaml`; nothing was changed
+    hint: replace `version` with image: {tag: 3.11.28-alpine}   # in the profile; then try again
 
     $ mqctl upgrade prodmq --yes --to 3.10   [exit 78]
-    error: `--to`: from 3.11 to 3.10: RabbitMQ does not support downgrades to an older series; nothing was changed
+    error: `--to`: cannot go from 3.11 to 3.10: RabbitMQ does not support downgrades to an older series; nothing was changed
     see: mqctl explain VERSION-STEP
 
     $ mqctl upgrade prodmq --yes --to 4.9   [exit 78]
-    error: `--to`: from 3.11 to 4.9: RabbitMQ has no upgrade path between these versions; nothing was changed
+    error: `--to`: cannot go from 3.11 to 4.9: there is no upgrade path between these RabbitMQ versions; nothing was changed
     see: mqctl explain VERSION-STEP
 
     $ mqctl upgrade prodmq --yes --to 4.3   [exit 78]
-    error: `version`: from 3.11.5-management to 4.3.6-management: the step after 3.11 needs 3.11.18 or later, not 3.11.5; nothing was changed
-    hint: mqctl upgrade prodmq --to 3.11.28   # first
+    error: `version`: cannot go from 3.11.5-management to 4.3.6-management: upgrading past 3.11 requires 3.11.18 or later, not 3.11.5; nothing was changed
+    hint: mqctl upgrade prodmq --to 3.11.28   # run this first
     see: mqctl explain VERSION-STEP
 
     $ mqctl upgrade prodmq --yes --to 3.12 --via 3.11.2   [exit 78]
-    error: `version`: from 3.10.8-management to 3.12.14-management: the step after 3.11 needs 3.11.18 or later, not 3.11.2; nothing was changed
-    hint: mqctl upgrade prodmq --to 3.11.28   # first
+    error: `version`: cannot go from 3.10.8-management to 3.12.14-management: upgrading past 3.11 requires 3.11.18 or later, not 3.11.2; nothing was changed
+    hint: mqctl upgrade prodmq --to 3.11.28   # run this first
     see: mqctl explain VERSION-STEP
 
-    error: upgrade needs confirmation, but mqctl runs non-interactively; nothing was changed
+    error: `upgrade` needs confirmation, but mqctl is not running interactively; nothing was changed
     ");
     assert_eq!(version_line(&world), "version: 3.11.5 # ours\n");
 }
@@ -222,7 +223,7 @@ fn plan_shows_the_steps_of_enable_feature_flags() {
     let dry_run =
         world.run(&["upgrade", "prodmq", "--enable-feature-flags", "--dry-run"]).assert_exit(0);
     let titles =
-        |run: &Transcript| run.stdout.lines().filter(|line| line.contains("enable f")).count();
+        |run: &Transcript| run.stdout.lines().filter(|line| line.contains("~  Enable ")).count();
     assert_eq!([titles(&plan), titles(&dry_run)], [3, 3], "{plan}");
 }
 

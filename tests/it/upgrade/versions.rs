@@ -1,4 +1,4 @@
-//! Changes of the RabbitMQ version.
+//! RabbitMQ version changes.
 
 use insta::assert_snapshot;
 use serde_json::json;
@@ -16,27 +16,27 @@ fn rejects_unsupported_version_steps() {
     let mnesia = json!({"version": "4.0.5", "khepri": false, "flagsOff": []});
     assert_snapshot!(refused(&from_to("4.0.5-management", "4.3.6-management", &mnesia).run(&UPGRADE), 78), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
-    error: `image.tag`: from 4.0.5-management to 4.3.6-management: this cluster stores its metadata in Mnesia, and 4.3 would lose it while every pod stays Ready; nothing was changed
+    error: `image.tag`: cannot go from 4.0.5-management to 4.3.6-management: this cluster stores its metadata in Mnesia, and 4.3 would lose it while every pod stays Ready; nothing was changed
     hint: mqctl upgrade prodmq --enable-feature-flags   # plans all necessary steps
     see: mqctl explain VERSION-STEP
     ");
     let khepri = json!({"version": "4.0.5", "khepri": true, "flagsOff": []});
     assert_snapshot!(refused(&from_to("4.0.5-management", "4.3.6-management", &khepri).run(&UPGRADE), 78), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
-    error: `image.tag`: from 4.0.5-management to 4.3.6-management: this needs several steps: 4.2, then 4.3; nothing was changed
+    error: `image.tag`: cannot go from 4.0.5-management to 4.3.6-management: this upgrade takes several steps: 4.2, then 4.3; nothing was changed
     hint: mqctl upgrade prodmq --enable-feature-flags   # plans all necessary steps
     see: mqctl explain VERSION-STEP
     ");
     let flags = json!({"version": "4.0.5", "khepri": false, "flagsOff": ["rabbitmq_4.0.0"]});
     assert_snapshot!(refused(&from_to("4.0.5", "4.2.1", &flags).run(&UPGRADE), 78), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
-    error: `image.tag`: from 4.0.5 to 4.2.1: stable feature flags are not enabled: rabbitmq_4.0.0; nothing was changed
+    error: `image.tag`: cannot go from 4.0.5 to 4.2.1: stable feature flags are not enabled: rabbitmq_4.0.0; nothing was changed
     hint: mqctl upgrade prodmq --enable-feature-flags   # plans all necessary steps
     see: mqctl explain VERSION-STEP
     ");
     assert_snapshot!(refused(&from_to("4.0.5", "3.13.7", &khepri).run(&UPGRADE), 78), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
-    error: `image.tag`: from 4.0.5 to 3.13.7: RabbitMQ does not support downgrades to an older series; nothing was changed
+    error: `image.tag`: cannot go from 4.0.5 to 3.13.7: RabbitMQ does not support downgrades to an older series; nothing was changed
     hint: image: {tag: 4.0.5}   # in the profile
     see: mqctl explain VERSION-STEP
     ");
@@ -82,24 +82,24 @@ fn half_way(wished: &str) -> World {
 #[test]
 fn rejects_a_downgrade_after_a_partial_upgrade() {
     let world = half_way("4.0.5-management");
-    assert_snapshot!(refused(&world.run(&UPGRADE), 78), @r"
+    assert_snapshot!(refused(&world.run(&UPGRADE), 78), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
-    error: `image.tag`: to 4.0.5-management while `prodmq-0` runs 4.0.5, `prodmq-1` runs 4.0.5, `prodmq-2` runs 4.1.2: RabbitMQ does not support downgrades to an older series; nothing was changed
+    error: `image.tag`: cannot go to 4.0.5-management while `prodmq-0` is running 4.0.5, `prodmq-1` is running 4.0.5, `prodmq-2` is running 4.1.2: RabbitMQ does not support downgrades to an older series; nothing was changed
     hint: image: {tag: 4.1.2-management}   # in the profile
     see: mqctl explain VERSION-STEP
     ");
     for verb in ["install", "plan"] {
         assert!(
-            refused(&world.run(&[verb, "prodmq"]), 78).contains("`prodmq-2` runs 4.1.2"),
+            refused(&world.run(&[verb, "prodmq"]), 78).contains("`prodmq-2` is running 4.1.2"),
             "{verb}"
         );
     }
-    // Helm itself was cut short in it: what the brokers run decides all the same.
+    // Even if Helm itself was interrupted, what counts is the version that the brokers are running.
     world.object("release", &objects::release("pending-upgrade", "2"));
     assert!(refused(&world.run(&UPGRADE), 78).contains("does not support downgrades"));
     let page = half_way("4.1.2-management").run(&["status", "prodmq"]).assert_exit(0).stdout;
     assert!(page.contains("RabbitMQ 4.0.5 and 4.1.2 (Mnesia)"), "{page}");
-    // The newer pod has never booted: its volume is as the older version left it.
+    // The newer pod never booted, so its volume is as the older version left it.
     let world = half_way("4.0.5-management");
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::without_image()));
     assert_eq!(world.run(&UPGRADE).assert_exit(0).changing_verbs()[..2], ["apply", "upgrade"]);
@@ -115,7 +115,7 @@ fn completes_a_partial_upgrade_before_the_next() {
     }
     assert_snapshot!(refused(&half_way("4.3.6-management").run(&UPGRADE), 78), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
-    error: `image.tag`: to 4.3.6-management while `prodmq-0` runs 4.0.5, `prodmq-1` runs 4.0.5, `prodmq-2` runs 4.1.2: this cluster stores its metadata in Mnesia, and 4.3 would lose it while every pod stays Ready; nothing was changed
+    error: `image.tag`: cannot go to 4.3.6-management while `prodmq-0` is running 4.0.5, `prodmq-1` is running 4.0.5, `prodmq-2` is running 4.1.2: this cluster stores its metadata in Mnesia, and 4.3 would lose it while every pod stays Ready; nothing was changed
     hint: mqctl upgrade prodmq --enable-feature-flags   # plans all necessary steps
     see: mqctl explain VERSION-STEP
     ");
@@ -196,7 +196,7 @@ fn stays_on_4_2_if_khepri_cannot_be_enabled() {
 fn needs_intermediate_tags_for_other_images() {
     let world = on_mnesia("4.0.5", "4.3.6-ours");
     assert!(
-        refused(&world.run(&WITH_FLAGS), 78).contains("--via TAG with a tag that begins with 4.2")
+        refused(&world.run(&WITH_FLAGS), 78).contains("--via TAG with a tag that starts with 4.2")
     );
     let via = |tag| world.run(&[&WITH_FLAGS[..], &["--via", tag]].concat());
     for tag in ["4.1.3", "4.3.0", "latest"] {
@@ -228,7 +228,7 @@ fn never_rolls_an_interrupted_version_step_back() {
     world.object("release", &objects::release("pending-upgrade", "2"));
     let run = world.run(&UPGRADE).assert_exit(0);
     assert!(
-        !run.changing_verbs().contains(&"rollback") && run.stderr.contains("definitions saved"),
+        !run.changing_verbs().contains(&"rollback") && run.stderr.contains("Saved the definitions"),
         "{run}"
     );
 }
@@ -241,7 +241,7 @@ fn rejects_a_version_step_if_policies_or_queues_are_unknown() {
         world.object("traffic.prodmq-0", &json!({"members": ["rabbit@prodmq-1"]}));
 
         let text = refused(&world.run(&WITH_FLAGS), 78);
-        assert!(text.contains("not every broker reports its queues"), "{text}");
+        assert!(text.contains("not all brokers reported their queues"), "{text}");
     }
 }
 
@@ -253,7 +253,8 @@ fn offers_all_version_steps_at_a_terminal() {
     let page =
         session.exp_string("Continue?").unwrap().split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(
-        page.contains("enable flags of 4.2") && page.contains("then 4.3.6 with 3 restarts"),
+        page.contains("Enable the 4.2 feature flags")
+            && page.contains("Upgrade to 4.3.6 restarts 3 brokers"),
         "{page}"
     );
     session.send_line("n").unwrap();

@@ -1,15 +1,15 @@
-# The alert rules. templates/monitoring.yaml replaces BROKERS, QUEUES and REPLICAS.
-# The label `code` names the finding of `mqctl doctor`.
+# Alerting rules. templates/monitoring.yaml substitutes BROKERS, QUEUES and REPLICAS.
+# The `code` label is the matching `mqctl doctor` finding.
 - alert: RabbitMQBrokerDown
   expr: (count(rabbitmq_identity_info{BROKERS}) or vector(0)) < REPLICAS
   for: 10m
   labels: {severity: warning}
-  annotations: {summary: "Only {{ $value }} of REPLICAS brokers report metrics. Run mqctl doctor."}
+  annotations: {summary: "Only {{ $value }} of REPLICAS brokers are reporting metrics. Run mqctl doctor."}
 - alert: RabbitMQMajorityLost
   expr: (count(rabbitmq_identity_info{BROKERS}) or vector(0)) <= REPLICAS / 2
   for: 2m
   labels: {severity: critical}
-  annotations: {summary: "No majority of the brokers reports metrics. Quorum queues need one. Run mqctl doctor."}
+  annotations: {summary: "At least half of the brokers aren't reporting metrics. Quorum queues need a majority. Run mqctl doctor."}
 - alert: RabbitMQPeerUnreachable
   expr: rabbitmq_unreachable_cluster_peers_count{BROKERS} > 0
   for: 10m
@@ -34,20 +34,20 @@
   expr: predict_linear(rabbitmq_disk_space_available_bytes{BROKERS}[6h], 86400) < rabbitmq_disk_space_available_limit_bytes{BROKERS}
   for: 1h
   labels: {severity: warning}
-  annotations: {summary: "At this rate, {{ $labels.pod }} has a disk alarm within a day."}
+  annotations: {summary: "At this rate, {{ $labels.pod }} will trigger a disk alarm within a day."}
 - alert: RabbitMQFileDescriptorsLow
   expr: rabbitmq_process_open_fds{BROKERS} / rabbitmq_process_max_fds{BROKERS} > 0.8
   for: 10m
   labels: {severity: warning}
-  annotations: {summary: "{{ $labels.pod }} may soon refuse connections."}
+  annotations: {summary: "{{ $labels.pod }} is running out of file descriptors and may soon refuse connections."}
 - alert: RabbitMQMessagesDropped
   expr: sum(increase(rabbitmq_global_messages_unroutable_dropped_total{BROKERS}[5m])) > 0
   for: 1m
   labels: {severity: warning, code: UNROUTABLE}
-  annotations: {summary: "The brokers drop messages that match no binding."}
+  annotations: {summary: "Messages are being dropped because they don't match any binding."}
 
-# Queues. A stream counts all its messages as ready, but reports no ready bytes.
-# A queue that shrinks without a consumer is polled, or delays its messages.
+# Queues. A stream counts all of its messages as ready, but doesn't report ready bytes.
+# A queue that shrinks without a consumer is either being polled or used as a delay queue.
 - alert: RabbitMQQueueWithoutConsumer
   expr: |-
     max by (vhost, queue) (
@@ -70,15 +70,15 @@
     )
   for: 15m
   labels: {severity: warning, code: BACKLOG}
-  annotations: {summary: "The consumers of queue {{ $labels.queue }} in {{ $labels.vhost }} fall behind: {{ $value }} messages wait."}
-# The broker of the consumer counts the acknowledgements, not that of the queue.
+  annotations: {summary: "Consumers of queue {{ $labels.queue }} in {{ $labels.vhost }} are falling behind: {{ $value }} messages are waiting."}
+# Acknowledgments are counted on the consumer's broker, not the queue's.
 - alert: RabbitMQConsumerStuck
   expr: |-
     max by (vhost, queue) (rabbitmq_detailed_queue_messages_unacked{QUEUES}) > 0
     and sum by (vhost, queue) (rate(rabbitmq_detailed_queue_messages_acked_total{QUEUES}[5m])) == 0
   for: 15m
   labels: {severity: warning, code: UNACKED}
-  annotations: {summary: "The consumers of queue {{ $labels.queue }} in {{ $labels.vhost }} hold {{ $value }} messages and acknowledge none."}
+  annotations: {summary: "Consumers of queue {{ $labels.queue }} in {{ $labels.vhost }} are holding {{ $value }} messages without acknowledging any."}
 
 # Messages.
 - alert: RabbitMQRedeliveryLoop
@@ -87,34 +87,34 @@
     > clamp_min(sum(rate(rabbitmq_global_messages_delivered_total{BROKERS}[5m])) / 10, 1)
   for: 10m
   labels: {severity: warning, code: REDELIVERY}
-  annotations: {summary: "More than a tenth of all deliveries are redeliveries. Run mqctl doctor."}
+  annotations: {summary: "More than 10% of deliveries are redeliveries. Run mqctl doctor."}
 - alert: RabbitMQMessagesDroppedAtLimit
   expr: |-
     sum(rate(rabbitmq_global_messages_dead_lettered_maxlen_total{BROKERS,dead_letter_strategy='disabled'}[5m])) > 0
     or sum(rate(rabbitmq_global_messages_dead_lettered_delivery_limit_total{BROKERS,dead_letter_strategy='disabled'}[5m])) > 0
   for: 1m
   labels: {severity: warning, code: DROPPED}
-  annotations: {summary: "A queue without a dead letter exchange drops messages at its length or delivery limit. Run mqctl doctor."}
+  annotations: {summary: "A queue with no dead letter exchange is dropping messages at its length or delivery limit. Run mqctl doctor."}
 - alert: RabbitMQManyDeadLetters
   expr: |-
     sum(rate(rabbitmq_global_messages_dead_lettered_rejected_total{BROKERS,dead_letter_strategy!='disabled'}[5m]))
     > sum(rate(rabbitmq_global_messages_delivered_total{BROKERS}[5m])) / 10
   for: 15m
   labels: {severity: warning, code: DEAD-LETTERS}
-  annotations: {summary: "Consumers reject more than a tenth of all deliveries as dead letters. Run mqctl doctor."}
+  annotations: {summary: "More than 10% of deliveries are being rejected and dead-lettered. Run mqctl doctor."}
 
 # Clients.
 - alert: RabbitMQConnectionLeak
   expr: sum(rabbitmq_connections{BROKERS}) > clamp_min(sum(rabbitmq_connections{BROKERS} offset 15m) + 20, 100)
   for: 1h
   labels: {severity: warning, code: LEAK}
-  annotations: {summary: "The number of connections has grown for an hour, to {{ $value }}. Run mqctl doctor."}
+  annotations: {summary: "The connection count has been rising for an hour and is now {{ $value }}. Run mqctl doctor."}
 - alert: RabbitMQChannelLeak
   expr: sum(rabbitmq_channels{BROKERS}) > clamp_min(sum(rabbitmq_channels{BROKERS} offset 15m) + 100, 500)
   for: 1h
   labels: {severity: warning, code: LEAK}
-  annotations: {summary: "The number of channels has grown for an hour, to {{ $value }}. Run mqctl doctor."}
-# The counter of closed connections is of no use, because it includes those that never logged in.
+  annotations: {summary: "The channel count has been rising for an hour and is now {{ $value }}. Run mqctl doctor."}
+# The closed connections counter is no use here, because it includes connections that never logged in.
 - alert: RabbitMQClientChurn
   expr: |-
     sum(rate(rabbitmq_connections_opened_total{BROKERS}[5m])) > 2
@@ -128,14 +128,14 @@
   labels: {severity: warning, code: LOGIN-REFUSED}
   annotations: {summary: "The brokers keep refusing logins. Run mqctl doctor."}
 
-# Links. Between two attempts, a link changes its status or has none.
+# Shovels and federation. Between retries, a link's status changes or disappears.
 - alert: RabbitMQShovelDown
   expr: sum(max_over_time(rabbitmq_shovel_dynamic{BROKERS,status=~'starting|terminated'}[5m])) > 0
   for: 10m
   labels: {severity: warning, code: LINK-DOWN}
-  annotations: {summary: "A shovel does not run. Run mqctl doctor."}
+  annotations: {summary: "A shovel is down. Run mqctl doctor."}
 - alert: RabbitMQFederationLinkDown
   expr: sum(max_over_time(rabbitmq_federation_links{BROKERS,status!='running'}[5m])) > 0
   for: 10m
   labels: {severity: warning, code: LINK-DOWN}
-  annotations: {summary: "A federation link does not run. Run mqctl doctor."}
+  annotations: {summary: "A federation link is down. Run mqctl doctor."}

@@ -1,14 +1,14 @@
-# The panels of the dashboard, with a query for each legend. templates/monitoring.yaml turns them into Grafana's JSON.
+# Dashboard panels, with one query per legend entry. templates/monitoring.yaml converts them to Grafana JSON.
 - title: Brokers and alarms
   queries:
     brokers: count(rabbitmq_identity_info{BROKERS})
     memory alarms: sum(rabbitmq_alarms_memory_used_watermark{BROKERS})
     disk alarms: sum(rabbitmq_alarms_free_disk_space_watermark{BROKERS})
-- title: Memory, as a share of the alarm limit
+- title: Memory use (% of alarm threshold)
   unit: percentunit
   queries:
     "{{pod}}": rabbitmq_process_resident_memory_bytes{BROKERS} / rabbitmq_resident_memory_limit_bytes{BROKERS}
-- title: Disk space until the alarm
+- title: Disk space left before alarm
   unit: bytes
   queries:
     "{{pod}}": rabbitmq_disk_space_available_bytes{BROKERS} - rabbitmq_disk_space_available_limit_bytes{BROKERS}

@@ -1,24 +1,26 @@
-%% Asks the peers of a broker with a blank volume whether they count it as a member of their cluster.
+%% Before a broker starts on a blank volume, asks its peers whether they still consider it a cluster
+%% member.
 %%
-%% peer-check.sh runs this with escript. The exit code is 0 if they don't, 10 if they do, and 11 if that remains unknown.
-%% Before Erlang 27, escript interprets this file, and can't evaluate `fun name/1`.
+%% peer-check.sh runs this with escript. It exits with 0 if they don't, 10 if they do, and 11 if it
+%% can't tell. Before Erlang 27, escript interprets this file and can't evaluate `fun name/1`.
 -module('peer-check').
 
 -export([main/1]).
 
-%% How long to wait for peers that don't answer. After a full shutdown, they start at the same time as this pod.
--define(PATIENCE_SECONDS,  120).
+%% How long to wait for unresponsive peers. After a full shutdown, they start at the same time as
+%% this pod.
+-define(TIMEOUT_SECONDS,   120).
 -define(CALL_MILLISECONDS, 10000).
 
 
 -spec main([string()]) -> no_return().
 main([Base, Broker | Peers]) ->
     register(peer_check, self()),
-    Deadline = erlang:monotonic_time(second) + ?PATIENCE_SECONDS,
+    Deadline = erlang:monotonic_time(second) + ?TIMEOUT_SECONDS,
     Decide = fun() -> peer_check ! decide(Base, list_to_atom(Broker), [ list_to_atom(Peer) || Peer <- Peers ], Deadline) end,
     spawn_link(Decide),
 
-    %% The verdict may also come from the check of a peer.
+    %% The verdict can also come from a peer's own check.
     receive
         new -> halt(0);
         member -> halt(10);
@@ -36,7 +38,8 @@ decide(Base, Broker, Peers, Deadline) ->
         {_, true, _} ->
             new;
         {_, _, [blank]} ->
-            %% A first installation. Tell the waiting peers, because this pod won't answer them until its broker is up.
+            %% This is a fresh install. Tell the waiting peers, because this pod won't respond again
+            %% until its broker is up.
             rpc:multicall([ check_of(Peer) || Peer <- Peers ], erlang, send, [peer_check, new], 2000),
             new;
         _ when IsLate ->
@@ -47,12 +50,13 @@ decide(Base, Broker, Peers, Deadline) ->
     end.
 
 
-%% Only a broker that has booted can rule out a membership. One that is still booting may not have read its metadata yet.
+%% Only a fully booted broker can rule out membership. One that is still booting may not have read
+%% its metadata yet.
 ask(Base, Broker, Peer) ->
     case net_kernel:connect_node(Peer) of
         true ->
             IsRunning = call(Peer, rabbit, is_running, []),
-            %% RabbitMQ writes this file during each boot, after it has joined its cluster.
+            %% RabbitMQ writes this file on every boot, after joining its cluster.
             HasBooted = call(Peer, filelib, is_file, [filename:join([Base, Peer, "rabbit_serial"])]),
             Members = members(Peer),
             case lists:member(Broker, Members) of
@@ -69,7 +73,8 @@ ask(Base, Broker, Peer) ->
     end.
 
 
-%% Reads the metadata stores directly. RabbitMQ's own functions depend on feature flags, which a booting broker lacks.
+%% Reads the metadata stores directly. RabbitMQ's own functions depend on feature flags, which
+%% aren't available while a broker is booting.
 members(Peer) ->
     case call(Peer, mnesia, system_info, [is_running]) of
         yes -> members_in_mnesia(Peer);
@@ -77,7 +82,7 @@ members(Peer) ->
     end.
 
 
-%% Mnesia may also run beside Khepri, with no member but itself.
+%% Mnesia can also run alongside Khepri, with the local node as its only member.
 members_in_mnesia(Peer) ->
     case call(Peer, mnesia, system_info, [db_nodes]) of
         [Peer] -> [Peer | members_in_khepri(Peer)];
@@ -93,7 +98,7 @@ members_in_khepri(Peer) ->
     end.
 
 
-%% The Erlang node that runs this module in the pod of a peer.
+%% The Erlang node that runs this module in a peer's pod.
 check_of(Peer) ->
     [_, Host] = string:split(atom_to_list(Peer), "@"),
     list_to_atom("peer-check@" ++ Host).

@@ -1,13 +1,13 @@
 #!/bin/sh
-# peer-check.sh: keeps a broker with a blank volume from starting while the cluster still counts it as a member.
-# Such a broker has forgotten its Raft votes and its log. When it meets its peers, it can crash their metadata store, and
-# RabbitMQ before 4.2.7 then deletes the messages of their classic queues. It is safe once the cluster has forgotten it.
+# Keeps a broker with a blank volume from starting while the cluster still counts it as a member.
+# Such a broker has lost its Raft votes and log. Rejoining can crash its peers' metadata store, and RabbitMQ before 4.2.7 then deletes the
+# messages in their classic queues. It's safe to start once the cluster has forgotten it.
 set -eu
 scripts=/mqctl/scripts
 base=/var/lib/rabbitmq/mnesia
 refused=/tmp/peer-check-refused
 
-# As process 1, a shell ignores SIGTERM unless it has a trap.
+# A shell running as PID 1 ignores SIGTERM unless it sets a trap.
 trap 'exit 143' TERM INT
 
 # mqctl recognizes the exit code.
@@ -24,18 +24,18 @@ peers=$(grep -vxF -- "$broker" "$scripts/brokers" || true)
 if [ -z "$peers" ]; then exit 0; fi
 
 # The trap doesn't run while a command is in the foreground.
-# shellcheck disable=SC2086 # one argument for each peer
+# shellcheck disable=SC2086 # one argument per peer
 ERL_FLAGS="-name peer-check@$MQCTL_HOST -hidden $MQCTL_ERL_ARGS" escript "$scripts/peer-check.erl" "$base" "$broker" $peers &
 verdict=0
 wait $! || verdict=$?
 
 case $verdict in
-  0) echo "peer-check: $MQCTL_POD_NAME starts as a new broker" ;;
+  0) echo "peer-check: starting $MQCTL_POD_NAME as a new broker" ;;
   10) refuse ;;
   11)
-    # A service mesh may cut init containers off, so silence must not block a first installation forever.
+    # A service mesh can block init container traffic, so unresponsive peers must not hold up a fresh install forever.
     if [ -e "$refused" ]; then refuse; fi
-    echo "peer-check: not all peers have answered; $MQCTL_POD_NAME starts as a new broker"
+    echo "peer-check: some peers did not respond; starting $MQCTL_POD_NAME as a new broker"
     ;;
   *) exit "$verdict" ;;
 esac

@@ -1,7 +1,7 @@
-%% Waits at most `Limit` seconds until this broker can stop without costing a queue its majority.
+%% Waits up to `Limit` seconds until this broker can stop without any queue losing its majority.
 %%
-%% pre-stop.sh evaluates the body of `run` in the broker. It is one call, because six VMs of the CLI beside the broker are
-%% enough to have it killed for want of memory.
+%% pre-stop.sh evaluates the body of `run` inside the broker. Everything happens in one call,
+%% because six CLI VMs in the container are enough to get the broker OOM-killed.
 -module('pre-stop').
 
 -export([run/1]).
@@ -9,28 +9,30 @@
 
 -spec run(pos_integer()) -> atom().
 run(Limit) ->
-    %% The peers read this flag, so that nodes that all stop at once do not wait for each other.
+    %% Peers read this flag so that brokers that are all stopping together don't wait for each
+    %% other.
     persistent_term:put(mqctl_stopping, true),
     Begin = erlang:monotonic_time(millisecond),
     Elapsed = fun() -> erlang:monotonic_time(millisecond) - Begin end,
-    %% Outside of the guards below: min/2 is refused there by the Erlang of 3.10.
+    %% Computed here because the Erlang that ships with 3.10 doesn't allow min/2 in guards.
     Settled = min(Limit, 10) * 1000,
 
-    %% `kubectl annotate pod mqctl/stopping=true`, as the kubelet shows it here.
+    %% Set by `kubectl annotate pod mqctl/stopping=true`, and exposed through the downward API.
     Told = fun() -> file:read_file("/mqctl/pod/stopping") =:= {ok, <<"true">>} end,
 
-    %% Members that run and are not stopping.
+    %% Peers that are running and not about to stop.
     Staying = fun() ->
                       Peers = rabbit_nodes:all_running() -- [node()],
                       Flags = erpc:multicall(Peers, persistent_term, get, [mqctl_stopping, false], 2000),
                       [ Peer || {Peer, {ok, false}} <- lists:zip(Peers, Flags) ]
               end,
 
-    %% true when no quorum queue, stream or Raft component of this node needs it for its majority.
-    Dispensable = fun() -> rabbit_upgrade_preparation:await_online_quorum_plus_one(1000) end,
+    %% True if no quorum queue, stream or other Raft component needs this broker for its majority.
+    IsSafeToStop = fun() -> rabbit_upgrade_preparation:await_online_quorum_plus_one(1000) end,
 
-    %% Whether a queue that needs this broker is short of a member, and so may recover. One that was declared with one or
-    %% two members never will. RabbitMQ 3.10 checks only quorum queues.
+    %% Whether a queue that needs this broker is missing a member, so that waiting might help. It
+    %% never will for a queue declared with one or two members. RabbitMQ 3.10 only checks quorum
+    %% queues.
     IsShort = fun(Queue) ->
                       Arguments = amqqueue:get_arguments(Queue),
                       Sizes = [ Size || {Key, _, Size} <- Arguments, lists:member(Key, [<<"x-quorum-initial-group-size">>, <<"x-initial-cluster-size">>]) ],
@@ -51,8 +53,8 @@ run(Limit) ->
                           {_, 0} -> nobody_stays;
                           _ when Members < 3 -> no_majority_to_keep;
                           _ ->
-                              case Stay >= Majority andalso Dispensable() of
-                                  true -> dispensable;
+                              case Stay >= Majority andalso IsSafeToStop() of
+                                  true -> safe_to_stop;
                                   false when Stay < Running - 1 -> others_stop_too;
                                   false when Running < Members -> critical;
                                   false ->
@@ -76,7 +78,8 @@ run(Limit) ->
                    end
            end,
 
-    %% Moves the leaders of quorum queues to brokers that stay, so that clients need not wait for an election.
+    %% Moves quorum queue leaders to the remaining brokers, so clients don't have to wait for an
+    %% election.
     MoveLeaders = fun MoveLeaders() ->
                           Stay = Staying(),
                           Moves = [ catch ra:transfer_leadership(Leader, lists:nth(rand:uniform(length(Others)), Others))
@@ -93,7 +96,7 @@ run(Limit) ->
 
     case rabbit:is_running() andalso Wait() of
         false -> not_running;
-        Outcome when Outcome =:= dispensable; Outcome =:= settling ->
+        Outcome when Outcome =:= safe_to_stop; Outcome =:= settling ->
             {Mover, Monitor} = spawn_monitor(MoveLeaders),
             receive
                 {'DOWN', Monitor, _, _, _} -> ok

@@ -1,21 +1,22 @@
 #!/bin/sh
-# pre-stop.sh LIMIT: waits at most LIMIT seconds for a moment at which this node can go without
-# costing a queue its majority. Always succeeds: a failed hook would only add an event, never stop the stop.
+# Usage: pre-stop.sh LIMIT
+# Waits up to LIMIT seconds until this broker can stop without any queue losing its majority.
+# Always succeeds, because a failed hook only adds an event and doesn't keep the pod from stopping.
 set -u
 limit=$1
 
-# A SIGTERM in a container's first seconds is lost: the server's script has no trap for it yet, and then the Erlang VM
-# drops it until its signal server runs. The node would boot, and run on until the grace period ends. The port of
-# Erlang distribution, 25672, is opened after both.
+# A SIGTERM in the container's first few seconds gets lost: the server script hasn't set its trap yet, and then the Erlang VM drops the
+# signal until its signal server is up. The broker would boot and keep running until the grace period expires. Wait for the Erlang
+# distribution port (25672, hex 6448), which opens after both.
 tries=0
 until grep -qs ':6448 [0-9A-F]*:0000 0A ' /proc/net/tcp /proc/net/tcp6 || [ "$tries" -ge 300 ]; do
   tries=$((tries + 1))
   sleep 0.2
 done
 
-# No Erlang VM needed where the whole set is being stopped in order.
+# There's nothing to wait for during an orderly shutdown of the whole cluster.
 if [ "$(cat /mqctl/pod/stopping 2>/dev/null)" = true ]; then exit 0; fi
 
-# The time limit is inside the container: a hung CLI outlives the kubelet's own.
+# Enforce the timeout inside the container, because a hung CLI would outlive the kubelet's timeout.
 timeout -k 2 "$((limit + 10))" rabbitmqctl eval "Limit = $limit, $(sed '1,/^run(/d' /mqctl/scripts/pre-stop.erl)" >/dev/null 2>&1
 exit 0

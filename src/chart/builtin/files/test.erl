@@ -1,4 +1,5 @@
-%% Logs in with AMQP 0-9-1 at each host of the arguments. No error shows the password. `helm test` evaluates the body of `run`.
+%% Logs in to each host on the command line over AMQP 0-9-1. Errors never reveal the password. `helm
+%% test` evaluates the body of `run`.
 -module(test).
 
 -export([run/0]).
@@ -27,7 +28,7 @@ run() ->
                     end
             end,
 
-    %% A NetworkPolicy may admit a new pod only after some seconds.
+    %% A NetworkPolicy can take a few seconds to let a new pod through.
     Try = fun Try(Host, Left) ->
                   try
                       LogIn(Host)

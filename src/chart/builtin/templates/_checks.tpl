@@ -1,7 +1,7 @@
-{{/* What a schema cannot say. Each failure is a sentence with the way out. */}}
+{{/* Checks that the schema can't express. Each message should say how to fix the problem. */}}
 {{- define "mqctl-rabbitmq.checks" -}}
 {{- if not .Values.credentials.existingSecret -}}
-{{- fail "credentials.existingSecret is empty: name a Secret of this namespace that holds the user name, the password and the Erlang cookie (it is made outside the release, so that uninstall keeps it)" -}}
+{{- fail "credentials.existingSecret is empty: specify a Secret in this namespace that contains the username, password and Erlang cookie (create it outside the release so that it survives an uninstall)" -}}
 {{- end -}}
 {{- include "mqctl-rabbitmq.checks.name" . -}}
 {{- include "mqctl-rabbitmq.checks.env" . -}}
@@ -9,26 +9,26 @@
 {{- include "mqctl-rabbitmq.checks.workload" . -}}
 {{- $needed := add (include "mqctl-rabbitmq.preStopLimit" .) 30 -}}
 {{- if lt (int .Values.terminationGracePeriodSeconds) (int $needed) -}}
-{{- fail (printf "terminationGracePeriodSeconds is %d: it must be at least %d, which is preStop.limitSeconds and 30 s for the broker to stop" (int .Values.terminationGracePeriodSeconds) $needed) -}}
+{{- fail (printf "terminationGracePeriodSeconds is %d: it must be at least %d (preStop.limitSeconds plus 30 seconds for the broker to stop)" (int .Values.terminationGracePeriodSeconds) $needed) -}}
 {{- end -}}
 {{- end }}
 
-{{/* A StatefulSet puts its name and an 11 character hash into a label of 63; Erlang takes node names of 255. */}}
+{{/* A StatefulSet's name plus an 11-character hash must fit in a 63-character label. Erlang limits node names to 255 characters. */}}
 {{- define "mqctl-rabbitmq.checks.name" -}}
 {{- $name := .Release.Name -}}
 {{- if not (regexMatch "^[a-z]([-a-z0-9]*[a-z0-9])?$" $name) -}}
-{{- fail (printf "release name `%s` cannot name a Service: it must begin with a letter and hold only lower case letters, digits and hyphens" $name) -}}
+{{- fail (printf "release name `%s` is not a valid Service name: it must start with a letter and contain only lowercase letters, digits and hyphens" $name) -}}
 {{- end -}}
 {{- if gt (len $name) 52 -}}
-{{- fail (printf "release name `%s` is %d characters long: a StatefulSet's name can have 52" $name (len $name)) -}}
+{{- fail (printf "release name `%s` is %d characters long: StatefulSet names are limited to 52" $name (len $name)) -}}
 {{- end -}}
 {{- $node := printf "rabbit@%s-%d.%s" $name (sub .Values.replicas 1) (include "mqctl-rabbitmq.domain" .) -}}
 {{- if gt (len $node) 255 -}}
-{{- fail (printf "node name `%s` is %d characters long: Erlang takes 255. Choose a shorter release name or namespace" $node (len $node)) -}}
+{{- fail (printf "node name `%s` is %d characters long, but Erlang allows at most 255: choose a shorter release name or namespace" $node (len $node)) -}}
 {{- end -}}
 {{- end }}
 
-{{/* A name twice in `env` is an error under server-side apply, and silently the last one before it. */}}
+{{/* A duplicate name in `env` is an error with server-side apply. With client-side apply, the last one silently wins. */}}
 {{- define "mqctl-rabbitmq.checks.env" -}}
 {{- $seen := dict -}}
 {{- range list "ERL_ZFLAGS" "HOME" "MQCTL_POD_NAME" "RABBITMQ_CONFIG_FILE" "RABBITMQ_CTL_ERL_ARGS" "RABBITMQ_LOGS" "RABBITMQ_NODENAME" "RABBITMQ_USE_LONGNAME" -}}
@@ -42,6 +42,6 @@
 {{- if hasKey $seen .name -}}
 {{- fail (printf "extraEnv: `%s` %s" .name (get $seen .name)) -}}
 {{- end -}}
-{{- $_ := set $seen .name "is there twice" -}}
+{{- $_ := set $seen .name "is listed twice" -}}
 {{- end -}}
 {{- end }}

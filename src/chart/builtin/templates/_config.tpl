@@ -1,4 +1,4 @@
-{{/* Bytes of a Kubernetes quantity such as 512Mi or 1.5G. */}}
+{{/* Converts a Kubernetes quantity such as 512Mi or 1.5G to bytes. */}}
 {{- define "mqctl-rabbitmq.bytes" -}}
 {{- $number := regexFind "^[0-9.]+" . -}}
 {{- $unit := trimPrefix $number . -}}
@@ -6,22 +6,22 @@
 {{- mulf (float64 $number) (get $size $unit) | int64 -}}
 {{- end }}
 
-{{/* The size at which the write-ahead log of quorum queues rolls over: a sixteenth of the memory limit, and at most
-RabbitMQ's default of 512 MiB. Empty without a limit. The broker keeps the whole log in memory, and several logs while it
-flushes them. If the memory alarm comes first, the blocked publishers never fill the log, and the alarm stays on. */}}
+{{/* The size at which the quorum queue write-ahead log rolls over: 1/16 of the memory limit, capped at RabbitMQ's default of 512
+MiB. Empty if there is no limit. The broker keeps the whole log in memory, and several logs while flushing. If the memory
+alarm goes off first, the blocked publishers never fill the log, and the alarm never clears. */}}
 {{- define "mqctl-rabbitmq.walBytes" -}}
 {{- with (.Values.resources.limits | default dict).memory -}}
 {{- min (div (include "mqctl-rabbitmq.bytes" . | int64) 16) 536870912 -}}
 {{- end -}}
 {{- end }}
 
-{{/* true if `configuration` sets PREFIX.absolute or PREFIX.relative. Given both, 3.10 takes the relative and 4.x the
-absolute one, whichever comes last: so the chart's own line must go. Argument: list ROOT PREFIX. */}}
+{{/* True if `configuration` sets PREFIX.absolute or PREFIX.relative. When both are set, 3.10 uses the relative limit and 4.x the
+absolute one, regardless of order, so the chart has to omit its own line. Argument: list ROOT PREFIX. */}}
 {{- define "mqctl-rabbitmq.config.limitIsSet" -}}
 {{- regexMatch (printf `(?m)^[ \t]*%s\.(absolute|relative)[ \t]*=` (last .)) (first .).Values.configuration -}}
 {{- end }}
 
-{{/* rabbitmq.conf, first part. A change restarts the pods, one by one. */}}
+{{/* The first part of rabbitmq.conf. Changing it, even a comment, triggers a rolling restart. */}}
 {{- define "mqctl-rabbitmq.config.defaults" -}}
 # Written by the chart; `configuration` of the values is read after it and wins.
 log.console = true
@@ -58,8 +58,9 @@ disk_free_limit.absolute = {{ .Values.diskFreeLimit }}
 {{- end }}
 {{- end }}
 
-{{/* rabbitmq.conf, second part: what scaling and growing change. No part of the pods' checksum, so that
-they restart no pod: members read it at their next start, and need it at their first one only. */}}
+{{/* The second part of rabbitmq.conf: settings that depend on the broker count or volume size. It's excluded from the checksum so
+that scaling and resizing don't restart any pods. Existing members pick it up on their next start, and only need the peer list
+on their first. */}}
 {{- define "mqctl-rabbitmq.config.cluster" -}}
 cluster_formation.peer_discovery_backend = classic_config
 {{- range $i := until (int .Values.replicas) }}
@@ -67,9 +68,9 @@ cluster_formation.classic_config.nodes.{{ add $i 1 }} = rabbit@{{ $.Release.Name
 {{- end }}
 cluster_formation.target_cluster_size_hint = {{ int .Values.replicas }}
 {{- if ge (int .Values.replicas) 3 }}
-# Mnesia only; Khepri ignores it. A minority stops serving and comes back by itself, so that nothing is
-# accepted that the majority does not know: `ignore` leaves two brokers that must be merged by hand, and
-# `autoheal` throws the messages of one side away. With two nodes it would stop both for the loss of one.
+# Mnesia only; Khepri ignores it. The minority pauses and resumes automatically, so it never accepts anything
+# the majority doesn't know about. `ignore` leaves two sides to be merged by hand, and `autoheal` discards
+# one side's messages. Not set for two brokers, where losing one would pause the other.
 cluster_partition_handling = pause_minority
 {{- end }}
 {{- if not (or .Values.diskFreeLimit (eq (include "mqctl-rabbitmq.config.limitIsSet" (list . "disk_free_limit")) "true")) }}
@@ -77,7 +78,7 @@ disk_free_limit.absolute = {{ min (div (include "mqctl-rabbitmq.bytes" .Values.s
 {{- end }}
 {{- end }}
 
-{{/* The node names of all brokers, one on each line, for peer-check. */}}
+{{/* Every broker's node name, one per line, for peer-check. */}}
 {{- define "mqctl-rabbitmq.config.brokers" -}}
 {{- range $i := until (int .Values.replicas) -}}
 rabbit@{{ include "mqctl-rabbitmq.statefulSet" $ }}-{{ $i }}.{{ include "mqctl-rabbitmq.nodeDomain" $ }}

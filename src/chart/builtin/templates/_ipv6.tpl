@@ -1,5 +1,5 @@
-{{/* The HTTP listeners that start-gate opens for IPv6, such as `management.tcp management.ssl`. An address would turn on
-a listener that is off, and would conflict with a listener that the user has configured in another way. */}}
+{{/* The HTTP listeners that start-gate binds to IPv6, such as `management.tcp management.ssl`. Skips listeners that are disabled
+or that the user configured another way, because setting an address would enable them or cause a conflict. */}}
 {{- define "mqctl-rabbitmq.httpListeners" -}}
 {{- $config := printf "%s\n%s" (include "mqctl-rabbitmq.config.defaults" .) (.Values.configuration | default "") -}}
 {{- $listeners := list -}}

@@ -1,6 +1,6 @@
-{{/* All objects are called RELEASE or RELEASE-something: no chart name in between. */}}
+{{/* All objects are named RELEASE or RELEASE-something, without the chart name. */}}
 
-{{/* Labels of the release's own objects. A tag may hold a digest, which a label value cannot. */}}
+{{/* Labels for the release's objects. An image tag can include a digest, which isn't valid in a label value. */}}
 {{- define "mqctl-rabbitmq.labels" -}}
 {{ include "mqctl-rabbitmq.stableLabels" . }}
 app.kubernetes.io/version: {{ regexReplaceAll "@.*$" .Values.image.tag "" | trunc 63 | trimAll "-_." | quote }}

@@ -1,13 +1,13 @@
-{{/* The ports of the Service for clients, as YAML: `NAME: PORT`. With them, the NetworkPolicy, the routes and the test
-follow every plugin and TLS setting. */}}
+{{/* The client Service's ports as YAML (`NAME: PORT`). The NetworkPolicy, routes and test use this to stay in sync with the plugin
+and TLS settings. */}}
 {{- define "mqctl-rabbitmq.servicePorts" -}}
 {{- range include "mqctl-rabbitmq.clientPorts" . | fromYamlArray }}
 {{ .name }}: {{ .port }}
 {{- end }}
 {{- end }}
 
-{{/* The routes of the Ingress and the HTTPRoute, as YAML: `PATH: PORT`. If both WebSocket plugins have the same path,
-Web MQTT gets it. Argument: list ROOT MANAGEMENT_PATH. */}}
+{{/* Ingress and HTTPRoute paths as YAML (`PATH: PORT`). If both WebSocket plugins use the same path, Web MQTT wins. Argument: list
+ROOT MANAGEMENT_PATH. */}}
 {{- define "mqctl-rabbitmq.routes" -}}
 {{- $root := first . -}}
 {{- $ports := include "mqctl-rabbitmq.servicePorts" $root | fromYaml -}}
@@ -33,7 +33,7 @@ metadata:
   {{- end }}
 {{- end }}
 
-{{/* A container of the user, with the fields that quotas and Pod Security require. Argument: list ROOT CONTAINER. */}}
+{{/* A user-defined container, with defaults for the fields that quotas and Pod Security require. Argument: list ROOT CONTAINER. */}}
 {{- define "mqctl-rabbitmq.extraContainer" -}}
 {{- $root := first . -}}
 {{- $gate := include "mqctl-rabbitmq.startGate" $root | fromYamlArray | first -}}
@@ -44,8 +44,8 @@ metadata:
 {{- list $container | toYaml -}}
 {{- end }}
 
-{{/* The default queue type with which the volumes were created. The claims record it, so that it also holds for values
-that name none: a broker refuses a client that declares an existing queue without a type once the default is another. */}}
+{{/* The default queue type that the volumes were created with. It's recorded on the PVCs so that it still applies when the values
+don't specify one. If the default changed, brokers would reject clients that redeclare an existing queue without a type. */}}
 {{- define "mqctl-rabbitmq.initialQueueType" -}}
 {{- if .Values.initialQueueType -}}
 {{- .Values.initialQueueType -}}
@@ -59,17 +59,17 @@ that name none: a broker refuses a client that declares an existing queue withou
 {{- end -}}
 {{- end }}
 
-{{/* `default_queue_type` of the brokers. With quorum, they refuse MQTT subscriptions with QoS 1 and a clean session (seen on
-4.0.5 and 4.3.6). Either type then fails some clients, so the user has to choose. */}}
+{{/* The brokers' `default_queue_type`. With quorum, they reject QoS 1 MQTT subscriptions that use a clean session (seen on 4.0.5
+and 4.3.6). At that point either type breaks some clients, so the user has to choose. */}}
 {{- define "mqctl-rabbitmq.brokerQueueType" -}}
 {{- $type := .Values.defaultQueueType | default (include "mqctl-rabbitmq.initialQueueType" .) -}}
 {{- if and (not .Values.defaultQueueType) (eq $type "quorum") (contains "mqtt" (include "mqctl-rabbitmq.plugins" .)) -}}
-{{- fail "quorum is the default queue type of this release, so the brokers refuse MQTT subscriptions with QoS 1 and a clean session: set defaultQueueType to classic, or to quorum if no client subscribes like that" -}}
+{{- fail "this release defaults to quorum queues, so the brokers would reject QoS 1 MQTT subscriptions with a clean session: set defaultQueueType to classic, or to quorum if no client subscribes that way" -}}
 {{- end -}}
 {{- $type -}}
 {{- end }}
 
-{{/* The labels of this release's metrics, for PromQL. */}}
+{{/* PromQL label matchers for this release's metrics. */}}
 {{- define "mqctl-rabbitmq.metricLabels" -}}
 namespace='{{ .Release.Namespace }}',pod=~'{{ include "mqctl-rabbitmq.statefulSet" . }}-[0-9]+'
 {{- end }}

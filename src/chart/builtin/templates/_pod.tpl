@@ -42,7 +42,7 @@ topologySpreadConstraints:
   {{- else }}
   - maxSkew: 1
     topologyKey: topology.kubernetes.io/zone
-    # A node without a zone still takes the pod.
+    # Still allow nodes that have no zone label.
     whenUnsatisfiable: ScheduleAnyway
     labelSelector:
       matchLabels:
@@ -101,11 +101,11 @@ volumes:
     - {name: credentials, mountPath: /mqctl/credentials, readOnly: true}
     - {name: home, mountPath: /mqctl/home}
     - {name: scratch, mountPath: /tmp, subPath: tmp}
-    # Not needed by the gate: a held pod shows the evidence on its volume.
+    # The gate doesn't need this, but it lets mqctl inspect a held pod's volume.
     - {name: data, mountPath: /var/lib/rabbitmq, readOnly: true}
 {{- end }}
 
-{{/* Not a part of start-gate: a pod that waits here has passed the gate, and mqctl must recreate it to hold it back. */}}
+{{/* Separate from start-gate: a pod waiting here is already past the gate, so mqctl has to recreate it to hold it back. */}}
 {{- define "mqctl-rabbitmq.peerCheck" -}}
 - name: peer-check
   image: {{ include "mqctl-rabbitmq.image" . | quote }}
@@ -152,14 +152,14 @@ volumes:
     - {name: prometheus, containerPort: 15692}
     - {name: epmd, containerPort: 4369}
     - {name: dist, containerPort: 25672}
-    {{- /* The Services do not need these entries. With `plugins` alone, they would restart the pods of older releases. */}}
+    {{- /* The Services don't need these entries. Adding them when only `plugins` is set would restart older releases' pods. */}}
     {{- if or .Values.extraPlugins (include "mqctl-rabbitmq.tlsSecret" .) }}
     {{- range $name, $port := include "mqctl-rabbitmq.ports" . | fromYaml }}
     - {name: {{ $name }}, containerPort: {{ $port }}}
     {{- end }}
     {{- end }}
-  # No startup probe, and no liveness probe that asks the broker: a node that waits for its peers has not failed, a kill
-  # only restarts the wait, and a broker that gives up ends by itself. The port opens when the boot is complete.
+  # There is no startup probe, and the liveness probe never queries the broker. A broker that is waiting for its peers hasn't failed:
+  # killing it only restarts the wait, and it exits on its own if it gives up. The AMQP port opens once it has booted.
   {{- if .Values.livenessProbe.enabled }}
   livenessProbe:
     exec: {command: [sh, -c, 'grep -qs beam.smp /proc/[0-9]*/comm']}
@@ -202,23 +202,23 @@ volumes:
 
 {{- define "mqctl-rabbitmq.env" -}}
 - {name: MQCTL_POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-# Broker and CLI look for the Erlang cookie here: it is memory, filled by start-gate.
+# The broker and the CLI look for the Erlang cookie here, on an in-memory volume that start-gate populates.
 - {name: HOME, value: /mqctl/home}
-# Each Erlang VM reads this file: the broker, rabbitmqctl, and the one that peer discovery starts. start-gate writes it.
+# Written by start-gate and read by every Erlang VM: the broker, rabbitmqctl, and the one that peer discovery starts.
 - {name: ERL_ZFLAGS, value: -args_file /mqctl/home/erl.args}
 # start-gate writes this file if the pod has an IPv6 address. The broker reads it before the files in conf.d.
 - {name: RABBITMQ_CONFIG_FILE, value: /mqctl/home/ipv6.conf}
 - {name: RABBITMQ_USE_LONGNAME, value: "true"}
 - {name: RABBITMQ_NODENAME, value: rabbit@$(MQCTL_POD_NAME).{{ include "mqctl-rabbitmq.nodeDomain" . }}}
 - {name: RABBITMQ_LOGS, value: "-"}
-# A CLI call is a VM of its own beside the broker: one scheduler that does not spin is enough for it.
+# Every CLI call starts its own VM next to the broker. One scheduler without busy waiting is enough.
 - {name: RABBITMQ_CTL_ERL_ARGS, value: +S 1:1 +sbwt none{{ include "mqctl-rabbitmq.cliTlsArguments" . }}}
 {{- $streams := empty .Values.stream.brokers | ternary "" "-config /mqctl/streams/$(MQCTL_POD_NAME) " }}
 {{- if include "mqctl-rabbitmq.hasPortableNames" . }}
 {{- $streams = print "-config /mqctl/home/stream-host " $streams }}
 {{- end }}
 {{- $wal := empty (include "mqctl-rabbitmq.walBytes" .) | ternary "" " -config /mqctl/home/wal" }}
-# User and password for the first boot on a blank volume, laid by start-gate; there is no `guest` then.
+# start-gate writes the username and password for the first boot on a blank volume, so `guest` is never created.
 - {name: RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS, value: {{ printf "-config /mqctl/home/default-user%s%s %s%s" $wal (include "mqctl-rabbitmq.tlsArguments" .) $streams .Values.erlangArguments | trim | quote }}}
 {{- with .Values.extraEnv }}
 {{ toYaml . }}
@@ -247,7 +247,7 @@ volumes:
       - {key: brokers, path: brokers}
       - {key: pre-stop.sh, path: pre-stop.sh}
       - {key: pre-stop.erl, path: pre-stop.erl}
-# Made and removed by whoever holds pods back (mqctl, while it recovers): key `pods`, one pod name a line.
+# Created and deleted by whoever holds pods back, such as mqctl during a recovery. The `pods` key lists one pod per line.
 - name: hold
   configMap: {name: {{ .Release.Name }}-hold, optional: true}
 - name: credentials
@@ -284,8 +284,8 @@ volumes:
 {{- toYaml $resources -}}
 {{- end }}
 
-{{/* The longest wait of the preStop hook in seconds. The default leaves the broker a fifth of the grace period to stop,
-and at least 30 seconds. */}}
+{{/* The preStop hook's timeout in seconds. The default leaves the broker 20% of the grace period to shut down, and at least 30
+seconds. */}}
 {{- define "mqctl-rabbitmq.preStopLimit" -}}
 {{- $grace := .Values.terminationGracePeriodSeconds -}}
 {{- dig "limitSeconds" (max 0 (sub $grace (max 30 (div $grace 5)))) .Values.preStop | int -}}

@@ -1,9 +1,9 @@
-{{/* `plugins` and `extraPlugins`, with commas between them. */}}
+{{/* `plugins` and `extraPlugins` as a comma-separated list. */}}
 {{- define "mqctl-rabbitmq.plugins" -}}
 {{ concat (.Values.plugins | default list) (.Values.extraPlugins | default list) | uniq | join "," }}
 {{- end }}
 
-{{/* The ports that plugins and TLS open, as YAML: `NAME: PORT`. A plugin also starts the plugins that it depends on. */}}
+{{/* The ports opened by plugins and TLS, as YAML (`NAME: PORT`). Enabling a plugin also enables its dependencies. */}}
 {{- define "mqctl-rabbitmq.ports" -}}
 {{- $plugins := include "mqctl-rabbitmq.plugins" . -}}
 {{- $tls := include "mqctl-rabbitmq.tlsSecret" . -}}
@@ -36,7 +36,7 @@ management-tls: 15671
 {{- end }}
 {{- end }}
 
-{{/* The ports of the Service for clients. */}}
+{{/* The client Service's ports. */}}
 {{- define "mqctl-rabbitmq.clientPorts" -}}
 {{- if include "mqctl-rabbitmq.plainListeners" . }}
 - {name: amqp, port: 5672, targetPort: amqp}

@@ -1,5 +1,5 @@
-{{/* The security context of every pod. A platform that assigns user and group ids rejects the image's own id, 999.
-Other ids were chosen by the user, and stay. */}}
+{{/* The security context for all pods. Platforms that assign user and group IDs reject the image's own ID, 999. Any other ID was
+chosen by the user, so it's kept. */}}
 {{- define "mqctl-rabbitmq.podSecurityContext" -}}
 {{- $context := deepCopy (.Values.podSecurityContext | default dict) -}}
 {{- $mode := .Values.userIds | default "auto" -}}

@@ -2,18 +2,18 @@
 {{ get (.Values.tls | default dict) "existingSecret" }}
 {{- end }}
 
-{{/* Not empty if clients may connect without TLS. */}}
+{{/* Non-empty if clients can connect without TLS. */}}
 {{- define "mqctl-rabbitmq.plainListeners" -}}
 {{ if dig "plainListeners" true (.Values.tls | default dict) }}true{{ end }}
 {{- end }}
 
-{{/* Not empty if port 15672 is open. An Ingress or a Gateway ends TLS itself and forwards plain HTTP. */}}
+{{/* Non-empty if port 15672 is open. An Ingress or Gateway terminates TLS and forwards plain HTTP. */}}
 {{- define "mqctl-rabbitmq.plainManagement" -}}
 {{ if or (include "mqctl-rabbitmq.plainListeners" .) (.Values.ingress).enabled (.Values.httpRoute).enabled }}true{{ end }}
 {{- end }}
 
-{{/* With `tls.betweenNodes`, the argument for each Erlang VM that connects to a broker. start-gate writes the file.
-ERL_ZFLAGS cannot hold it: peer discovery passes it on to a VM of its own, and Erlang refuses to get it twice. */}}
+{{/* The argument that every Erlang VM needs to connect to a broker when `tls.betweenNodes` is set. start-gate writes the file. It
+can't go in ERL_ZFLAGS, because peer discovery also passes it to the VM it starts, and Erlang rejects the duplicate. */}}
 {{- define "mqctl-rabbitmq.distributionArguments" -}}
 {{ if (.Values.tls).betweenNodes }} -ssl_dist_optfile /mqctl/home/distribution.config{{ end }}
 {{- end }}
@@ -22,7 +22,7 @@ ERL_ZFLAGS cannot hold it: peer discovery passes it on to a VM of its own, and E
 {{ with include "mqctl-rabbitmq.distributionArguments" . }}{{ . }} -run file eval /mqctl/home/load-tls.erl{{ end }}
 {{- end }}
 
-{{/* Erlang looks for a renewed certificate every 10 seconds instead of every 2 minutes. */}}
+{{/* Makes Erlang check for a renewed certificate every 10 seconds instead of every 2 minutes. */}}
 {{- define "mqctl-rabbitmq.tlsArguments" -}}
 {{ if include "mqctl-rabbitmq.tlsSecret" . }} -ssl ssl_pem_cache_clean 10000{{ end }}
 {{- include "mqctl-rabbitmq.distributionArguments" . }}
@@ -35,22 +35,22 @@ ERL_ZFLAGS cannot hold it: peer discovery passes it on to a VM of its own, and E
 {{- end -}}
 {{- if not (include "mqctl-rabbitmq.plainListeners" .) -}}
 {{- with regexFind `(?m)^[ \t]*((\w+\.)?listeners\.tcp\.\w+|(management|web_\w+)\.tcp\.port)` .Values.configuration -}}
-{{- fail (printf "tls.plainListeners is false, but configuration opens a plain port: remove %s" (trim .)) -}}
+{{- fail (printf "tls.plainListeners is false, but `configuration` opens a non-TLS port: remove %s" (trim .)) -}}
 {{- end -}}
 {{- if and (include "mqctl-rabbitmq.plainManagement" .) (ne .Values.service.type "ClusterIP") -}}
-{{- fail "tls.plainListeners is false, but the Service would publish the plain port of the Ingress or HTTPRoute: set service.type to ClusterIP" -}}
+{{- fail "tls.plainListeners is false, but the Service would expose the non-TLS port used by the Ingress or HTTPRoute: set service.type to ClusterIP" -}}
 {{- end -}}
 {{- end -}}
 {{- end }}
 
-{{/* The listeners in rabbitmq.conf. A TLS listener in `configuration` replaces the chart's one for that protocol, because
-a broker does not start with two listeners on one port. */}}
+{{/* The listeners in rabbitmq.conf. A TLS listener in `configuration` replaces the chart's listener for that protocol, because a
+broker won't start with two listeners on the same port. */}}
 {{- define "mqctl-rabbitmq.config.tls" -}}
 {{- $ports := include "mqctl-rabbitmq.ports" . | fromYaml -}}
 {{- $plain := include "mqctl-rabbitmq.plainListeners" . -}}
 ssl_options.certfile = /mqctl/tls/tls.crt
 ssl_options.keyfile = /mqctl/tls/tls.key
-# Clients log in with a password and need no certificate.
+# Clients log in with a password and don't need a certificate.
 ssl_options.verify = verify_none
 {{- range $name, $prefix := dict "amqps" "" "mqtts" "mqtt." "stomps" "stomp." "streams" "stream." }}
 {{- if and (hasKey $ports $name) (not (regexMatch (printf `(?m)^[ \t]*%slisteners\.ssl` $prefix) $.Values.configuration)) }}

@@ -12,8 +12,8 @@ data
 {{ .Release.Name }}-headless.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
-{{/* Not empty if the node names lack the namespace, so that a backup runs in any namespace. The search path of the pods
-completes them. The claims record the choice, because a broker with another name does not find its data. */}}
+{{/* Non-empty if node names omit the namespace, so that a backup can be restored in any namespace. The pods' DNS search path fills
+in the rest. The choice is recorded on the PVCs, because a renamed broker can't find its data. */}}
 {{- define "mqctl-rabbitmq.hasPortableNames" -}}
 {{- $names := .Values.nodeNames | default "portable" -}}
 {{- if not .Values.nodeNames -}}
@@ -37,13 +37,13 @@ app.kubernetes.io/name: rabbitmq
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
-{{/* Labels that never change: those of pods (a change restarts them) and volume claims (immutable). */}}
+{{/* Labels that never change, for pods (which would restart) and volume claim templates (which are immutable). */}}
 {{- define "mqctl-rabbitmq.stableLabels" -}}
 {{ include "mqctl-rabbitmq.selector" . }}
 app.kubernetes.io/component: broker
 {{- end }}
 
-{{/* Refuses values that this workload cannot apply. */}}
+{{/* Rejects values that this workload doesn't support. */}}
 {{- define "mqctl-rabbitmq.checks.workload" -}}
 {{- if .Values.rabbitmqCluster -}}
 {{- fail "rabbitmqCluster is only for `chart: operator`: remove it" -}}

@@ -10,7 +10,7 @@ data:
     {{- include "mqctl-rabbitmq.config.defaults" . | nindent 4 }}
   20-cluster.conf: |
     {{- include "mqctl-rabbitmq.config.cluster" . | nindent 4 }}
-  90-configuration.conf: {{ printf "%s\n" (.Values.configuration | default "# `configuration` of the values") | quote }}
+  90-configuration.conf: {{ printf "%s\n" (.Values.configuration | default "# The `configuration` value is empty.") | quote }}
   {{- with .Values.advancedConfiguration }}
   advanced.config: {{ printf "%s\n" . | quote }}
   {{- end }}

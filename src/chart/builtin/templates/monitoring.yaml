@@ -1,5 +1,5 @@
 {{- if and .Values.serviceMonitor.enabled .Values.podMonitor.enabled }}
-{{- fail "serviceMonitor and podMonitor together count every metric twice: enable one of them" }}
+{{- fail "serviceMonitor and podMonitor together would count every metric twice: enable only one of them" }}
 {{- end }}
 {{- range $kind, $monitor := dict "ServiceMonitor" .Values.serviceMonitor "PodMonitor" .Values.podMonitor }}
 {{- if .enabled }}
@@ -27,10 +27,10 @@ spec:
       path: /metrics/detailed
       params:
         family: [queue_coarse_metrics, queue_metrics, queue_delivery_metrics]
-      {{- /* Both endpoints would otherwise write the same series `up`. */}}
+      {{- /* Otherwise both endpoints would write to the same `up` series. */}}
       relabelings:
         - {action: replace, targetLabel: endpoint, replacement: queues}
-      {{- /* Only what the alerts use. A second rabbitmq_identity_info would count each broker twice. */}}
+      {{- /* Keep only what the alerts use. A second rabbitmq_identity_info would count each broker twice. */}}
       metricRelabelings:
         - action: keep
           sourceLabels: [__name__]

@@ -3,7 +3,7 @@
 {{- $service := include "mqctl-rabbitmq.servicePorts" $ | fromYaml }}
 {{- $ports := omit $service "prometheus" "prometheus-tls" | values | concat .extraPorts }}
 {{- $metrics := pick $service "prometheus" "prometheus-tls" | values }}
-{{- /* Clients may use a listener of `configuration` or a sidecar without the Service. */}}
+{{- /* Clients can bypass the Service to reach a sidecar or a listener defined in `configuration`. */}}
 {{- range regexFindAll `(?m)^[ \t]*(\w+\.)?(listeners\.(tcp|ssl)\.\w+|(tcp|ssl)\.port)[ \t]*=[ \t]*\S*[0-9]` $.Values.configuration -1 }}
 {{- if contains "prometheus." . }}
 {{- $metrics = append $metrics (regexFind "[0-9]+$" .) }}
@@ -33,7 +33,7 @@ spec:
       {{- include "mqctl-rabbitmq.selector" $ | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    # Brokers use epmd, Erlang distribution, and ranges of ports for the CLI and for stream replication.
+    # Allow all ports between brokers: epmd, Erlang distribution, and the ranges for the CLI and stream replication.
     - from:
         - podSelector:
             matchLabels:

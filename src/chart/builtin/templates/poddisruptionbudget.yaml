@@ -8,7 +8,7 @@ metadata:
 spec:
   maxUnavailable: {{ .Values.podDisruptionBudget.maxUnavailable }}
   {{- if semverCompare ">=1.27.0-0" .Capabilities.KubeVersion.Version }}
-  # A node that waits for its peers serves nobody: it must not keep a machine from being drained.
+  # A broker that is waiting for its peers isn't serving clients, so it shouldn't block a node drain.
   unhealthyPodEvictionPolicy: AlwaysAllow
   {{- end }}
   selector:

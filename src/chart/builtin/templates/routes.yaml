@@ -30,7 +30,7 @@ spec:
 {{- with .Values.httpRoute }}
 {{- if .enabled }}
 {{- if not .parentRefs }}
-{{- fail "httpRoute.parentRefs is empty: name a Gateway, such as [{name: public, namespace: gateways}]" }}
+{{- fail "httpRoute.parentRefs is empty: specify a Gateway, such as [{name: public, namespace: gateways}]" }}
 {{- end }}
 ---
 apiVersion: gateway.networking.k8s.io/v1

@@ -18,7 +18,7 @@ spec:
   ports:
     {{- include "mqctl-rabbitmq.clientPorts" . | trim | nindent 4 }}
 ---
-# Names of the nodes. Published before they are ready: nodes that wait for each other must find each other.
+# DNS names for the brokers. They're published before the pods are ready, because brokers have to find each other to boot.
 apiVersion: v1
 kind: Service
 metadata:
@@ -30,7 +30,7 @@ metadata:
     {{- end }}
 spec:
   clusterIP: None
-  # Brokers use the family of their pod's first address, which need not be the first family of Services.
+  # Brokers use their pod's primary IP family, which can differ from the default family for Services.
   ipFamilyPolicy: PreferDualStack
   publishNotReadyAddresses: true
   selector:

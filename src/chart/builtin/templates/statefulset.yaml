@@ -11,7 +11,7 @@ metadata:
 spec:
   serviceName: {{ .Release.Name }}-headless
   replicas: {{ int .Values.replicas }}
-  # After a full stop nodes wait for each other: they must all be there.
+  # After a full shutdown, brokers wait for each other, so they all have to start together.
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate

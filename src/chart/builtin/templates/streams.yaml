@@ -1,4 +1,4 @@
-{{- /* A stream client asks one broker for the address of the leader and connects there. So each broker needs an address. */}}
+{{- /* Stream clients ask any broker for the leader's address and then connect to it, so each broker needs its own address. */}}
 {{- with .Values.stream.brokers }}
 {{- $stream := $.Values.stream }}
 {{- $ports := pick (include "mqctl-rabbitmq.servicePorts" $ | fromYaml) "stream" "streams" }}

@@ -1,6 +1,7 @@
 #!/bin/sh
-# await-dns.sh NAME ADDRESS: waits for at most a minute until the broker's name resolves to the address of its pod.
-# The operator's names of brokers are not in /etc/hosts, and a broker that cannot resolve its own name does not boot.
+# Usage: await-dns.sh NAME ADDRESS
+# Waits up to a minute for the broker's hostname to resolve to its pod's address.
+# The operator's hostnames aren't in /etc/hosts, and a broker won't boot if it can't resolve its own name.
 set -u
 trap 'exit 143' TERM INT
 

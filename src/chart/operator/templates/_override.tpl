@@ -1,5 +1,5 @@
-{{/* The operator merges this into its own pod. It is the pod of the built-in chart, except for what the operator provides:
-the service account, the configuration files, and the place of the data. */}}
+{{/* The operator merges this into its own pod spec. It's the built-in chart's pod, minus what the operator provides: the service
+account, configuration files and data location. */}}
 {{- define "mqctl-rabbitmq.podOverride" -}}
 {{- $pod := omit (include "mqctl-rabbitmq.pod" . | fromYaml) "serviceAccountName" "automountServiceAccountToken" -}}
 {{- $gate := first $pod.initContainers -}}
@@ -18,7 +18,7 @@ the service account, the configuration files, and the place of the data. */}}
 {{- if $mounts }}{{ $_ := set . "volumeMounts" $mounts }}{{ end -}}
 {{- end -}}
 
-{{- /* The operator would mount a cookie that it generates, and deletes together with the RabbitmqCluster. */ -}}
+{{- /* By default, the operator mounts a generated cookie, which is deleted along with the RabbitmqCluster. */ -}}
 {{- $cookie := dict "key" .Values.credentials.erlangCookieKey "path" ".erlang.cookie" -}}
 {{- $secret := dict "secretName" .Values.credentials.existingSecret "items" (list $cookie) -}}
 {{- $volumes := list (dict "name" "erlang-cookie-secret" "secret" $secret) -}}
@@ -28,7 +28,7 @@ the service account, the configuration files, and the place of the data. */}}
 {{- end -}}
 {{- $_ := set $pod "volumes" $volumes -}}
 
-{{- /* The operator swaps these variables to the first three places, but ours depend on their order. */ -}}
+{{- /* The operator swaps these variables into the first three positions, which would break the order that ours rely on. */ -}}
 {{- $first := list (dict "name" "MY_POD_NAME") (dict "name" "MY_POD_NAMESPACE") (dict "name" "K8S_SERVICE_NAME") -}}
 {{- $_ := set $broker "env" (concat $first $broker.env) -}}
 
@@ -41,12 +41,12 @@ the service account, the configuration files, and the place of the data. */}}
 {{- $_ := merge $dns (dict "env" (slice $gate.env 0 2) "volumeMounts" (slice $gate.volumeMounts 0 1)) -}}
 {{- $_ := set $pod "initContainers" (concat (initial $pod.initContainers) (list $dns (last $pod.initContainers))) -}}
 
-{{- /* Only an empty context removes the operator's user id, which a platform that assigns ids rejects. */ -}}
+{{- /* Platforms that assign IDs reject the operator's user ID, and only an empty context removes it. */ -}}
 {{- if not (hasKey $pod.securityContext "runAsUser") }}{{ $_ := set $pod "securityContext" dict }}{{ end -}}
 {{- toYaml $pod -}}
 {{- end }}
 
-{{/* The operator sets up peer discovery and the listeners for TLS. Later lines replace earlier ones. */}}
+{{/* The operator configures peer discovery and the TLS listeners. Later lines override earlier ones. */}}
 {{- define "mqctl-rabbitmq.additionalConfig" -}}
 {{- $plain := set (deepCopy .Values) "tls" dict -}}
 {{ include "mqctl-rabbitmq.config.defaults" (dict "Values" $plain "Release" .Release) }}
@@ -64,7 +64,7 @@ management.tcp.port = 15672
 {{ .Values.configuration }}
 {{- end }}
 
-{{/* The operator opens the ports of the plugins that it is told of, and not of those that they depend on. */}}
+{{/* The operator only opens ports for plugins that are listed explicitly, not for their dependencies. */}}
 {{- define "mqctl-rabbitmq.additionalPlugins" -}}
 {{- $plugins := include "mqctl-rabbitmq.plugins" . | splitList "," | compact -}}
 {{- range $plugin, $needed := dict "web_mqtt" "mqtt" "web_stomp" "stomp" "stream_management" "stream" -}}

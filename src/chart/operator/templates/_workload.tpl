@@ -13,7 +13,7 @@ persistence
 {{ .Release.Name }}-nodes.{{ .Release.Namespace }}
 {{- end }}
 
-{{/* The operator names its brokers with their namespace. */}}
+{{/* The operator always includes the namespace in node names. */}}
 {{- define "mqctl-rabbitmq.hasPortableNames" -}}
 {{- "" -}}
 {{- end }}
@@ -32,10 +32,10 @@ app.kubernetes.io/part-of: rabbitmq
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
-{{/* Refuses values that the operator cannot apply. */}}
+{{/* Rejects values that the operator doesn't support. */}}
 {{- define "mqctl-rabbitmq.checks.workload" -}}
 {{- if gt (len .Release.Name) 45 -}}
-{{- fail (printf "release name `%s` is too long: the operator adds `-server`, so it can have 45 characters" .Release.Name) -}}
+{{- fail (printf "release name `%s` is too long: the operator appends `-server`, so the limit is 45 characters" .Release.Name) -}}
 {{- end -}}
 {{- if .Values.serviceAccount.annotations -}}
 {{- fail "serviceAccount.annotations: the operator creates the ServiceAccount; use rabbitmqCluster.metadata.annotations" -}}
@@ -56,7 +56,7 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- range splitList "." $path }}{{ $fields = get $fields . | default dict }}{{ end -}}
 {{- range $keys -}}
 {{- if hasKey $fields . -}}
-{{- fail (printf "rabbitmqCluster.%s.%s comes from the other fields of the profile, such as `replicas`, `storage`, `configuration` and `plugins`: remove it" $path .) -}}
+{{- fail (printf "rabbitmqCluster.%s.%s is derived from other profile fields, such as `replicas`, `storage`, `configuration` and `plugins`: remove it" $path .) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

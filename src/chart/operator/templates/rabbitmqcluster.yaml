@@ -14,7 +14,7 @@ spec:
   image: {{ include "mqctl-rabbitmq.image" . | quote }}
   resources: {{ include "mqctl-rabbitmq.quantities" (include "mqctl-rabbitmq.resources" . | fromYaml) }}
   terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
-  # The init container await-dns replaces this fixed delay.
+  # The await-dns init container replaces this fixed delay.
   delayStartSeconds: 0
   persistence:
     storage: {{ .Values.storage.size | quote }}
@@ -71,7 +71,7 @@ spec:
         template:
           metadata:
             labels: {{ merge (include "mqctl-rabbitmq.stableLabels" . | fromYaml) .Values.podLabels | toJson }}
-            {{- /* With it, the restart for a new configuration begins when the operator changes the StatefulSet. */}}
+            {{- /* The checksum starts the restart for a configuration change as soon as the operator updates the StatefulSet. */}}
             {{- $checksum := list (include "mqctl-rabbitmq.checksum" .) (include "mqctl-rabbitmq.additionalConfig" .) (.Values.rabbitmqCluster).spec | toJson | sha256sum }}
             annotations: {{ merge (dict "checksum/config" $checksum) .Values.podAnnotations | toJson }}
           spec:

@@ -32,20 +32,20 @@ use saved_profile::SavedProfile;
 
 mod saved_profile;
 
-/// Install the release with the data of a backup
+/// Restore a release from a backup
 ///
-/// Checks the backup, fills new volumes, and starts the newest copy first. Then mqctl checks the
-/// health, and counts the messages of each queue. If the profile does not exist, it is restored too.
+/// Checks the backup, restores it to new volumes and starts the brokers. If you don't have the
+/// profile, that's restored too. mqctl then checks the cluster's health and each queue's message
+/// count, and exits with 3 if messages are missing. If interrupted, rerun the command to resume.
 ///
-/// The volumes of an existing release are deleted only once the counts agree. Until then,
-/// `mqctl abandon` brings the old cluster back. Replacing a release needs its name, typed or as
-/// --confirm, and so does installing the profile of a backup.
-/// The same command finishes an interrupted restore. Exit code 3 means that messages are missing.
+/// An existing release's volumes are deleted only after the counts match. Until then, `mqctl
+/// abandon` brings back the old cluster. To replace a release or use the backup's profile, you must
+/// type the release name or pass --confirm.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   mqctl backup restore prodmq                          the newest backup
-  mqctl backup restore prodmq 2026-12-26T02-00-00Z     this backup
+  mqctl backup restore prodmq 2026-12-26T02-00-00Z     a specific backup
   mqctl backup restore prodmq -n rehearsal             into another namespace")]
 pub struct RestoreArgs {
     #[command(flatten)]
@@ -53,7 +53,7 @@ pub struct RestoreArgs {
     /// Backup to restore (default: the newest)
     #[arg(value_name = "BACKUP")]
     pub backup: Option<String>,
-    /// Let the shovels and federation links of the backup start
+    /// Allow the backup's shovels and federation links to start
     #[arg(long)]
     pub start_links: bool,
 }
@@ -106,10 +106,10 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
         return Ok(exit_code);
     }
 
-    // mqctl runs all checks before it changes the cluster.
+    // Run every check before touching the cluster.
     let rendered = render_chart(&context.tools, &context.cache()?, release, &state)?;
     helm::read_template(&rendered)?;
-    checks::require_fitting(release, backup, &rendered.stdout)?;
+    checks::require_compatible(release, backup, &rendered.stdout)?;
     if id.is_none() {
         checks::require_own(release, &state, backup, &args.place.flag())?;
     }
@@ -124,7 +124,7 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     };
     let lost_messages = count_existing(context, release, &state)?;
 
-    // The installation is planned for the cluster as the deletion leaves it.
+    // Plan the installation as if the old release were already deleted.
     let old = state.take_release(&Rebuild::default(), &release.profile.image.tag);
     state.restored_annotations = Some(backup.manifest.claim_annotations.clone());
     let replaces_release = old.release.is_present() || old.has_existing_data();
@@ -150,8 +150,8 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     Ok(exit_code)
 }
 
-/// Finishes a restore whose volumes are filled. The rest of the profile, such as the passwords of
-/// its users, can only be planned once the brokers run.
+/// Finishes a restore whose volumes are already filled. The rest of the profile, such as user
+/// passwords, can only be planned once the brokers are running.
 fn resume(
     context: &Context,
     restore: &RestorePlanner<'_>,

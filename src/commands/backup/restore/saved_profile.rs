@@ -1,7 +1,7 @@
-//! The profile inside a backup, for a restore on a computer that has none.
+//! The profile saved in a backup, for restoring on a machine that doesn't have it.
 //!
-//! Its author chooses what gets installed. So the file is written only as part of the restore,
-//! whose plan shows it and needs the release name.
+//! Whoever wrote that profile controls what gets installed, so it's only written to disk as part of
+//! the restore plan, which displays it and must be confirmed with the release name.
 
 use std::path::{Path, PathBuf};
 
@@ -14,7 +14,7 @@ use crate::chart::lookup::LookupPolicy;
 use crate::chart::{ChartLocation, ChartRef, ResourceNames};
 use crate::context::Context;
 use crate::engine::execution::Execution;
-use crate::engine::{Plan, Step, Task};
+use crate::engine::{Plan, Step, Task, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -26,7 +26,7 @@ use crate::operations::backup::attachments::files::{self, AttachedFiles};
 use crate::operations::backup::repository::Backup;
 use crate::operations::profile_file::create::{read_files, write_profile, write_rule};
 use crate::operations::profile_file::local_inputs;
-use crate::operations::profile_file::recorded::{self, bypass_profiles_folder};
+use crate::operations::profile_file::recorded::{self, bypass_profiles_dir};
 use crate::profile::draft::ProfileDraft;
 use crate::profile::{Profile, Release, edit};
 use crate::system::secret::SecretKind;
@@ -41,21 +41,21 @@ const DAMAGED: &str = "the profile in the backup is damaged";
 pub(super) struct SavedProfile {
     draft: ProfileDraft,
     files: WriteFiles,
-    /// Until the user has agreed to the plan, the profile's files exist only here.
+    /// The profile's files exist only here until the user approves the plan.
     scratch: TempDir,
     warnings: Vec<Text>,
 }
 
 impl SavedProfile {
-    /// Returns `None` if this computer has the profile.
+    /// Returns `None` if the profile already exists on this machine.
     pub(super) fn fetch(args: &RestoreArgs, context: &Context) -> Result<Option<Self>> {
         let Some(name) = args.place.without_profile(context) else { return Ok(None) };
         let mut release = args.place.load(context)?;
         let repository = args.place.open(context, &release)?;
         let backup = repository.select(&release.target, args.backup.as_deref())?;
         if backup.manifest.profile.is_empty() {
-            let message = format!("no profile `{name}` exists, and the backup contains none");
-            let init = mqctl!["init", name].comment("write one with the chart of the release");
+            let message = format!("profile `{name}` was not found locally or in the backup");
+            let init = mqctl!["init", name].comment("create one that uses the release's chart");
             let failure = Failure::before_changes(ErrorKind::InvalidProfile, message);
             return Err(failure.hint(init).into());
         }
@@ -65,21 +65,21 @@ impl SavedProfile {
             let target = &mut release.target;
             target.namespace.clone_from(&backup.entry.namespace);
             let warning = format!(
-                "the backup has chosen namespace `{}`; use -n to choose another",
+                "using namespace `{}` from the backup; pass -n to choose another",
                 target.namespace
             );
             warnings.push(warning.into());
         }
 
-        // `Dependencies` warns of damaged attachments.
+        // `Dependencies` warns about damaged attachments.
         let attachments = Attachments::read(&backup).unwrap_or_default();
         let files = attachments.files()?;
-        let folder = format!("{name}.files");
+        let dir = format!("{name}.files");
 
         let fields = yaml::read(&backup.manifest.profile).ok().context(DAMAGED)?.value;
         let mut edits = Edits { fields, changes: Vec::new(), warnings };
         edits.move_to(&release.target, &backup);
-        edits.use_files(&files, &folder);
+        edits.use_files(&files, &dir);
         edits.use_credentials(&release, &attachments);
         edits.use_existing_class(context, &release.target);
         let text = edits.apply(&backup.manifest.profile).context(DAMAGED)?;
@@ -93,15 +93,15 @@ impl SavedProfile {
         }
 
         let scratch = tempfile::tempdir()?;
-        files.write(&scratch.path().join(&folder))?;
+        files.write(&scratch.path().join(&dir))?;
         let path = PathBuf::from(format!("profiles/{name}.yaml"));
-        let files = WriteFiles { files, folder: path.with_file_name(folder) };
+        let files = WriteFiles { files, dir: path.with_file_name(dir) };
         files.require_no_conflict()?;
 
-        // Relative paths start at the folder of the profile, and parsing already reads the chart.
-        let beside_chart =
+        // Parsing reads the chart, whose path is relative to the profile's directory.
+        let parse_path =
             if has_chart { scratch.path().join(format!("{name}.yaml")) } else { path.clone() };
-        let mut draft = recorded::parse(context, text, &beside_chart, LookupPolicy::Always)?;
+        let mut draft = recorded::parse(context, text, &parse_path, LookupPolicy::Always)?;
         draft.profile.path = path;
 
         let Profile { release: saved_name, namespace, .. } = &draft.profile;
@@ -124,25 +124,24 @@ impl SavedProfile {
         if let ChartRef::External(external) = &mut profile.chart
             && let ChartLocation::Local(chart) = &mut external.location
         {
-            *chart = bypass_profiles_folder(chart);
+            *chart = bypass_profiles_dir(chart);
         }
         if let Some(copy) = &mut profile.exported {
-            copy.reference =
-                bypass_profiles_folder(Path::new(&copy.reference)).display().to_string();
+            copy.reference = bypass_profiles_dir(Path::new(&copy.reference)).display().to_string();
         }
         context.load_parsed(profile)
     }
 
-    /// Adds the steps that write the file.
+    /// Adds the steps that write the profile and its files.
     pub(super) fn add_to(&self, plan: &mut Plan) -> Result<()> {
         let files = read_files(&self.draft, false)?;
         let settings = yaml::canonical(&self.draft.text).context(DAMAGED)?;
         let mut content = Page::new();
         content.lines(settings.lines());
 
-        let mut page = Page::from("the profile in the backup:".to_owned());
+        let mut page = Page::from("Profile from the backup:".to_owned());
         page.append(content.indent(2));
-        let write = write_profile(&files)?.context("the profile has been written meanwhile")?;
+        let write = write_profile(&files)?.context("the profile was created in the meantime")?;
         let write = Step {
             detail: "from the backup".to_owned(),
             diff: Some(page),
@@ -151,14 +150,14 @@ impl SavedProfile {
             ..write
         };
 
-        // The profile comes after its files, because a second run takes it for complete.
+        // Write the profile after its files: once it exists, a rerun assumes they do too.
         let steps = self.files.step().into_iter().chain([write]).chain(write_rule(&files));
         plan.begin_with(steps);
         Ok(())
     }
 }
 
-/// The changes that make the saved profile work on this computer and in this cluster.
+/// The changes that make the saved profile work on this machine and in this cluster.
 struct Edits {
     fields: Value,
     changes: Vec<(Vec<&'static str>, Value)>,
@@ -166,7 +165,7 @@ struct Edits {
 }
 
 impl Edits {
-    /// Changes a field if the profile has it. Null removes it.
+    /// Changes a field only if the profile sets it. Null removes it.
     fn replace(&mut self, path: &[&'static str], value: impl Into<Value>) {
         if !path.iter().fold(&self.fields, |section, key| &section[*key]).is_null() {
             self.changes.push((path.to_vec(), value.into()));
@@ -185,29 +184,29 @@ impl Edits {
         // Future backups go to the repository that this one came from.
         let location = &backup.repository.location;
         self.replace(&["backup", "repository"], location.to_string());
-        if location.is_on_this_computer() {
+        if location.is_on_this_machine() {
             self.replace(&["backup", "schedule"], Value::Null);
         }
     }
 
-    fn use_files(&mut self, files: &AttachedFiles, folder: &str) {
+    fn use_files(&mut self, files: &AttachedFiles, dir: &str) {
         if files.has_definitions() {
-            self.replace(&["definitions"], format!("{folder}/{}", files::DEFINITIONS));
+            self.replace(&["definitions"], format!("{dir}/{}", files::DEFINITIONS));
         } else if !self.fields["definitions"].is_null() {
             self.replace(&["definitions"], Value::Null);
-            let warning = "the backup lacks the definitions file, so the profile no longer names it; \
-                           the brokers still have its queues, users and policies";
+            let warning = "the definitions file isn't in the backup, so it was removed from the \
+                 profile; the brokers still have its queues, users and policies";
             self.warnings.push(warning.into());
         }
 
         if let Some(chart) = files.chart()
             && let Some(ChartLocation::Local(_)) = chart_location(&self.fields)
         {
-            self.replace(&CHART, format!("./{folder}/{chart}"));
+            self.replace(&CHART, format!("./{dir}/{chart}"));
         }
     }
 
-    /// A new computer doesn't have the variables, files and commands of the old one.
+    /// The old machine's variables, files and commands aren't available on this one.
     fn use_credentials(&mut self, release: &Release, attachments: &Attachments) {
         for kind in SecretKind::BOTH {
             let source = &self.fields["credentials"][kind.key()];
@@ -215,14 +214,15 @@ impl Edits {
             if is_local && attachments.credential(release, kind).is_some() {
                 self.replace(&["credentials", kind.key()], Value::Null);
                 let warning = format!(
-                    "the {kind} goes into the secrets file, because its source is on another computer"
+                    "the {kind} will be stored in the secrets file, because its source is on \
+                     another machine"
                 );
                 self.warnings.push(warning.into());
             }
         }
     }
 
-    /// There is no file yet in which the user could choose another class.
+    /// Falls back to the default StorageClass, since there's no file yet for the user to edit.
     fn use_existing_class(&mut self, context: &Context, target: &Target) {
         let class = self.fields["storage"]["class"].as_str().filter(|class| is_dns_name(class));
         let Some(class) = class else { return };
@@ -256,19 +256,20 @@ impl Edits {
     }
 }
 
-/// Helm renders the chart before the plan is shown, and lets it read the cluster.
+/// Needs its own approval: Helm renders the chart, with read access to the cluster, before the plan
+/// is shown.
 fn require_chart_approval(
     context: &Context,
     files: &AttachedFiles,
     destination: &str,
 ) -> Result<()> {
-    let problem = "the chart comes from the backup, and can read any Secret that you may read";
+    let problem = "the chart comes from the backup and can read any Secret you have access to";
     let request = Request {
         heading: problem,
         listing: format!("  {} for {destination}", count(files.iter().count(), "file")),
         question: "Do you trust everyone who can write to this repository? [y/N]",
         refusal: problem,
-        hint: "run the same command at a terminal to approve it".into(),
+        hint: "rerun the command in a terminal to approve it".into(),
     };
 
     let contents =
@@ -280,33 +281,31 @@ fn require_chart_approval(
 #[derive(Clone, Debug)]
 struct WriteFiles {
     files: AttachedFiles,
-    folder: PathBuf,
+    dir: PathBuf,
 }
 
 impl WriteFiles {
     fn require_no_conflict(&self) -> Result<(), Failure> {
-        let Some(file) = self.files.conflict(&self.folder) else { return Ok(()) };
-        let message = format!("`{}` exists, and differs from the backup's", file.display());
-        Err(Failure::before_changes(ErrorKind::Mismatch, message).hint("move its folder aside"))
+        let Some(file) = self.files.conflict(&self.dir) else { return Ok(()) };
+        let message =
+            format!("`{}` already exists and differs from the copy in the backup", file.display());
+        Err(Failure::before_changes(ErrorKind::Mismatch, message)
+            .hint("move or rename its directory"))
     }
 
     fn step(&self) -> Option<Step> {
-        let folder = self.folder.display().to_string();
+        let dir = self.dir.display().to_string();
         let names =
             [self.files.has_definitions().then_some(files::DEFINITIONS), self.files.chart()];
-        let effects: Vec<String> = names
-            .iter()
-            .flatten()
-            .map(|name| format!("+ {folder}/{name} from the backup"))
-            .collect();
+        let effects: Vec<String> =
+            names.iter().flatten().map(|name| format!("+ {dir}/{name} from the backup")).collect();
         if effects.is_empty() {
             return None;
         }
 
-        let step = Step::changes(&folder, "the files that the profile refers to")
+        let step = Step::changes(Verb::CREATE, &dir, "files that the profile refers to")
             .effects(effects)
-            .action(self.clone())
-            .done(format!("{folder} written"));
+            .action(self.clone());
         Some(step)
     }
 }
@@ -317,6 +316,6 @@ impl Task for WriteFiles {
     }
 
     fn run(&self, _: &mut Execution<'_>) -> Result<()> {
-        self.files.write(&self.folder)
+        self.files.write(&self.dir)
     }
 }

@@ -11,15 +11,15 @@ use crate::system::secret::SecretKind;
 
 mod user;
 
-/// Change the password or the Erlang cookie
+/// Change the password or Erlang cookie
 ///
-/// Changes the password while the brokers run. Open connections stay open. If their probes log
-/// in with the password, mqctl refuses and shows what to do instead. With --cookie, all brokers
-/// stop and start again, and clients are disconnected.
+/// The password is changed without a restart, and existing connections stay open. If the pods'
+/// probes log in with it, mqctl refuses and tells you what to do instead. Changing the cookie stops
+/// and starts all brokers, which disconnects clients.
 ///
-/// mqctl generates the new secret, or uses the one in the profile if it differs from the cluster.
-/// If the secret comes from a source that the profile names, such as a command, change it there
-/// first. The same command resumes an interrupted change with the same secret.
+/// mqctl generates the new secret, unless the profile already has one that differs from the
+/// cluster's. If the secret comes from an external source, such as a command, change it there
+/// first. If interrupted, rerun the command to resume with the same secret.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   mqctl credentials rotate prodmq              change the password
@@ -28,15 +28,15 @@ pub struct RotateArgs {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Change the Erlang cookie instead; stops and starts all brokers
+    /// Change the Erlang cookie instead (stops and starts all brokers)
     #[arg(long)]
     pub cookie: bool,
-    /// Renew the generated TLS certificate instead; needs no restart
+    /// Renew the generated TLS certificate instead (no restart needed)
     #[arg(long, conflicts_with = "cookie")]
     pub certificate: bool,
-    /// Change the generated password of this entry of `users` instead
+    /// Change the generated password for this user from `users` instead
     ///
-    /// mqctl also updates the Secret of its `binding`.
+    /// Also updates the user's `binding` Secret.
     #[arg(long, value_name = "USER", conflicts_with_all = ["cookie", "certificate"])]
     pub user: Option<String>,
 }

@@ -1,7 +1,7 @@
 //! `mqctl credentials rotate NAME --user USER`
 //!
-//! The new password is stored first. The remaining steps are those that an upgrade would plan, so
-//! an upgrade finishes an interrupted rotation, and so does another rotation.
+//! The new password is stored first. The remaining steps are the same ones an upgrade would plan,
+//! so either an upgrade or another rotation can finish an interrupted run.
 
 use std::slice;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub(super) fn run(context: &Context, release: &Release, name: &str) -> Result<Ex
     context.require_tools()?;
     let state = read_to_rotate(context, release, &RENEWAL_PERMISSIONS)?;
     let release = &state.release().clone();
-    // A rehearsal's user has no binding.
+    // Look the user up again, because a rehearsal drops its binding.
     let user = users::find(&release.profile.users, name)?;
     let pod = require_ready_pod(profile, &state)?;
 
@@ -46,7 +46,7 @@ pub(super) fn run(context: &Context, release: &Release, name: &str) -> Result<Ex
     let new = Secret::generate()?;
     generated.set(name, &new, PasswordOrigin::Generated);
 
-    // Plan the binding and the broker, and check that nothing but the password changes there.
+    // Plan the binding and broker updates, making sure that only the password changes.
     let bindings = Bindings { tools: &context.tools, release, state: &state };
     let write_binding = write_binding(&bindings, user, &new)?;
 
@@ -67,12 +67,10 @@ pub(super) fn run(context: &Context, release: &Release, name: &str) -> Result<Ex
     steps.extend(write_binding);
 
     let mut plan = Plan {
-        summary: format!("new password for `{name}`; open connections stay open"),
+        summary: format!("Change the password for `{name}`; connections stay open"),
         next_steps: vec![
-            format!(
-                "`{name}` has a new password, which its applications need before they reconnect"
-            )
-            .into(),
+            format!("`{name}` has a new password. Its applications will need it to reconnect.")
+                .into(),
         ],
         ..Plan::new("credentials rotate", release, &state, steps)
     };
@@ -104,14 +102,13 @@ fn write_binding(
 fn require_generated(release: &Release, user: &ApplicationUser) -> Result<(), Failure> {
     let PasswordSource::Secret { name, .. } = &user.password else { return Ok(()) };
 
-    let message = format!("the password of `{}` comes from your Secret `{name}`", user.name);
-    let hint =
-        mqctl!["upgrade", release.profile.name].comment("after you have changed that Secret");
+    let message = format!("the password for `{}` comes from your Secret `{name}`", user.name);
+    let hint = mqctl!["upgrade", release.profile.name].comment("after you update that Secret");
     Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint))
 }
 
 fn not_applied(release: &Release) -> Failure {
-    let message = "`users` differs from the cluster in more than this password";
+    let message = "`users` has changes that haven't been applied to the cluster";
     let hint = mqctl!["upgrade", release.profile.name].comment("then rotate again");
     Failure::before_changes(ErrorKind::Mismatch, message).hint(hint)
 }

@@ -1,5 +1,5 @@
-//! Packs text files into a tar.gz archive, and reads one into the memory. The names in an archive
-//! never reach the file system.
+//! Packs text files into a tar.gz archive, and unpacks one in memory. Entry names are never used as
+//! file system paths.
 
 use std::collections::BTreeMap;
 use std::io::{Read as _, Write as _};
@@ -10,11 +10,10 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use tar::{Archive, Builder, EntryType, Header};
 
-/// The size limit of an archive without its compression, in MiB. A small archive can expand a
-/// thousandfold.
-const LARGEST: u64 = 128;
+/// The maximum uncompressed size, in MiB. A small archive can expand a thousandfold.
+const MAX_SIZE_MIB: u64 = 128;
 
-/// The files of a bundle by their paths below its top folder.
+/// A bundle's files, keyed by their path relative to its top-level directory.
 #[derive(Default)]
 pub(super) struct Files(BTreeMap<String, String>);
 
@@ -34,8 +33,8 @@ impl Files {
         self.0.keys().map(String::as_str).collect()
     }
 
-    /// Returns the archive, with all files in this folder.
-    pub(super) fn pack(&self, folder: &str, time: jiff::Timestamp) -> Result<Vec<u8>> {
+    /// Builds the archive, with every file under `dir`.
+    pub(super) fn pack(&self, dir: &str, time: jiff::Timestamp) -> Result<Vec<u8>> {
         let mut archive = Builder::new(Vec::new());
         for (name, text) in &self.0 {
             let mut header = Header::new_gnu();
@@ -44,24 +43,31 @@ impl Files {
             header.set_uid(0);
             header.set_gid(0);
             header.set_mtime(time.as_second().unsigned_abs());
-            archive.append_data(&mut header, format!("{folder}/{name}"), text.as_bytes())?;
+            archive.append_data(&mut header, format!("{dir}/{name}"), text.as_bytes())?;
         }
 
         let archive = archive.into_inner()?;
-        ensure!(archive.len() as u64 <= LARGEST << 20, "the evidence is larger than {LARGEST} MiB");
+        ensure!(
+            archive.len() as u64 <= MAX_SIZE_MIB << 20,
+            "the evidence is larger than {MAX_SIZE_MIB} MiB"
+        );
 
         let mut gzip = GzEncoder::new(Vec::new(), Compression::default());
         gzip.write_all(&archive)?;
         Ok(gzip.finish()?)
     }
 
-    /// Reads the regular files of an archive, and skips folders, links and devices.
+    /// Reads an archive's regular files, skipping directories, links and devices.
     pub(super) fn unpack(compressed: &[u8]) -> Result<Self> {
-        // The checksum is at the end, so no file is used before all were read.
+        // The checksum comes last, so read the whole archive before using any of it.
         let mut bytes = Vec::new();
-        let read = GzDecoder::new(compressed).take((LARGEST << 20) + 1).read_to_end(&mut bytes);
+        let read =
+            GzDecoder::new(compressed).take((MAX_SIZE_MIB << 20) + 1).read_to_end(&mut bytes);
         ensure!(read.is_ok(), "it is damaged, incomplete or not a tar.gz archive");
-        ensure!(bytes.len() as u64 <= LARGEST << 20, "its contents are larger than {LARGEST} MiB");
+        ensure!(
+            bytes.len() as u64 <= MAX_SIZE_MIB << 20,
+            "its contents are larger than {MAX_SIZE_MIB} MiB"
+        );
 
         Self::from_tar(&bytes).ok().context("it is not a valid tar archive")
     }
@@ -78,8 +84,8 @@ impl Files {
 
             let mut content = Vec::new();
             entry.read_to_end(&mut content)?;
-            // A file that is not text cannot be evidence, but macOS adds such files to each
-            // archive.
+            // Binary files can't be evidence. Skip them rather than fail, because macOS adds some
+            // to every archive.
             if let Ok(text) = String::from_utf8(content) {
                 files.insert(name, text);
             }

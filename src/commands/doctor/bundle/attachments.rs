@@ -1,5 +1,5 @@
-//! Reads the evidence that helps people, although the doctor does not need it. The Secrets among it
-//! also show which texts must be masked in the logs.
+//! Collects extra evidence that `doctor` doesn't need but a human reader might. The Secrets
+//! collected here also tell us which strings to mask in the logs.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use crate::live::failed_read::{FailedRead, Read};
 use crate::rabbitmq;
 use crate::system::process::{CommandOutput, CommandSpec};
 
-/// The number of lines that are read of each log.
+/// How many lines to read from each log.
 const LOG_LINES: u32 = 2000;
 const DEFINITIONS: &str = "definitions.json";
 const USED_SECRETS: &str = "used-secrets.json";
@@ -37,7 +37,7 @@ impl Attachment {
     }
 }
 
-/// Reads all attachments in parallel. A read that fails is evidence, too.
+/// Fetches all attachments in parallel. Failed reads are kept, since they're evidence too.
 pub(super) fn fetch(context: &Context, snapshot: &Snapshot) -> Result<Vec<Attachment>> {
     let (files, calls): (Vec<_>, Vec<_>) = calls(snapshot).into_iter().unzip();
     let replies = context.tools.run_all(&calls);
@@ -55,10 +55,10 @@ pub(super) fn fetch(context: &Context, snapshot: &Snapshot) -> Result<Vec<Attach
     Ok(attachments)
 }
 
-/// Each call with the name of the file for its output.
+/// Pairs each call with the name of its output file.
 fn calls(snapshot: &Snapshot) -> Vec<(&'static str, CommandSpec)> {
     let Snapshot { target, cluster, .. } = snapshot;
-    // Without this selector, kubectl may list the objects of all applications in the namespace.
+    // Without this selector, kubectl could list objects from other applications in the namespace.
     let own =
         Target { broker_selector: target.selector(), origin: Origin::Profile, ..target.clone() };
     let mut calls = vec![
@@ -100,12 +100,12 @@ fn used_secrets(snapshot: &Snapshot) -> Vec<String> {
 pub(super) fn warning(attachments: &[Attachment]) -> Option<&'static str> {
     let Attachment { reply, .. } =
         attachments.iter().find(|attachment| attachment.file == USED_SECRETS)?;
-    if reply.success() && kubectl::is_whole(reply) {
+    if reply.success() && kubectl::is_complete(reply) {
         return None;
     }
 
     Some(
-        "mqctl could not read all Secrets of the pods, so it may not have recognized their values \
-         in the logs",
+        "could not read all the Secrets that the pods use, so their values may appear \
+         unmasked in the logs",
     )
 }

@@ -1,4 +1,4 @@
-//! Distributes the evidence over the files of a bundle, and reads it from them.
+//! Converts evidence to and from the files in a bundle.
 
 use std::collections::BTreeMap;
 
@@ -18,28 +18,28 @@ use crate::system::secret::{Secret, SecretKind, SecretStore};
 
 pub(super) const INDEX: &str = "bundle.json";
 const PROFILE: &str = "profile.yaml";
-/// The version of the layout. It changes only if an older mqctl would misread a bundle.
+/// The layout version. Bump it only if an older mqctl would misread the bundle.
 const FORMAT: u32 = 1;
-/// The limit for the memory that the parsed answers need, in MiB.
-const MOST_MEMORY: usize = 256;
+/// The memory budget for the parsed responses, in MiB.
+const MAX_MEMORY_MIB: usize = 256;
 
-/// All that was read, with its secrets.
+/// Everything that was collected, before masking.
 pub(super) struct BundleEvidence<'a> {
     pub(super) release: SavedRelease,
-    /// The secrets that the doctor compares with those in the cluster.
+    /// The secrets that `doctor` compares against the cluster.
     pub(super) secrets: &'a SecretStore,
     pub(super) recording: Recording,
     pub(super) attachments: Vec<Attachment>,
 }
 
-/// The content of `bundle.json`.
+/// The contents of `bundle.json`.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Index {
     format: u32,
     mqctl_version: String,
     release: SavedRelease,
-    /// The masks of the profile's secrets.
+    /// The masks that stand in for the profile's secrets.
     secrets: BTreeMap<String, String>,
     remembered: BTreeMap<String, Value>,
     doctor: Vec<SavedCall>,
@@ -58,7 +58,7 @@ struct SavedCall {
     command: String,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     input_digest: String,
-    /// The file with the standard output.
+    /// The file that holds the call's stdout.
     file: String,
     exit_code: Option<i32>,
     stderr: String,
@@ -66,8 +66,8 @@ struct SavedCall {
 }
 
 impl BundleEvidence<'_> {
-    /// Returns the command lines and the names of all objects. They stay readable, even if a Secret
-    /// contains one.
+    /// Returns all command lines and object names. These stay readable even if one of them also
+    /// appears in a Secret.
     pub(super) fn public_names(&self) -> String {
         let calls = self.recording.calls.iter().map(|call| (call.command.clone(), &call.reply));
         let attached = self
@@ -131,7 +131,7 @@ impl BundleEvidence<'_> {
 fn file_name(index: usize, command: &str) -> String {
     let words = shell_words::split(command).unwrap_or_default();
 
-    // The program, and its first two arguments that are neither flags nor their values.
+    // Use the program name and its first two positional arguments.
     let mut parts: Vec<&str> = words.iter().take(1).map(String::as_str).collect();
     for (before, word) in words.iter().zip(words.iter().skip(1)) {
         let is_value = before.starts_with("--") && before != "--stdin";
@@ -143,8 +143,8 @@ fn file_name(index: usize, command: &str) -> String {
     parts.truncate(3);
 
     let previous = if command.ends_with("--previous") { "-previous" } else { "" };
-    let ending = if command.contains("--output json") { "json" } else { "txt" };
-    format!("doctor/{:02}-{}{previous}.{ending}", index + 1, parts.join("-"))
+    let extension = if command.contains("--output json") { "json" } else { "txt" };
+    format!("doctor/{:02}-{}{previous}.{extension}", index + 1, parts.join("-"))
 }
 
 impl SavedCall {
@@ -172,22 +172,22 @@ impl SavedCall {
     }
 }
 
-/// Returns what the doctor needs from the files of a bundle.
+/// Extracts what `doctor` needs from a bundle's files.
 pub(super) fn from_files(files: &Files) -> Result<(SavedRelease, SecretStore, Recording)> {
     let mut memory = 0;
     let mut read_within_limit = |name: &str| {
         let text = files.get(name)?;
         memory += memory_needed(text);
         ensure!(
-            memory <= MOST_MEMORY << 20,
-            "its answers need more than {MOST_MEMORY} MiB of memory"
+            memory <= MAX_MEMORY_MIB << 20,
+            "parsing it would take more than {MAX_MEMORY_MIB} MiB of memory"
         );
         anyhow::Ok(text)
     };
 
     let text = read_within_limit(INDEX)?;
     let Format { format } = serde_json::from_str(text).context(INDEX)?;
-    ensure!(format == FORMAT, "this mqctl supports format {FORMAT}, not {format}");
+    ensure!(format == FORMAT, "this version of mqctl supports format {FORMAT}, not {format}");
     let Index { mut release, secrets: masks, remembered, doctor, .. } =
         serde_json::from_str(text).context(INDEX)?;
     read_within_limit(PROFILE)?.clone_into(&mut release.profile);
@@ -207,8 +207,8 @@ pub(super) fn from_files(files: &Files) -> Result<(SavedRelease, SecretStore, Re
     Ok((release, secrets, Recording { calls, values: remembered }))
 }
 
-/// Estimates the bytes that a parsed text needs. An object of JSON needs a hundred times its
-/// shortest text.
+/// Estimates how many bytes `text` will occupy once parsed. A tiny JSON object can grow a
+/// hundredfold.
 fn memory_needed(text: &str) -> usize {
     let count = |byte| memchr::memchr_iter(byte, text.as_bytes()).count();
     4 * text.len()

@@ -1,13 +1,13 @@
-//! Helm's release records in a bundle. They are stored unpacked, so that they can be masked and
-//! read.
+//! Helm release records are stored unpacked in a bundle, so mqctl can mask them and people can read
+//! them.
 
 use serde_json::{Value, json};
 
 use crate::helm::record::{self, ReleaseRecord};
 use crate::system::yaml;
 
-/// Returns the status, the values and the objects of a revision, if the Secret is a record. The
-/// files of the chart and its notes are left out.
+/// If the Secret is a release record, returns the revision's status, values and objects. Chart
+/// files and notes are omitted.
 pub(super) fn unpack(secret: &Value) -> Option<Value> {
     let record = ReleaseRecord::read(secret)?;
     let release = record.reveal();
@@ -23,8 +23,8 @@ pub(super) fn unpack(secret: &Value) -> Option<Value> {
     }))
 }
 
-/// Returns the output of kubectl with its records packed as Helm does it. A record that the bundle
-/// has packed already is dropped, because it could expand without a limit.
+/// Repacks the records in kubectl's output the way Helm stores them. Any record that is already
+/// packed is dropped, because it could be a decompression bomb.
 pub(super) fn pack_all(output: &str) -> String {
     let documents = serde_json::Deserializer::from_str(output).into_iter::<Value>();
     let Ok(documents) = documents.collect::<Result<Vec<_>, _>>() else {

@@ -1,7 +1,7 @@
-//! `mqctl bundle NAME`: saves the evidence about a release in an archive without secrets.
+//! `mqctl bundle NAME`: saves the evidence about a release to an archive, with secrets masked.
 //!
-//! A bundle stores the doctor's calls with their answers, not its findings. `doctor --from-bundle`
-//! replays these calls, so that the rules of the reader's version apply.
+//! A bundle records the calls that `doctor` made and their responses. `doctor --from-bundle`
+//! replays them, so the findings come from the rules in the reader's version of mqctl.
 
 use std::path::{Path, PathBuf};
 
@@ -42,33 +42,33 @@ mod object_names;
 mod redact;
 mod saved_release;
 
-/// The number of characters to which the reason for an unreadable bundle is cut. It may quote the
-/// bundle.
-const LONGEST_REASON: usize = 500;
+/// The error for an unreadable bundle may quote its contents, so it's truncated to this many
+/// characters.
+const MAX_REASON_LEN: usize = 500;
 
-/// Save all evidence about a release in one archive, without secrets
+/// Save a support bundle for a release, with secrets masked
 ///
-/// The archive contains what `mqctl doctor` reads and finds, the profile, and the logs, events,
-/// configuration and definitions. mqctl masks passwords, Erlang cookies, keys and tokens. Names and
-/// addresses stay, so look through the files before you publish them. Only you can read the
-/// archive. Nothing in the cluster changes.
+/// The archive contains everything `mqctl doctor` reads and finds, plus the profile, logs, events,
+/// configuration and definitions. Passwords, Erlang cookies, keys and tokens are masked. Names and
+/// addresses aren't, so review the files before you share them.
 ///
-/// The exit code is 0 if the archive was written, even if the release is unhealthy.
+/// The archive is readable only by you, and nothing in the cluster changes. Exits with 0 once the
+/// archive is written, even if the release is unhealthy.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  mqctl bundle prodmq --file prodmq.tar.gz     save the evidence
-  mqctl doctor --from-bundle prodmq.tar.gz     diagnose it on any computer")]
+  mqctl bundle prodmq --file prodmq.tar.gz     save a bundle
+  mqctl doctor --from-bundle prodmq.tar.gz     diagnose it on any machine")]
 pub struct BundleArgs {
-    /// Name of a profile, or of a release in the cluster
+    /// Profile or release name
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Write this file (default: RELEASE-bundle-TIME.tar.gz)
+    /// Write to this file (default: RELEASE-bundle-TIME.tar.gz)
     #[arg(short, long, value_name = "PATH")]
     pub file: Option<PathBuf>,
 }
 
-/// A bundle that is not written yet.
+/// A bundle that hasn't been written to disk yet.
 struct NewBundle {
     files: Files,
     verdict: Verdict,
@@ -96,8 +96,8 @@ impl Document for BundleDocument<'_> {}
 pub(crate) fn run(args: &BundleArgs, context: &Context) -> Result<ExitCode> {
     let release = discovery::load(context, args.name.as_deref())?;
     let time = context.now().strftime("%Y-%m-%dT%H-%M-%SZ");
-    let folder = format!("{}-bundle-{time}", release.name());
-    let file = args.file.clone().unwrap_or_else(|| PathBuf::from(format!("{folder}.tar.gz")));
+    let dir = format!("{}-bundle-{time}", release.name());
+    let file = args.file.clone().unwrap_or_else(|| PathBuf::from(format!("{dir}.tar.gz")));
     require_replaceable(&file)?;
     atomic_file::require_writable(&file)?;
     context.require_tools_for(&release.target)?;
@@ -107,14 +107,14 @@ pub(crate) fn run(args: &BundleArgs, context: &Context) -> Result<ExitCode> {
         .map_err(|error| unknown(context, &release.target, error))?;
 
     if !context.globals.dry_run {
-        let archive = bundle.files.pack(&folder, context.now())?;
+        let archive = bundle.files.pack(&dir, context.now())?;
         atomic_file::write_bytes(&file, &archive, Readers::OwnerOnly)?;
     }
     report(context, &release.target, &bundle, &file.display().to_string());
     Ok(ExitCode::Success)
 }
 
-/// Allows a new file, an empty file and an earlier bundle. A mistyped path must not replace the
+/// Only an empty file or an earlier bundle may be overwritten, so a mistyped path can't clobber the
 /// secrets file.
 fn require_replaceable(file: &Path) -> Result<(), Failure> {
     let is_other =
@@ -126,18 +126,18 @@ fn require_replaceable(file: &Path) -> Result<(), Failure> {
     let message =
         format!("`--file`: `{}` is neither a new file nor an earlier bundle", file.display());
     Err(Failure::before_changes(ErrorKind::Usage, message)
-        .hint("name a new file, such as --file bundle.tar.gz"))
+        .hint("choose a new file name, such as --file bundle.tar.gz"))
 }
 
 fn is_bundle(file: &Path) -> bool {
     read(file).is_ok_and(|files| files.get(evidence::INDEX).is_ok())
 }
 
-/// Reads and masks the evidence, and diagnoses the result as a later reader does. No child process
-/// can be started afterwards.
+/// Collects and masks the evidence, then diagnoses it the way the recipient will. This switches to
+/// replay mode, so no child process can be started afterward.
 ///
 /// # Errors
-/// The errors of `examine`.
+/// Fails if `examine` does.
 fn create(context: &Context, input: &DoctorInput<'_>) -> Result<NewBundle> {
     let (original, recording) = context.tools.record(|| examine(context, input));
     let original = original?;
@@ -145,22 +145,23 @@ fn create(context: &Context, input: &DoctorInput<'_>) -> Result<NewBundle> {
     let release = SavedRelease::new(context, input.release)?;
     let evidence = BundleEvidence { release, secrets: input.secrets, recording, attachments };
 
-    // The first pass finds the secrets. The second one can then also mask them in the files before
-    // their own.
+    // The first pass only discovers secrets, so the second can mask them everywhere, even in files
+    // that precede the one they were found in.
     let mut redactor = Redactor::new(evidence.public_names(), input.secrets);
     evidence.to_files(&mut redactor);
     redactor.end_search();
     let mut files = evidence.to_files(&mut redactor);
 
-    let (release, masked) = replay(context, &files).context("cannot make a readable bundle")?;
+    let (release, masked) =
+        replay(context, &files).context("could not create a readable bundle")?;
     let diagnosis = Diagnosis::new(&release.target, &masked, &CodeFilter::default());
     files.insert("findings.txt", format!("{}\n", diagnosis.page()));
 
     let mut warnings = Vec::from_iter(attachments::warning(&evidence.attachments));
     if !has_same_findings(&original, &masked) {
         warnings.push(
-            "masking has removed evidence, so the findings in the bundle differ from those of \
-             `mqctl doctor`",
+            "masking removed some evidence, so the bundle's findings differ from what `mqctl \
+             doctor` reports",
         );
     }
 
@@ -171,7 +172,7 @@ fn create(context: &Context, input: &DoctorInput<'_>) -> Result<NewBundle> {
     Ok(NewBundle { files, verdict: diagnosis.verdict(), failed_reads, warnings })
 }
 
-/// Titles and evidence are not compared, because they may quote a masked text.
+/// Ignores titles and evidence, which may quote masked text.
 fn has_same_findings(original: &Snapshot, masked: &Snapshot) -> bool {
     let outline = |snapshot: &Snapshot| {
         findings(snapshot)
@@ -205,27 +206,27 @@ fn report(context: &Context, target: &Target, bundle: &NewBundle, file: &str) {
         return;
     }
 
-    let saved = if is_written { "saved" } else { "would save" };
-    let summary = format!("{saved} {file}: {} files; the verdict of the doctor is ", files.len());
+    let saved = if is_written { "Saved" } else { "Would save" };
+    let summary = format!("{saved} {file} ({} files). Verdict: ", files.len());
     output::print_result(text![summary, bundle.verdict.text()]);
     if is_written {
-        // The bundle names its cluster itself.
+        // The bundle already identifies its cluster, so the command needs no target flags.
         output::print_next_command(mqctl!["doctor", "--from-bundle", file].offline());
     }
 }
 
-/// Examines the release in a bundle, which may come from anywhere. Starts no process, and opens no
-/// file that the bundle names.
+/// Examines the release in a bundle. Bundles are untrusted, so this never starts a process or opens
+/// a file that the bundle refers to.
 ///
 /// # Errors
-/// The file cannot be read, is too large, is damaged or is not a bundle.
+/// The file is unreadable, too large, damaged or not a bundle.
 pub(super) fn examine_file(context: &Context, file: &Path) -> Result<(Release, Snapshot)> {
     input_file::keep_reading();
 
     read(file).and_then(|files| replay(context, &files)).map_err(|error| {
-        let reason: String = one_line(&format!("{error:#}")).chars().take(LONGEST_REASON).collect();
+        let reason: String = one_line(&format!("{error:#}")).chars().take(MAX_REASON_LEN).collect();
         let message = format!("cannot read bundle `{}`: {reason}", file.display());
-        let hint = format!("name a complete archive that `{}` has written", mqctl!["bundle"]);
+        let hint = format!("pass a complete archive created by `{}`", mqctl!["bundle"]);
         Failure::new(ErrorKind::InvalidProfile, message).hint(hint).into()
     })
 }

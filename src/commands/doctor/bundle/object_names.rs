@@ -1,5 +1,5 @@
-//! Rejects a bundle with an object name that Kubernetes would not accept. Findings repeat these
-//! names in their fixes, where even a quoted name could be a flag of kubectl.
+//! Rejects bundles containing object names that Kubernetes wouldn't accept. These names end up in
+//! suggested fixes, where kubectl could take even a quoted name for a flag.
 
 use std::sync::LazyLock;
 
@@ -12,7 +12,7 @@ use crate::system::pattern::pattern;
 use crate::system::process::CommandOutput;
 use crate::text::printable::escaped;
 
-/// The fields that name another object.
+/// Fields that refer to another object by name.
 const REFERENCES: [&str; 7] = [
     "claimName",
     "nodeName",
@@ -22,18 +22,18 @@ const REFERENCES: [&str; 7] = [
     "storageClassName",
     "volumeName",
 ];
-/// The fields whose `name` is that of an object or a container.
+/// Fields whose `name` identifies an object or a container.
 const NAMED: [&str; 5] =
     ["metadata", "containers", "initContainers", "containerStatuses", "initContainerStatuses"];
-/// The fields whose keys the user chooses.
+/// Fields with user-defined keys.
 const FREE_FORM: [&str; 4] = ["annotations", "labels", "data", "managedFields"];
 
 static MASK: LazyLock<Regex> = LazyLock::new(|| pattern(r"\$\{MASKED[_0-9]*\}"));
 
 pub(super) fn check_reply(reply: &CommandOutput) -> Result<()> {
     for object in kubectl::items(reply) {
-        // Events belong to all applications in the namespace, and no finding repeats their own
-        // names.
+        // Events can come from any application in the namespace, and their names never appear in a
+        // finding.
         if objects::kind(&object) != "Event" {
             check_field("", "", &object)?;
         }
@@ -57,14 +57,10 @@ fn check_field(parent: &str, key: &str, value: &Value) -> Result<()> {
 }
 
 pub(super) fn check(name: &str) -> Result<()> {
-    // A name that contains a secret was masked.
+    // A valid name may have been partly masked because it contained a secret.
     let without_masks = MASK.replace_all(name, "");
     let is_plain = without_masks.chars().all(|c| c.is_ascii_alphanumeric() || "-._:".contains(c));
 
-    ensure!(
-        is_plain && !name.starts_with('-'),
-        "`{}` is no name of a Kubernetes object",
-        escaped(name)
-    );
+    ensure!(is_plain && !name.starts_with('-'), "`{}` is not a valid object name", escaped(name));
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! The profile and the target in a bundle, with all that mqctl has found out about the chart. A
-//! reader therefore needs neither Helm nor the chart's files.
+//! The profile and target as saved in a bundle, along with everything mqctl knows about the chart.
+//! This lets the recipient read the bundle without Helm or the chart's files.
 
 use std::path::PathBuf;
 use std::sync::LazyLock;
@@ -24,22 +24,22 @@ static MASK: LazyLock<Regex> = LazyLock::new(|| pattern(r"\$\{(MASKED[_0-9]*)\}"
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct SavedRelease {
-    /// The content of the profile. It has a file of its own.
+    /// The profile's contents, which are stored in a separate file.
     #[serde(skip)]
     pub(super) profile: String,
     profile_path: String,
     context: Option<String>,
-    /// The flags of the run, which the commands in the findings repeat.
+    /// The flags from the original run, which suggested commands must repeat.
     kubeconfig_flag: Option<String>,
     context_flag: Option<String>,
     namespace_flag: Option<String>,
     chart: SavedChart,
-    /// Takes the place of the profile and the chart.
+    /// Replaces the profile and chart for a release that has no profile.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     discovered: Option<Box<Discovered>>,
 }
 
-/// It is empty for the built-in chart.
+/// Empty for the built-in chart.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct SavedChart {
@@ -79,7 +79,7 @@ impl SavedRelease {
         let text = profile.as_object().map(|fields| yaml::block(fields, 0)).unwrap_or_default();
 
         let mut masked = self.clone();
-        // The profile must stay valid, and a label may not contain `$`.
+        // The profile must stay valid, and labels can't contain `$`.
         masked.profile = MASK.replace_all(&text, "$1").into_owned();
         redactor.document(&mut masked.chart.defaults);
         masked
@@ -88,16 +88,13 @@ impl SavedRelease {
     pub(super) fn restore(self) -> Result<Release> {
         ensure!(
             !self.profile_path.contains(char::is_control),
-            "the path of its profile contains a control character"
+            "its profile path contains a control character"
         );
 
         let metadata = self.chart.metadata();
         let profile = match self.discovered {
             Some(discovered) => {
-                ensure!(
-                    (1..=256).contains(&discovered.replicas),
-                    "its number of brokers is invalid"
-                );
+                ensure!((1..=256).contains(&discovered.replicas), "its broker count is invalid");
                 discovered.into_profile()?
             }
             None => profile::read_with(&self.profile, self.profile_path.as_ref(), &|_| {
@@ -153,8 +150,7 @@ impl SavedChart {
         }
     }
 
-    /// Returns the metadata without a schema for the values, which were checked when the bundle was
-    /// made.
+    /// Omits the values schema, because the values were validated when the bundle was created.
     fn metadata(&self) -> ChartMetadata {
         ChartMetadata {
             name: self.name.clone(),

@@ -1,8 +1,8 @@
-//! Checks that a new profile renders the objects that the release has.
+//! Checks that a new profile renders the same objects as the deployed release.
 //!
-//! mqctl changes some values on purpose. It applies these changes to the release's values one by
-//! one and renders the chart after each, so that every difference appears under the change that
-//! causes it. What still differs from the profile after the last change has no reason.
+//! mqctl changes some values on purpose. It applies those changes to the release's values one at a
+//! time and renders the chart after each, so every difference can be traced to its cause. Whatever
+//! still differs from the profile after the last change is unexplained.
 
 use std::mem;
 
@@ -35,21 +35,21 @@ pub(super) struct ComparisonInput<'a> {
     pub(super) secrets: &'a SecretStore,
 }
 
-/// The values of the release after a deliberate change and all earlier ones.
+/// The release's values after one deliberate change and all those before it.
 struct Stage {
     reason: String,
     values: Map<String, Value>,
 }
 
-/// A rendering of the chart, or the error of Helm.
+/// The rendered chart, or Helm's error message.
 type Manifest = Result<String, String>;
 
 impl ComparisonInput<'_> {
     /// Compares the candidates with the release. Returns the index of the first one with the fewest
     /// unexplained differences, and all its differences.
     pub(super) fn choose(&self, candidates: &[&Profile]) -> Result<(usize, RenderComparison)> {
-        // The release's own values are rendered twice, which shows the fields that the chart
-        // generates. Each stage follows.
+        // Render the release's own values twice to find the fields that the chart generates, then
+        // render each stage.
         let stages = self.deliberate_changes();
         let own_values = &self.snapshot.values;
         let mut all_values = vec![hidden(own_values), hidden(own_values)];
@@ -73,11 +73,11 @@ impl ComparisonInput<'_> {
             expected = manifest;
         }
 
-        // Other differences come from the files of the chart, or from the values of the profile.
-        let of_chart = self.compare_with_deployed(&manifests[0], &manifests[1])?;
-        comparison.unexplained.extend(RenderDifferences::new(OTHER_CHART, of_chart));
-        let (chosen, of_values) = self.closest(candidates, expected, &generated)?;
-        comparison.unexplained.extend(of_values);
+        // Any other difference comes from the chart's files or the profile's values.
+        let chart_changes = self.compare_with_deployed(&manifests[0], &manifests[1])?;
+        comparison.unexplained.extend(RenderDifferences::new(OTHER_CHART, chart_changes));
+        let (chosen, value_changes) = self.closest(candidates, expected, &generated)?;
+        comparison.unexplained.extend(value_changes);
 
         for differences in comparison.deliberate.iter_mut().chain(&mut comparison.unexplained) {
             self.mask_secrets(differences);
@@ -85,7 +85,7 @@ impl ComparisonInput<'_> {
         Ok((chosen, comparison))
     }
 
-    /// The index of the first candidate that renders most like `expected`, and its differences.
+    /// The index of the first candidate that comes closest to `expected`, and its differences.
     fn closest(
         &self,
         candidates: &[&Profile],
@@ -126,7 +126,7 @@ impl ComparisonInput<'_> {
                 .collect()
         };
 
-        // Each change is a reason, and the paths of the values that it sets.
+        // Each change consists of a reason and the value paths it sets.
         let mut changes = Vec::new();
 
         let mut running = paths_of(&["image", "replicas"]);
@@ -143,7 +143,8 @@ impl ComparisonInput<'_> {
         let mut credentials = paths_of(&["credentials"]);
         credentials.extend(profile.chart.secret_key_values().into_iter().map(<[&str]>::to_vec));
         credentials.extend(profile.chart.other_user().map(|(path, _)| path.to_vec()));
-        let reason = format!("the pods read cookie and password from Secret {}", names.secret);
+        let reason =
+            format!("the pods read the Erlang cookie and password from Secret {}", names.secret);
         changes.push((reason, credentials));
 
         for entry in profile.overrides(self.state.stateful_set.as_ref().map(|set| set.parallel)) {
@@ -154,9 +155,9 @@ impl ComparisonInput<'_> {
         accumulate(&self.snapshot.values, &chart_values(profile, self.state), changes)
     }
 
-    /// Compares the deployed manifest with two renderings of its own values. `helm template` knows
-    /// neither the APIs nor the objects of the cluster, so Helm renders with the cluster before a
-    /// difference counts.
+    /// Compares the deployed manifest with two renderings of its own values. `helm template` can't
+    /// see the cluster's APIs or objects, so any difference is double-checked with a server-side
+    /// dry run.
     fn compare_with_deployed(&self, first: &str, again: &str) -> Result<Vec<ObjectChange>> {
         let deployed = &self.snapshot.manifest;
         let offline = ManifestDiff::without_generated(deployed, first, again).objects;
@@ -205,8 +206,8 @@ impl ComparisonInput<'_> {
     }
 }
 
-/// Copies the values at the paths of each change from `desired`, and leaves out the changes that
-/// alter no value.
+/// Applies each change in turn by copying its paths from `desired`. Changes with no effect are
+/// skipped.
 fn accumulate(
     start: &Map<String, Value>,
     desired: &Value,
@@ -233,12 +234,12 @@ fn accumulate(
     stages
 }
 
-/// The values as input that `-v` does not print, because they may contain secrets.
+/// Wraps the values as stdin that `-v` won't print, since they may contain secrets.
 fn hidden(values: &Map<String, Value>) -> Vec<StdinPart> {
-    vec![StdinPart::hidden("values of the release", Value::Object(values.clone()).to_string())]
+    vec![StdinPart::hidden("release values", Value::Object(values.clone()).to_string())]
 }
 
-/// Helm keeps hooks out of the manifest of a release, but `helm template` prints them.
+/// A release's manifest doesn't include hooks, but the output of `helm template` does.
 fn without_hooks(manifest: &str) -> String {
     let mut kept = String::new();
     for object in yaml::parse_documents(manifest) {
@@ -249,7 +250,7 @@ fn without_hooks(manifest: &str) -> String {
     kept
 }
 
-/// The differences, except in the fields that the chart generates at each rendering.
+/// The differences, ignoring fields that the chart regenerates every time it's rendered.
 fn between(old: &str, new: &str, generated: &[ObjectChange]) -> Vec<ObjectChange> {
     let mut changes = ManifestDiff::between(old, new).objects;
     for change in &mut changes {
@@ -265,6 +266,6 @@ fn between(old: &str, new: &str, generated: &[ObjectChange]) -> Vec<ObjectChange
 }
 
 fn not_compared(error: &str) -> RenderDifferences {
-    let reason = format!("mqctl could not compare the objects: {error}");
+    let reason = format!("could not compare the objects: {error}");
     RenderDifferences { reason, objects: Vec::new() }
 }

@@ -1,4 +1,4 @@
-//! Reads a release that was installed with Helm alone: its revision, values, objects and Secrets.
+//! Reads a release that was installed with plain Helm: its revision, values, objects and Secrets.
 
 use anyhow::Result;
 use serde_json::{Map, Value};
@@ -13,7 +13,6 @@ use crate::system::process::{CommandOutput, CommandRunner, CommandSpec};
 use crate::system::yaml;
 use crate::text::{Command, Text, shell};
 
-/// Everything that was read of the release.
 pub(crate) struct ReleaseSnapshot {
     pub(crate) release: String,
     /// The deployed revision, or the last one if no revision was ever deployed.
@@ -22,18 +21,18 @@ pub(crate) struct ReleaseSnapshot {
     pub(crate) failed: Option<u64>,
     /// The values that were passed to Helm.
     pub(crate) values: Map<String, Value>,
-    /// These values together with the defaults of the chart.
+    /// `values` merged with the chart's defaults.
     pub(crate) all_values: Value,
-    /// The objects of the revision, as Helm stores them.
+    /// The revision's objects, as Helm stores them.
     pub(crate) manifest: String,
-    /// The StatefulSet in the manifest of the revision.
+    /// The StatefulSet in `manifest`.
     pub(crate) rendered: StatefulSet,
     /// The StatefulSet in the cluster.
     pub(crate) live: StatefulSet,
 }
 
 impl ReleaseSnapshot {
-    /// Returns the reference of the release's chart, if it is inside mqctl or public.
+    /// Returns a reference to the release's chart, if it's an embedded or public one.
     pub(super) fn known_chart(&self) -> Option<&'static str> {
         let (name, version) = chart::split_title(&self.revision.chart)?;
         if let Some(embedded) = EmbeddedChart::from_name(name) {
@@ -44,7 +43,7 @@ impl ReleaseSnapshot {
         (name == "rabbitmq").then(|| family.public_reference(version))
     }
 
-    /// Returns the name of the dependency that renders the brokers, if the chart only wraps it.
+    /// Returns the name of the subchart that renders the brokers, if the chart is only a wrapper.
     pub(super) fn dependency(&self) -> Option<&str> {
         let document = self.manifest.split("\n---").find(|document| {
             let objects = yaml::parse_documents(document);
@@ -56,7 +55,7 @@ impl ReleaseSnapshot {
         Some(chart.rsplit_once("/charts/")?.1)
     }
 
-    /// The command that downloads the chart of the release, or the flag for a chart inside mqctl.
+    /// The command that downloads the release's chart, or the flag that selects an embedded chart.
     pub(crate) fn chart_hint(&self) -> Text {
         let title = &self.revision.chart;
         let (name, version) = chart::split_title(title).unwrap_or((title, "VERSION"));
@@ -68,15 +67,15 @@ impl ReleaseSnapshot {
         Command::new(["helm", "pull"])
             .unquoted(format!("REPOSITORY/{quoted_name}"))
             .args(["--version", version, "--untar"])
-            .comment(format!("then --chart ./{quoted_name}"))
+            .comment(format!("then add --chart ./{quoted_name}"))
     }
 }
 
-/// Reads which revision is deployed, then its values and its manifest.
+/// Finds the deployed revision, then reads its values and manifest.
 ///
 /// # Errors
-/// The release does not exist, cannot be imported in its state, or does not run RabbitMQ; an
-/// unreachable cluster.
+/// The cluster is unreachable, or the release doesn't exist, doesn't run RabbitMQ, or can't be
+/// imported in its current state.
 pub(crate) fn fetch(tools: &CommandRunner, target: &Target) -> Result<ReleaseSnapshot> {
     let calls =
         [helm::list_all(target), helm::history(target), kubectl::list_all(target, "statefulsets")];
@@ -144,7 +143,7 @@ fn deployed(history: &[Revision]) -> Option<(&Revision, Option<u64>)> {
 
     match history.iter().rev().find(|revision| revision.status == "deployed") {
         Some(revision) => Some((revision, has_failed.then_some(last.revision))),
-        // If the first installation failed, that revision counts, because its objects exist.
+        // A failed first install still counts, because its objects exist.
         None if has_failed => Some((last, None)),
         None => None,
     }
@@ -154,7 +153,7 @@ fn deployed(history: &[Revision]) -> Option<(&Revision, Option<u64>)> {
 mod tests {
     use super::*;
 
-    /// The numbers of the deployed and of the failed revision, in a history with these statuses.
+    /// The deployed and failed revision numbers for a history with these statuses.
     fn numbers(statuses: &[&str]) -> Option<(u64, Option<u64>)> {
         let mut history = Vec::new();
         for (revision, &status) in (1..).zip(statuses) {

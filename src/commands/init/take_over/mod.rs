@@ -47,9 +47,9 @@ pub(super) fn run(
     context: &Context,
 ) -> Result<ExitCode> {
     context.require_tools()?;
-    // The new profile names the namespace.
+    // The new profile will specify the namespace, so suggested commands don't need to.
     context.set_target_flags(None);
-    let answers = questions::ask_namespace(answers, context.may_ask())?;
+    let answers = questions::ask_namespace(answers, context.can_prompt())?;
     let release = parse_release_name(name)?;
     let target = Target { release, ..context.target(&draft(&answers, path)?.profile)? };
 
@@ -62,7 +62,7 @@ pub(super) fn run(
     if let Some(dependency) = snapshot.dependency() {
         return Err(refusals::wrapper_chart(&target, &snapshot.revision.chart, dependency).into());
     }
-    let chart = named_chart(args, &snapshot, path, context.may_ask())?;
+    let chart = named_chart(args, &snapshot, path, context.can_prompt())?;
     let chart_secret = fetch_chart_secret(context, &target, &snapshot)?;
 
     let imported = draft_profile(context, &snapshot, answers, path, &chart, chart_secret.as_ref())?;
@@ -83,7 +83,7 @@ fn draft_profile(
         policy: LookupPolicy::Always,
     };
 
-    // Helm's own error says more than the message that no profile can be made.
+    // Hold on to Helm's error, which is more useful than the validation error it leads to.
     let helm_error = RefCell::new(None);
     let lookup = |request: &ChartRequest| {
         let mut request = request.clone();
@@ -94,7 +94,7 @@ fn draft_profile(
         match helm.metadata(&request) {
             Err(LookupError::Failed(mut error)) => {
                 if let Some(failure) = error.downcast_mut::<Failure>() {
-                    failure.hints.push("or name a copy of the chart with --chart".into());
+                    failure.hints.push("or point --chart at a copy of the chart".into());
                 }
                 helm_error.replace(Some(error));
                 Err(LookupError::InvalidReference("Helm could not read the chart".to_owned()))
@@ -109,7 +109,7 @@ fn draft_profile(
         .map_err(|failure| helm_error.take().unwrap_or_else(|| failure.into()))
 }
 
-/// Checks the credentials of the release, compares the profile with its objects, and runs the plan.
+/// Verifies the release's credentials, compares its objects with the profile, and runs the plan.
 fn import(
     args: &InitArgs,
     context: &Context,
@@ -125,31 +125,30 @@ fn import(
     require_same_user(release, &state)?;
     warnings.extend(resized_volume(&release.profile, &state));
     if release.profile.credentials.username == "guest" {
-        warnings.push(
-            "the first user is `guest`, which is the first name that an attacker tries".into(),
-        );
+        warnings
+            .push("the administrator is `guest`, the first username an attacker will try".into());
     }
     if release.profile.chart == ChartRef::Builtin {
         warnings.push(String::from(
-            "the cluster has no record of the profile: \
-             add `users`, `tls.generate`, `expose` and `definitions` if it had them",
+            "the cluster has no record of the original profile; add back `users`, \
+             `tls.generate`, `expose` and `definitions` if you used them",
         ));
     }
 
-    // The secrets file may have the secret values already, or others of the same names.
+    // The secrets file may already contain these values, or different ones under the same names.
     let file = local.file.clone();
     let has_values_in_file = local.secrets.values.contains_all(&secret_values);
     let replaces_values = !secret_values.conflicts_with(&local.secrets.values).is_empty();
     let backup = if replaces_values { secrets_file::backup_path(&file) } else { None };
 
-    // The brokers confirm one of the candidates for cookie and password.
+    // Let the brokers confirm which candidate holds the real cookie and password.
     let from_values = Candidate { holder: Holder::Values, secrets };
     let candidates = chart_secret.into_iter().chain([from_values]).collect();
     let request = AdoptionRequest { release, new_password: false, written: false };
     let (adoption, mut secrets) = request.plan(context, local, &mut state, candidates)?;
     secrets.values = secret_values;
 
-    // Choose the draft that renders most like the release.
+    // Choose the draft that renders closest to the release.
     let mut to_render = release.profile.clone();
     if let ChartRef::External(external) = &mut to_render.chart
         && let Some(location) = chart.from_here
@@ -192,16 +191,16 @@ fn parse_release_name(name: &str) -> Result<String, Failure> {
     }
 }
 
-/// Takes the chart from `--chart`, from its publisher, or from a prompt.
+/// Uses `--chart` if given, then the chart's known location, and prompts as a last resort.
 fn named_chart(
     args: &InitArgs,
     snapshot: &ReleaseSnapshot,
     profile: &Path,
-    may_ask: bool,
+    can_prompt: bool,
 ) -> Result<NamedChart> {
     let typed = match args.chart.as_deref().or(snapshot.known_chart()) {
         Some(chart) => chart.to_owned(),
-        None if may_ask => questions::ask_chart(snapshot)?,
+        None if can_prompt => questions::ask_chart(snapshot)?,
         None => {
             let message = format!(
                 "--chart is required: `{}` was installed with {}",
@@ -225,10 +224,10 @@ fn fetch_chart_secret(
     let container = set.broker_container().map_or(&target.container, |broker| &broker.name).clone();
     let target = Target { stateful_set: set.metadata.name.clone(), container, ..target.clone() };
     let own_secret = format!("{}-mqctl-credentials", snapshot.release);
-    pod_secrets::secret_of_chart(&context.tools, &target, &own_secret, &set.spec.template.spec)
+    pod_secrets::find_chart_secret(&context.tools, &target, &own_secret, &set.spec.template.spec)
 }
 
-/// Refuses an existing mqctl Secret that is for another user.
+/// Fails if mqctl's Secret already exists and belongs to a different user.
 fn require_same_user(release: &Release, state: &ClusterState) -> Result<(), Failure> {
     let Release { profile, target, .. } = release;
     let user = &profile.credentials.username;
@@ -238,12 +237,13 @@ fn require_same_user(release: &Release, state: &ClusterState) -> Result<(), Fail
     }
 
     let name = &profile.release;
-    let message =
-        format!("the user of `{name}` is `{user}`, but mqctl's Secret is for `{recorded}`");
+    let message = format!(
+        "`{name}` was installed with user `{user}`, but mqctl's Secret is for `{recorded}`"
+    );
     let secret = format!("{name}-mqctl-credentials");
     let show = target.kubectl(&["get", "secret", &secret, "--output", "yaml"]);
     Err(Failure::before_changes(ErrorKind::Mismatch, message)
-        .hint(show.comment("shows its release"))
+        .hint(show.comment("shows which release it belongs to"))
         .code(ErrorCode::Username))
 }
 
@@ -253,7 +253,7 @@ fn resized_volume(profile: &Profile, state: &ClusterState) -> Option<String> {
     let claim = state.claims.iter().find(|claim| claim.requested_bytes() != Some(size.bytes()))?;
 
     Some(format!(
-        "`storage.size`: volume `{}` has {}, but the StatefulSet requests {size}",
+        "`storage.size`: volume `{}` is {}, but the StatefulSet requests {size}",
         claim.metadata.name,
         claim.size()
     ))

@@ -1,11 +1,11 @@
-//! Takes over a release that was installed with plain Helm: mqctl writes its profile, and stores
-//! its secrets in the secrets file and in mqctl's Secret. The pods stay as they are.
+//! Plans the takeover of a release that was installed with plain Helm: writes its profile, and
+//! stores its secrets in the secrets file and mqctl's Secret. The pods aren't touched.
 
 use std::path::PathBuf;
 
 use anyhow::Result;
 
-use crate::engine::{Plan, Step};
+use crate::engine::{Plan, Step, Verb};
 use crate::helm::manifest_diff::ObjectChange;
 use crate::live::state::ClusterState;
 use crate::operations::deploy::object_changes;
@@ -19,24 +19,23 @@ use crate::system::secret::references::SecretValues;
 use crate::text::{Text, text};
 use crate::ui::page::Page;
 
-/// The input of the planner.
 pub struct TakeOverInput<'a> {
     pub files: ProfileFiles<'a>,
     pub release: &'a Release,
-    /// The plan that stores cookie and password in the secrets file and in mqctl's Secret.
+    /// The plan that stores the Erlang cookie and password in the secrets file and mqctl's Secret.
     pub adoption: Plan,
     pub comparison: RenderComparison,
-    /// The other secrets in the values of the release.
+    /// Any other secrets in the release's values.
     pub secret_values: &'a SecretValues,
-    /// The secrets file, unless it has these values already.
+    /// The secrets file, unless it already contains these values.
     pub secrets_file: Option<PathBuf>,
-    /// The path for a backup of the secrets file, if it has other values of the same names.
+    /// Where to back up the secrets file, if it contains conflicting values.
     pub backup: Option<PathBuf>,
     pub state: &'a ClusterState,
     pub warnings: Vec<String>,
 }
 
-/// The differences between the objects of the release and those that the profile renders.
+/// How the objects that the profile renders differ from the deployed ones.
 #[derive(Default)]
 pub struct RenderComparison {
     pub deliberate: Vec<RenderDifferences>,
@@ -49,15 +48,15 @@ pub struct RenderDifferences {
     pub objects: Vec<ObjectChange>,
 }
 
-/// Plans to take over a release, or the rest of an interrupted takeover.
+/// Plans a takeover, or the remainder of an interrupted one.
 ///
 /// # Errors
-/// Another profile exists at the path and may not be replaced: exit 64, nothing changed.
+/// A different profile already exists at the path, and replacing it isn't allowed (exit code 64).
 pub fn take_over(input: TakeOverInput<'_>) -> Result<Plan> {
     let TakeOverInput { files, release, adoption, comparison, state, .. } = input;
     let profile = &files.draft.profile;
 
-    // An existing profile that stays the same needs no second consent to its differences.
+    // If the profile is already written, the user has accepted its differences before.
     let mut steps = Vec::new();
     if let Some(write) = write_profile(&files)? {
         steps.push(comparison.step());
@@ -74,24 +73,25 @@ pub fn take_over(input: TakeOverInput<'_>) -> Result<Plan> {
     warnings.extend(input.warnings.into_iter().map(Text::from));
     warnings.extend(adoption.warnings);
 
-    let mut next_steps = vec![written_line(profile, "upgrade")];
+    let mut next_steps = Vec::new();
     let secret = &adoption.names.secret;
     if state.pod_spec().is_some_and(|pod| !pod.uses_secret(secret)) {
         next_steps.push(Text::from(format!(
-            "no pod was changed; the first upgrade restarts the pods, \
-             so that they read cookie and password from Secret {secret}"
+            "No pods were changed. The first upgrade will restart them, so that they read \
+             the Erlang cookie and password from Secret {secret}."
         )));
     }
+    next_steps.push(written_line(profile, "upgrade"));
 
     Ok(Plan {
         command: "init",
-        summary: about(profile),
+        summary: format!("Take over: {}", about(profile)),
         changes: if steps.is_empty() { Vec::new() } else { comparison.into_changes() },
         steps,
         warnings,
         no_change_message: format!(
-            "nothing to write: {} matches the release, \
-             and its credentials are stored in the secrets file and the Secret",
+            "nothing to write: {} matches the release, and the credentials are already in \
+             the secrets file and the Secret",
             profile.path.display()
         )
         .into(),
@@ -101,20 +101,24 @@ pub fn take_over(input: TakeOverInput<'_>) -> Result<Plan> {
 }
 
 impl RenderComparison {
-    /// The step that lists all differences. With an unexplained one it needs the release's name,
-    /// because the first upgrade would apply that difference with `--yes` alone.
+    /// The step that lists all differences. If any are unexplained, the user must confirm with the
+    /// release name, because the first upgrade would apply them with just `--yes`.
     fn step(&self) -> Step {
-        let title = "compare with the release";
+        let object = "the profile with the release";
         let step = if !self.unexplained.is_empty() {
-            Step::destroys(title, "the first upgrade would apply the unexplained differences below")
-                .done("compared with the release: unexplained differences accepted")
+            let detail = "the first upgrade would apply the unexplained differences below";
+            Step::destroys(Verb::COMPARE, object, detail)
+                .because("this accepts unexplained differences")
+                .done("Accepted the unexplained differences")
         } else if !self.deliberate.is_empty() {
             let detail = "the profile renders the same objects, except for the differences below";
-            Step::reads(title, detail)
-                .done("compared with the release: only deliberate differences")
+            Step::reads(Verb::COMPARE, object, detail)
+                .listed()
+                .done("All differences from the release are deliberate")
         } else {
-            return Step::reads(title, "the profile renders the same objects")
-                .done("compared with the release: no differences");
+            return Step::reads(Verb::COMPARE, object, "the profile renders the same objects")
+                .listed()
+                .done("The profile matches the release");
         };
 
         let mut diff = Page::new();

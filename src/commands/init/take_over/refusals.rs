@@ -1,4 +1,4 @@
-//! The errors for releases that cannot be imported, each with the reason.
+//! Errors that explain why a release can't be imported.
 
 use serde_json::Value;
 
@@ -12,8 +12,8 @@ use crate::kube::target::Target;
 use crate::live::ownership;
 use crate::text::{Command, mqctl, printable, text};
 
-/// The error for a release that does not exist. It lists the existing ones, or names the cluster
-/// operator as the owner.
+/// The error for a missing Helm release. If the brokers exist but were deployed some other way, it
+/// says so. Otherwise it lists the releases that do exist.
 pub(super) fn not_found(target: &Target, releases: &[HelmRelease], sets: &[Value]) -> Failure {
     let Target { release, namespace, .. } = target;
     if sets.iter().any(|set| is_owned_by_operator(set, release)) {
@@ -36,7 +36,7 @@ pub(super) fn list_releases() -> Command {
     Command::new(["helm", "list", "--all-namespaces"])
 }
 
-/// The user may have named the RabbitmqCluster, or its StatefulSet `NAME-server`.
+/// The user may have given the name of the RabbitmqCluster or of its StatefulSet, `NAME-server`.
 fn is_owned_by_operator(set: &Value, release: &str) -> bool {
     let names = [release, release.strip_suffix("-server").unwrap_or(release)];
 
@@ -53,12 +53,11 @@ fn runs_brokers_of(object: &Value, release: &str) -> bool {
 }
 
 fn foreign_rabbitmq_cluster(target: &Target) -> Failure {
-    unmanageable(target, "is a RabbitmqCluster that mqctl has not created")
+    unmanageable(target, "is a RabbitmqCluster that mqctl did not create")
 }
 
 pub(super) fn wrapper_chart(target: &Target, chart: &str, dependency: &str) -> Failure {
-    let cause =
-        format!("uses chart `{chart}`, which has RabbitMQ as its dependency `{dependency}`");
+    let cause = format!("uses chart `{chart}`, which includes RabbitMQ as subchart `{dependency}`");
     unmanageable(target, &printable::one_line(&cause))
 }
 
@@ -70,11 +69,11 @@ pub(crate) fn unmanageable(target: &Target, cause: &str) -> Failure {
         .args(["--as", &format!("{release}-new")]);
 
     refusal(format!("`{release}` {cause}, so its settings cannot be imported"))
-        .hint(doctor.comment("needs no profile, like status and recover"))
+        .hint(doctor.comment("works without a profile, as do status and recover"))
         .hint(migrate.comment("moves it to a release with a profile"))
 }
 
-/// Refuses a release that Helm may be changing or deleting, or on which Helm was killed.
+/// Rejects a release with a pending Helm operation, whether Helm is still running or was killed.
 pub(super) fn require_idle(target: &Target, release: &HelmRelease) -> Result<(), Failure> {
     if !release.pending() {
         return Ok(());
@@ -84,23 +83,24 @@ pub(super) fn require_idle(target: &Target, release: &HelmRelease) -> Result<(),
     let HelmRelease { status, revision, updated, .. } = release;
     let minute = updated.get(..16).unwrap_or(updated);
     let message = format!(
-        "`{name}` is {status} since {minute} (revision {revision}): Helm may still be running"
+        "`{name}` has been {status} since {minute} (revision {revision}), so Helm may still \
+         be running"
     );
 
     let mut failure = Failure::before_changes(ErrorKind::TimedOut, message)
-        .hint("run the same command again when Helm has ended")
+        .hint("try again once Helm has finished")
         .code(ErrorCode::HelmPending);
     if release.is_interrupted_upgrade() {
         let rollback = target.helm(&["rollback", name]);
-        failure = failure.hint(rollback.comment("if Helm is not running any more"));
+        failure = failure.hint(rollback.comment("if Helm is no longer running"));
     }
     Err(failure)
 }
 
-/// The error for an uninstalled release, of which only the history is left.
+/// The error for a release that was uninstalled but still has its history.
 pub(super) fn uninstalled(target: &Target, release: &HelmRelease) -> Failure {
     let name = &target.release;
-    let message = format!("`{name}` is {}: none of its revisions is deployed", release.status);
+    let message = format!("`{name}` is {} and has no deployed revision", release.status);
     refusal(message).hint(target.helm(&["history", name]))
 }
 
@@ -129,7 +129,7 @@ pub(super) fn require_one_stateful_set(
         _ => {
             let names: Vec<&str> = sets.iter().map(|set| set.metadata.name.as_str()).collect();
             let names = names.join(", ");
-            refusal(format!("`{release}` has several StatefulSets that run RabbitMQ: {names}"))
+            refusal(format!("`{release}` has more than one RabbitMQ StatefulSet: {names}"))
         }
     };
     Err(failure.code(ErrorCode::ReleaseTaken))
@@ -138,7 +138,7 @@ pub(super) fn require_one_stateful_set(
 /// The error for a StatefulSet that was deleted outside Helm.
 pub(super) fn missing_stateful_set(target: &Target, name: &str) -> Failure {
     let release = &target.release;
-    refusal(format!("StatefulSet `{name}` of release `{release}` does not exist any more"))
+    refusal(format!("StatefulSet `{name}` of release `{release}` no longer exists"))
         .hint(text!["restore it first: ", target.helm(&["rollback", release])])
 }
 

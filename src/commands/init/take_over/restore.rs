@@ -1,7 +1,7 @@
-//! Restores the profile that mqctl has recorded on its Secret. This changes nothing in the cluster.
+//! Restores the profile that mqctl recorded on its Secret, without changing the cluster.
 //!
-//! The record is text from outside. It cannot name another target, and its sources of secrets are
-//! neither read nor run here.
+//! The record is untrusted input. It can't redirect mqctl to another target, and its secret sources
+//! aren't read or run here.
 
 use std::path::Path;
 
@@ -50,10 +50,10 @@ pub(super) fn run(
 ) -> Result<ExitCode> {
     let Some(text) = with_target(recorded, args, target, path, context.globals.context.is_some())
     else {
-        let message = format!("the recorded profile of `{}` is damaged", target.release);
+        let message = format!("the recorded profile for `{}` is corrupt", target.release);
         let secret = format!("{}-mqctl-credentials", target.release);
         let remove = target.kubectl(&["annotate", "secret", &secret, &format!("{PROFILE}-")]);
-        return Err(refusal(message).hint(remove.comment("then the same command again")).into());
+        return Err(refusal(message).hint(remove.comment("then try again")).into());
     };
     let destination = format!("{}/{}", target.namespace, target.release);
     let own_fields = args.chart.as_ref().map(|_| "chart.ref");
@@ -65,21 +65,21 @@ pub(super) fn run(
     let mut state = Live::observe(&context.tools, &StateQuery::new(&release, &[]))?;
 
     let files = read_files(&draft, may_replace(args, context))?;
-    let detail = "restored from its record in the cluster".to_owned();
+    let detail = "restored from the copy in the cluster".to_owned();
     let mut steps = Vec::from_iter(write_profile(&files)?.map(|step| Step { detail, ..step }));
     steps.extend(write_rule(&files));
 
     let mut secrets = SecretStore::default();
     if profile.credentials.password.is_none() && profile.credentials.erlang_cookie.is_none() {
         let local = credentials::local(context, profile)?;
-        let found = credentials::check_against_cluster(local, profile, &mut state)?;
-        steps.extend(write_secrets_file(&found, found.to_generate()));
-        secrets = found.secrets;
+        let credentials = credentials::check_against_cluster(local, profile, &mut state)?;
+        steps.extend(write_secrets_file(&credentials, credentials.to_generate()));
+        secrets = credentials.secrets;
     }
 
     let next_command = if state.release.is_present() { "status" } else { "install" };
     let plan = Plan {
-        summary: about(profile),
+        summary: format!("Restore the profile: {}", about(profile)),
         warnings: local_inputs::command_warnings(profile),
         no_change_message: format!("nothing to write: {} is up to date", path.display()).into(),
         next_steps: vec![written_line(profile, next_command)],
@@ -89,8 +89,8 @@ pub(super) fn run(
     context.run_plan_with_secrets(&plan, &mut secrets)
 }
 
-/// Makes the profile name the release on which it was found. The file and the kube context may have
-/// had other names, and `--namespace` may have replaced its namespace.
+/// Points the profile at the release it was found on. The original file and kube context may have
+/// had different names, and `--namespace` may have overridden the namespace.
 fn with_target(
     mut text: String,
     args: &InitArgs,

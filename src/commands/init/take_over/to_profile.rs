@@ -1,5 +1,5 @@
-//! The profile that describes an imported release. Chart, image, size and user become fields. All
-//! other values go under `values:`, with references in place of secrets.
+//! Builds the profile for an imported release. The chart, image, size and user become fields. All
+//! other values go under `values:`, with secrets replaced by references.
 
 use std::path::Path;
 
@@ -19,20 +19,18 @@ use crate::system::secret::references::{SecretValues, reference};
 use crate::system::secret::{Secret, SecretStore};
 use crate::text::mqctl;
 
-/// The chart of the release.
 pub(super) struct Chart<'a> {
-    /// The reference as the profile must contain it.
+    /// The reference to write to the profile.
     pub(super) reference: &'a str,
     pub(super) lookup: ChartLookupFn<'a>,
-    /// The path of the new profile, at which a relative reference begins.
+    /// The new profile's path, which relative references are resolved against.
     pub(super) profile: &'a Path,
 }
 
-/// The result of the import.
 pub(crate) struct ImportedProfile {
     pub(crate) draft: ProfileDraft,
-    /// The same profile, but the chart also gets the password as a value, and then the cookie too,
-    /// as in the release. Templates may use them for more than the chart's own Secret.
+    /// Variants that still pass the password, and then the cookie too, as chart values, as the
+    /// release does. Templates may use them for more than the chart's own Secret.
     pub(crate) alternatives: Vec<ProfileDraft>,
     pub(crate) secret_values: SecretValues,
     /// The Erlang cookie and the password, if the values contained them.
@@ -43,20 +41,19 @@ pub(crate) struct ImportedProfile {
 /// Creates the profile. `known` contains secrets that must not appear in it.
 ///
 /// # Errors
-/// The chart or the user is not the release's, or no profile can describe the release: exit 78,
-/// nothing changed.
+/// The chart or user doesn't match the release, or no profile can describe it (exit code 78).
 pub(super) fn to_profile(
     snapshot: &ReleaseSnapshot,
     answers: InitAnswers,
     chart: &Chart<'_>,
     known: &[&SecretStore],
 ) -> Result<ImportedProfile, Failure> {
-    // A first profile without values shows which values the chart has for the fields.
+    // Start with a profile without values, to learn which chart values its fields map to.
     let answers = with_live_fields(snapshot, answers);
     let (bare, family) = bare_profile(snapshot, &answers, chart)?;
     let answers = with_user(snapshot, answers, &bare)?;
 
-    // Keep only the values that neither the fields nor the defaults of the chart cover.
+    // Keep only the values that aren't covered by a field or a chart default.
     let mut values = snapshot.values.clone();
     let secrets = take_credentials(&mut values, &bare);
     remove_own_values(&mut values, &bare);
@@ -64,7 +61,7 @@ pub(super) fn to_profile(
     let mut warnings = release_warnings(snapshot);
     warnings.extend(remove_ignored_values(&mut values, &bare));
 
-    // A StatefulSet that was recreated as `Parallel` outside Helm stays so.
+    // If the StatefulSet was recreated as `Parallel` outside Helm, keep it that way.
     let was_made_parallel =
         snapshot.live.spec.is_parallel() && !snapshot.rendered.spec.is_parallel();
     if was_made_parallel && !bare.is_parallel() {
@@ -80,7 +77,7 @@ pub(super) fn to_profile(
     require_same_chart(snapshot, &draft.profile)?;
     require_same_names(snapshot, &draft.profile)?;
 
-    // Each alternative passes one more of the credentials as a value.
+    // Each alternative passes one more credential as a value.
     let mut values = Value::Object(values);
     let mut alternatives = Vec::new();
     for (path, kind) in bare.chart.credential_values() {
@@ -114,8 +111,8 @@ fn draft_profile(
     answers.clone().with_release(release).draft(chart.profile, chart.lookup)
 }
 
-/// Takes the fields from the live StatefulSet. Its claim template, which is immutable, contains the
-/// storage class.
+/// Fills in the fields from the live StatefulSet. The StorageClass comes from its immutable claim
+/// template.
 fn with_live_fields(snapshot: &ReleaseSnapshot, mut answers: InitAnswers) -> InitAnswers {
     let broker = chart::broker(&snapshot.live, Image::REPOSITORY);
     let image = broker.and_then(|container| container.image.as_deref());
@@ -123,7 +120,7 @@ fn with_live_fields(snapshot: &ReleaseSnapshot, mut answers: InitAnswers) -> Ini
         answers = answers.with(InitField::Repository, repository).with(InitField::Tag, tag);
     }
 
-    // If the StatefulSet is scaled to zero, the number in Helm's manifest counts.
+    // If the StatefulSet is scaled to zero, use the replica count from Helm's manifest.
     let replicas = [snapshot.live.spec.replicas, snapshot.rendered.spec.replicas];
     if let Some(replicas) = replicas.into_iter().flatten().find(|replicas| *replicas > 0) {
         answers = answers.with(InitField::Replicas, replicas.to_string());
@@ -139,14 +136,13 @@ fn with_live_fields(snapshot: &ReleaseSnapshot, mut answers: InitAnswers) -> Ini
     answers
 }
 
-/// The claim template of the volume with the broker's data. `None` if it is not clear which one
-/// that is.
+/// The claim template for the broker's data volume, or `None` if it can't be identified.
 fn data_claim(snapshot: &ReleaseSnapshot) -> Option<&ClaimTemplate> {
     chart::data_claim(&snapshot.live, chart::broker(&snapshot.live, Image::REPOSITORY)?)
 }
 
-/// Creates the profile without values. Also returns the family of the chart, if the profile has to
-/// name it.
+/// Creates a profile without values. Also returns the chart family, if the profile has to specify
+/// it.
 fn bare_profile(
     snapshot: &ReleaseSnapshot,
     answers: &InitAnswers,
@@ -157,20 +153,19 @@ fn bare_profile(
         Err(error) => error,
     };
 
-    // If the chart itself does not show its family, the release's values do.
+    // If the chart doesn't reveal its family, the release's values may.
     let family = ChartFamily::detect_from_values(&snapshot.all_values);
     if family.is_some() {
         if let Ok(draft) = draft_profile(snapshot, answers, chart, family, Map::new()) {
             return Ok((draft.profile, family));
         }
-    } else if error.mistakes.iter().any(|mistake| mistake.path == "chart.dialect") {
+    } else if error.errors.iter().any(|mistake| mistake.path == "chart.dialect") {
         return Err(unknown_chart(snapshot));
     }
     Err(invalid_profile(snapshot, &error))
 }
 
-/// Takes the first user from the release's values. `--username` may name the same user, but no
-/// other.
+/// Takes the initial user from the release's values. `--username`, if given, must match.
 fn with_user(
     snapshot: &ReleaseSnapshot,
     answers: InitAnswers,
@@ -182,13 +177,13 @@ fn with_user(
         && flag != user
     {
         let release = &snapshot.release;
-        let message = format!("`{release}` was installed with the user `{user}`, not `{flag}`");
+        let message = format!("`{release}` was installed with user `{user}`, not `{flag}`");
         return Err(refusal(message).hint("omit --username").code(ErrorCode::Username));
     }
     Ok(answers.with(InitField::Username, user))
 }
 
-/// The first user from the chart's value for it, or else the chart's default user.
+/// The initial user according to the values, falling back to the chart's default user.
 fn first_user<'a>(snapshot: &'a ReleaseSnapshot, bare: &Profile) -> Option<&'a str> {
     let values = &snapshot.all_values;
     let own = bare.chart.own_values();
@@ -201,7 +196,7 @@ fn first_user<'a>(snapshot: &'a ReleaseSnapshot, bare: &Profile) -> Option<&'a s
         return Some(user);
     }
 
-    // If the user is in a Secret, the values do not contain the name.
+    // If the username comes from a Secret, the values don't contain it.
     let is_in_secret = own
         .iter()
         .any(|(path, _)| path.ends_with(&["user", "secretKey"]) && text_at(values, path).is_some());
@@ -248,7 +243,7 @@ fn remove_own_values(values: &mut Map<String, Value>, bare: &Profile) {
     }
 }
 
-/// Removes values that the chart does not read, which a profile must not contain. Returns a warning
+/// Removes values that the chart ignores, since they aren't allowed in a profile. Returns a warning
 /// for each.
 fn remove_ignored_values(values: &mut Map<String, Value>, bare: &Profile) -> Vec<String> {
     let before = Value::Object(values.clone());
@@ -258,7 +253,7 @@ fn remove_ignored_values(values: &mut Map<String, Value>, bare: &Profile) -> Vec
         if value_at(&before, path).is_some() {
             remove(values, path);
             let key = path.join(".");
-            warnings.push(format!("`values.{key}` was left out: this chart ignores it"));
+            warnings.push(format!("`values.{key}` was left out because this chart ignores it"));
         }
     }
     warnings
@@ -269,14 +264,14 @@ fn release_warnings(snapshot: &ReleaseSnapshot) -> Vec<String> {
     if let Some(failed) = snapshot.failed {
         let deployed = snapshot.revision.revision;
         warnings.push(format!(
-            "revision {failed} has failed; \
-             the profile describes revision {deployed}, which is deployed"
+            "revision {failed} failed, so the profile is based on deployed revision {deployed}"
         ));
     }
 
     if data_claim(snapshot).is_none() {
         warnings.push(String::from(
-            "its brokers have no volumes: every restart deletes their data, also during an upgrade",
+            "the brokers have no volumes, so they lose their data on every restart, \
+             including during an upgrade",
         ));
     }
     warnings
@@ -307,38 +302,37 @@ fn require_same_names(snapshot: &ReleaseSnapshot, profile: &Profile) -> Result<(
     }
 
     let with_claim = match claim {
-        Some(claim) => format!(" with the claim `{claim}`"),
+        Some(claim) => format!(" with PVC `{claim}`"),
         None => String::new(),
     };
     Err(refusal(format!(
-        "`{}` has StatefulSet `{set}`{with_claim}, \
-         but mqctl expects `{}` with the claim `{}` for this chart",
+        "`{}` has StatefulSet `{set}`{with_claim}, but mqctl expects `{}` with PVC `{}` for \
+         this chart",
         snapshot.release,
         expected.stateful_set,
         expected.claims.first().map_or("", String::as_str)
     )))
 }
 
-/// The error for a chart of an unknown family.
 fn unknown_chart(snapshot: &ReleaseSnapshot) -> Failure {
     let message = format!(
-        "`{}` uses chart `{}`, whose values mqctl does not know",
+        "`{}` uses chart `{}`, whose values mqctl does not recognize",
         snapshot.release, snapshot.revision.chart
     );
     let status = mqctl!["status", snapshot.release];
     refusal(message)
-        .hint(status.comment("needs no profile, and neither do doctor, recover and backup"))
+        .hint(status.comment("works without a profile, as do doctor, recover and backup"))
         .hint(mqctl!["migrate", snapshot.release].comment("moves it to a chart that mqctl manages"))
 }
 
 fn invalid_profile(snapshot: &ReleaseSnapshot, error: &InvalidProfile) -> Failure {
-    let mut message = format!("mqctl cannot describe `{}` in a profile", snapshot.release);
-    for mistake in &error.mistakes {
+    let mut message = format!("cannot create a profile for `{}`", snapshot.release);
+    for mistake in &error.errors {
         message += &format!("\n  {:<20}  {}", mistake.path, mistake.message);
     }
 
     let failure = refusal(message);
-    if error.mistakes.iter().any(|mistake| mistake.path.starts_with("chart.")) {
+    if error.errors.iter().any(|mistake| mistake.path.starts_with("chart.")) {
         return failure.hint(snapshot.chart_hint());
     }
     failure

@@ -1,4 +1,4 @@
-//! Translates rabbitmq.conf, and the values from which other charts write lines of it.
+//! Translates rabbitmq.conf, including the values that other charts render into it.
 
 use std::mem;
 
@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 use super::{TEMPLATE, Translator, items, keys, refusal, table, text, tls};
 use crate::system::conf::{self, ConfSetting};
 
-/// Folders that the new brokers have without an extra volume.
-const OWN_FOLDERS: [&str; 6] =
-    [tls::FOLDER, "/etc/ssl", "/usr", "/dev", "/var/lib/rabbitmq", "/var/log/rabbitmq"];
+/// Directories that exist in the new pods without an extra volume.
+const OWN_DIRS: [&str; 6] =
+    [tls::DIR, "/etc/ssl", "/usr", "/dev", "/var/lib/rabbitmq", "/var/log/rabbitmq"];
 
 impl Translator<'_> {
     pub(super) fn set_line(&mut self, key: &str, value: &str) {
@@ -22,33 +22,33 @@ impl Translator<'_> {
         }
 
         let content = text(value);
-        // A condition in a template decides which of the other lines count.
+        // With template conditionals, there's no telling which lines apply.
         if content.lines().any(|line| line.trim().starts_with("{{")) {
-            return self.leave(from, TEMPLATE);
+            return self.leave_behind(from, TEMPLATE);
         }
 
         for ConfSetting { key, value, .. } in conf::settings(&content) {
             if key.ends_with("load_definitions") || key.starts_with("definitions.") {
-                self.leave(key, table::DEFINITIONS);
+                self.leave_behind(key, table::DEFINITIONS);
             } else if key != "default_user" && !key.starts_with("cluster_formation.") {
                 self.set_line(key, value);
             }
         }
     }
 
-    /// Removes the settings that name a file which the new pods lack, because a broker does not
-    /// start with them.
+    /// Removes settings that refer to a file the new pods won't have, since those would keep the
+    /// broker from starting.
     pub(super) fn remove_missing_files(&mut self) {
-        let mut folders = OWN_FOLDERS.map(str::to_owned).to_vec();
-        folders.extend(
+        let mut dirs = OWN_DIRS.map(str::to_owned).to_vec();
+        dirs.extend(
             items(&self.values["extraVolumeMounts"]).iter().map(|mount| text(&mount["mountPath"])),
         );
 
         for (key, value) in self.settings.clone() {
             let is_path = value.starts_with('/') && (key.contains("file") || key.contains("dir"));
-            if is_path && !folders.iter().any(|folder| value.starts_with(folder)) {
+            if is_path && !dirs.iter().any(|dir| value.starts_with(dir)) {
                 self.settings.remove(&key);
-                self.leave(&key, "no volume of the new pods contains this path");
+                self.leave_behind(&key, "this path isn't mounted in the new pods");
             }
         }
     }
@@ -58,7 +58,7 @@ impl Translator<'_> {
         for (key, value) in mem::take(&mut self.settings) {
             let line = format!("{key} = {value}\n");
             match refusal("configuration", &json!(line)) {
-                Some(why) => self.leave(&key, why),
+                Some(why) => self.leave_behind(&key, why),
                 None => lines.push_str(&line),
             }
         }
@@ -77,7 +77,7 @@ impl Translator<'_> {
 
             let kind = text(&self.take(&format!("{section}.type")).unwrap_or(json!("relative")));
             let mut value = text(&self.take(&format!("{section}.value")).unwrap_or(json!(0.4)));
-            // Kubernetes writes `Mi`, and RabbitMQ `MiB`.
+            // Kubernetes uses `Mi` where RabbitMQ uses `MiB`.
             if value.ends_with('i') {
                 value.push('B');
             }

@@ -1,5 +1,4 @@
-//! Carries values between the built-in chart and its variant for the operator, which have the same
-//! values.
+//! Carries values between the built-in chart and its operator variant, which share the same keys.
 
 use super::{Translator, keys, table};
 use crate::chart;
@@ -11,11 +10,11 @@ impl Translator<'_> {
     pub(super) fn shared_values(&mut self) {
         self.service();
         if self.take("stream.brokers").is_some() {
-            self.leave("stream.brokers", table::address_reason());
+            self.leave_behind("stream.brokers", table::address_reason());
         }
         if self.take_switch("ingress.enabled") {
             self.add("ingress.enabled", false.into());
-            self.leave(
+            self.leave_behind(
                 "ingress.enabled",
                 "two Ingresses cannot share a host; set it to true after --retire",
             );
@@ -24,7 +23,8 @@ impl Translator<'_> {
 
         for (path, value) in yaml::leaves("values", &self.rest) {
             let path: Vec<&str> = path[1..].iter().map(String::as_str).collect();
-            // `service` has left the type behind if the new Service would be open to more clients.
+            // `service` skips the type on purpose if it would expose the new Service to more
+            // clients.
             if path[0] != "rabbitmqCluster" && path != ["service", "type"] {
                 remove(&mut self.rest, &path);
                 chart::set(&mut self.values, &path, value);
@@ -37,19 +37,22 @@ impl Translator<'_> {
             self.take("tls.existingSecret");
             self.generate_certificate();
             if !self.old.certificate.names.is_empty() {
-                self.leave("tls.names", "add the names by which clients reach the new release");
+                self.leave_behind(
+                    "tls.names",
+                    "add the hostnames that clients will use for the new release",
+                );
             }
         } else if self.old.tls_secret().is_some() {
             self.note_shared_certificate();
         }
     }
 
-    pub(super) fn remove_what_the_operator_decides(&mut self) {
+    pub(super) fn remove_operator_managed(&mut self) {
         for path in ["serviceAccount.annotations", "storage.accessModes"] {
             let Some(values) = self.values.as_object_mut() else { return };
             if chart::find_in(values, &keys(path)).is_some() {
                 remove(values, &keys(path));
-                self.leave(path, "the operator decides this");
+                self.leave_behind(path, "the operator manages this");
             }
         }
     }

@@ -1,5 +1,5 @@
-//! Translates the values of a profile for the built-in chart or the operator, and names each
-//! setting that is left behind.
+//! Translates a profile's values for the built-in chart or the operator, and reports every setting
+//! that is left behind.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -21,12 +21,12 @@ mod pod;
 mod table;
 mod tls;
 
-const NO_VALUE: &str = "mqctl knows no value of the new chart for this";
-const REFUSED: &str = "the new chart sets this itself, or does not accept the value";
-const SECRET_VALUE: &str = "it refers to a secret value, which only the old release has";
+const NO_VALUE: &str = "no known equivalent in the new chart";
+const REFUSED: &str = "the new chart either sets this itself or doesn't accept the value";
+const SECRET_VALUE: &str = "it refers to a secret value that only the old release has";
 const TEMPLATE: &str = "only the old chart can render this template";
 
-/// What tells a template of Helm from one of Prometheus or Vault, and from Erlang terms.
+/// Strings that distinguish a Helm template from a Prometheus or Vault template, or an Erlang term.
 const HELM_WORDS: [&str; 8] =
     [".Values", ".Release", ".Chart", "include ", "template ", "{{`", "{{ `", r#"\"{{\""#];
 
@@ -36,14 +36,14 @@ pub struct Translation {
     pub values: Map<String, Value>,
     /// Lines for the top level of the new profile.
     pub fields: String,
-    /// What is left behind, and what the user must do. They name keys, but never values.
+    /// What is left behind, and what to do about it. These mention keys, but never values.
     pub warnings: Vec<String>,
-    /// Whether the old brokers serve TLS with a certificate that the new ones do not get.
+    /// Whether the old brokers serve TLS with a certificate that can't be carried over.
     pub loses_tls: bool,
 }
 
-/// Translates the values of `old` for the chart and the release of `new`. If that is the old
-/// release, the chart changes in place.
+/// Translates `old`'s values for `new`'s chart and release. If both are the same release, the chart
+/// is being switched in place.
 pub fn translate(old: &Profile, new: &Profile) -> Translation {
     let mut translator = Translator::new(old, new);
 
@@ -70,7 +70,7 @@ pub fn translate(old: &Profile, new: &Profile) -> Translation {
     }
 
     if new.uses_operator() {
-        translator.remove_what_the_operator_decides();
+        translator.remove_operator_managed();
     }
     translator.report_rest();
 
@@ -79,16 +79,16 @@ pub fn translate(old: &Profile, new: &Profile) -> Translation {
 
 struct Translator<'a> {
     old: &'a Profile,
-    /// The name of the new release.
+    /// The new release name.
     release: &'a str,
     /// The label selector for the new pods.
     new_pods: Value,
-    /// The old values that are not translated yet.
+    /// Old values that haven't been translated yet.
     rest: Map<String, Value>,
     values: Value,
     /// The settings for rabbitmq.conf.
     settings: BTreeMap<String, String>,
-    /// The names of what is left behind, by reason.
+    /// The settings that are left behind, grouped by reason.
     left_behind: BTreeMap<String, Vec<String>>,
     notes: Vec<String>,
     generates_certificate: bool,
@@ -96,7 +96,7 @@ struct Translator<'a> {
 
 impl<'a> Translator<'a> {
     fn new(old: &'a Profile, new: &'a Profile) -> Self {
-        // The new chart renders no templates in its values, so the two simplest are resolved here.
+        // The new chart doesn't render templates in values, so resolve the two simplest ones here.
         let resolved = Value::Object(old.values.clone())
             .to_string()
             .replace("{{ .Release.Name }}", old.release.as_str())
@@ -157,7 +157,7 @@ impl<'a> Translator<'a> {
     }
 
     fn family_values(&mut self, family: &TranslationSpec) {
-        // These come first, so that the old rabbitmq.conf can replace their lines.
+        // These go first, so that the old rabbitmq.conf can override them.
         self.tls_switches();
         self.memory_watermark();
         self.schedulers();
@@ -203,7 +203,7 @@ impl<'a> Translator<'a> {
         self.release == self.old.release.as_str()
     }
 
-    /// A value of the old profile, also if it is translated already.
+    /// A value from the old profile, even if it has already been translated.
     fn old_value(&self, path: &str) -> &'a Value {
         chart::find_in(&self.old.values, &keys(path)).unwrap_or(&Value::Null)
     }
@@ -219,15 +219,15 @@ impl<'a> Translator<'a> {
         self.take(path) == Some(Value::Bool(true))
     }
 
-    /// Adds a value if the new chart accepts it, and reports the old value `from` otherwise.
+    /// Adds a value if the new chart accepts it, and otherwise reports `from` as left behind.
     fn carry(&mut self, from: &str, path: &str, value: Value) {
         match refusal(path, &value) {
-            Some(why) => self.leave(from, why),
+            Some(why) => self.leave_behind(from, why),
             None => self.add(path, value),
         }
     }
 
-    /// Sets a value. It extends an existing list or mapping, and a switch that is on stays on.
+    /// Sets a value. Existing lists and maps are extended, and `true` is never overwritten.
     fn add(&mut self, path: &str, value: Value) {
         let pointer = format!("/{}", path.replace('.', "/"));
         match (self.values.pointer_mut(&pointer), value) {
@@ -238,14 +238,14 @@ impl<'a> Translator<'a> {
         }
     }
 
-    /// Removes a list from the new values, so that the caller can add the entries that it keeps.
+    /// Removes a list from the new values, so that the caller can add back the entries to keep.
     fn remove_list(&mut self, key: &str) -> Vec<Value> {
         let list = self.values.as_object_mut().and_then(|values| values.remove(key));
         items(&list.unwrap_or_default()).to_vec()
     }
 
-    /// Reports that the setting with this name is not carried over.
-    fn leave(&mut self, name: &str, why: impl Into<String>) {
+    /// Reports that a setting isn't carried over.
+    fn leave_behind(&mut self, name: &str, why: impl Into<String>) {
         let name = format!("`{}`", name.escape_debug());
         let names = self.left_behind.entry(why.into()).or_default();
         if !names.contains(&name) {
@@ -253,8 +253,7 @@ impl<'a> Translator<'a> {
         }
     }
 
-    /// Reports the values that nothing has translated, unless they only repeat a default of the old
-    /// chart.
+    /// Reports the remaining untranslated values, unless they just repeat the old chart's defaults.
     fn report_rest(&mut self) {
         let contents = self.old.chart.contents();
         for (path, value) in yaml::leaves("values", &self.rest) {
@@ -263,13 +262,13 @@ impl<'a> Translator<'a> {
                 continue;
             }
             match known_reason(&path) {
-                Some((section, why)) => self.leave(section, why),
-                None => self.leave(&path.join("."), NO_VALUE),
+                Some((section, why)) => self.leave_behind(section, why),
+                None => self.leave_behind(&path.join("."), NO_VALUE),
             }
         }
 
         if !self.is_in_place() && self.old.definitions.is_some() {
-            self.leave("definitions", table::DEFINITIONS);
+            self.leave_behind("definitions", table::DEFINITIONS);
         }
     }
 }
@@ -288,7 +287,7 @@ fn known_reason(path: &[&str]) -> Option<(&'static str, String)> {
     Some((find_section(table::ADDRESS)?, table::address_reason()))
 }
 
-/// Why a profile for the built-in chart cannot have this value.
+/// Why this value can't be used with the built-in chart, or `None` if it can.
 fn refusal(path: &str, value: &Value) -> Option<&'static str> {
     let text = value.to_string();
     if text.contains("{{") && HELM_WORDS.iter().any(|word| text.contains(word)) {
@@ -298,7 +297,7 @@ fn refusal(path: &str, value: &Value) -> Option<&'static str> {
         return Some(SECRET_VALUE);
     }
 
-    // The validation of profiles knows what the chart accepts.
+    // Profile validation already knows what the chart accepts.
     let mut profile = json!({"format": crate::profile::FORMAT, "namespace": "draft"});
     chart::set(&mut profile["values"], &keys(path), value.clone());
     crate::profile::read(&profile.to_string(), Path::new("draft.yaml")).is_err().then_some(REFUSED)
@@ -308,7 +307,7 @@ fn keys(path: &str) -> Vec<&str> {
     path.split('.').collect()
 }
 
-/// A value as a template prints it.
+/// Formats a value the way a template would print it.
 fn text(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }

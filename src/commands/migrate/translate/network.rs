@@ -6,8 +6,8 @@ use super::{TEMPLATE, Translator, items, table, text};
 use crate::chart;
 use crate::chart::families::translation::Rule;
 
-/// Parts of the annotations that bind a Service to one address or host name, which two Services
-/// cannot share.
+/// Prefixes and suffixes of annotations that tie a Service to an address or hostname, which two
+/// Services can't share.
 const ADDRESS_ANNOTATIONS: &[&str] = &[
     "external-dns",
     "loadBalancerIPs",
@@ -25,10 +25,13 @@ impl Translator<'_> {
             let from = format!("{from}.{}", text(&entry["name"]));
             let target = entry["containerPort"].as_u64().or(entry["targetPort"].as_u64());
             if target.is_some_and(|target| entry["port"] != target) {
-                self.leave(&from, "the new Service uses the port on which the brokers listen");
+                self.leave_behind(
+                    &from,
+                    "the new Service uses the port that the brokers listen on",
+                );
             }
             if entry["nodePort"].is_number() {
-                self.leave(&format!("{from}.nodePort"), table::address_reason());
+                self.leave_behind(&format!("{from}.nodePort"), table::address_reason());
             }
 
             let port = target.map_or_else(|| entry["port"].clone(), Value::from);
@@ -36,7 +39,7 @@ impl Translator<'_> {
         }
     }
 
-    /// Adds the port for AMQP over TLS, unless the chart or an extra port opens it.
+    /// Adds the AMQPS port, unless the chart or an extra port already exposes it.
     pub(super) fn listener_ports(&mut self) {
         let port =
             self.settings.get("listeners.ssl.default").and_then(|port| port.parse::<u16>().ok());
@@ -66,11 +69,12 @@ impl Translator<'_> {
         }
     }
 
-    /// Whether the new Service has all annotations, except for those of external-dns.
+    /// Carries the annotations over, and returns whether all of them made it (ignoring
+    /// external-dns).
     fn service_annotations(&mut self) -> bool {
         let annotations = self.take("service.annotations").unwrap_or_default();
         if annotations.is_string() {
-            self.leave("service.annotations", TEMPLATE);
+            self.leave_behind("service.annotations", TEMPLATE);
             return false;
         }
 
@@ -80,7 +84,7 @@ impl Translator<'_> {
             let is_address =
                 ADDRESS_ANNOTATIONS.iter().any(|part| key.starts_with(part) || key.ends_with(part));
             if is_address && !self.is_in_place() {
-                self.leave(&from, table::address_reason());
+                self.leave_behind(&from, table::address_reason());
             } else {
                 self.carry(&from, "service.annotations", json!({key: value}));
             }
@@ -91,7 +95,7 @@ impl Translator<'_> {
         is_complete
     }
 
-    /// The chart of `CloudPirates` omits empty fields, which the Gateway API refuses.
+    /// Drops empty fields, as the `CloudPirates` chart does, because the Gateway API rejects them.
     pub(super) fn http_route(&mut self) {
         let parents =
             self.values.pointer_mut("/httpRoute/parentRefs").and_then(Value::as_array_mut);
@@ -100,7 +104,7 @@ impl Translator<'_> {
         }
     }
 
-    /// Keeps the annotations by which Prometheus finds the pods.
+    /// Keeps the annotations that Prometheus uses to discover the pods.
     pub(super) fn scrape_annotations(&mut self) {
         let annotates = self.family().is_some_and(|family| family.annotates_for_prometheus);
         if annotates && self.old_value("metrics.enabled") == true {
@@ -110,8 +114,7 @@ impl Translator<'_> {
         }
     }
 
-    /// The label that the NetworkPolicy of a chart of Bitnami demands from clients, if it restricts
-    /// them.
+    /// The label that a Bitnami chart's NetworkPolicy requires on clients, if it restricts them.
     fn client_label(&self) -> Option<Value> {
         let policy = self.old_value("networkPolicy");
         let by_default = self.family().is_none_or(|family| family.assumes_network_policy);
@@ -124,7 +127,7 @@ impl Translator<'_> {
         Some(json!({label: "true"}))
     }
 
-    /// Lets the new brokers, which run the shovels, pass the NetworkPolicy of the old release.
+    /// Lets the new brokers, which run the shovels, through the old release's NetworkPolicy.
     pub(super) fn admit_shovels(&mut self) {
         if let Some(label) = self.client_label() {
             self.add("podLabels", label);

@@ -1,4 +1,4 @@
-//! Translates the settings of the pods: environment, volumes, containers, resources and scheduling.
+//! Translates pod settings: environment, volumes, containers, resources and scheduling.
 
 use std::path::Path;
 
@@ -11,8 +11,8 @@ use crate::system::units::parse_thousandths;
 
 pub(super) const NAME: &str = "app.kubernetes.io/name";
 
-/// Folders that the built-in chart mounts itself, and folders that only the image of Bitnami reads.
-const RESERVED_FOLDERS: &[&str] = &[
+/// Directories that the built-in chart mounts itself, or that only the Bitnami image reads.
+const RESERVED_DIRS: &[&str] = &[
     "/etc/rabbitmq",
     "/mqctl",
     "/bitnami",
@@ -25,7 +25,7 @@ const RESERVED_FOLDERS: &[&str] = &[
     "/var/log/rabbitmq",
 ];
 
-/// The beginnings of the variables that only the scripts in the image of Bitnami read.
+/// Prefixes of the variables that only the Bitnami image's scripts read.
 const BITNAMI_VARIABLES: &[&str] = &[
     "BITNAMI_",
     "RABBITMQ_COMMUNITY_PLUGINS",
@@ -41,8 +41,7 @@ const BITNAMI_VARIABLES: &[&str] = &[
     "RABBITMQ_VM_MEMORY_",
 ];
 
-/// The presets of Bitnami with more memory than the default of the built-in chart: name, request
-/// and limit.
+/// Bitnami presets with more memory than the built-in chart's default: name, request and limit.
 const PRESETS: [[&str; 3]; 4] = [
     ["medium", "1Gi", "1536Mi"],
     ["large", "2Gi", "3Gi"],
@@ -50,7 +49,7 @@ const PRESETS: [[&str; 3]; 4] = [
     ["2xlarge", "3Gi", "12Gi"],
 ];
 
-/// The grace period of the built-in chart, in seconds.
+/// The built-in chart's grace period, in seconds.
 const GRACE_PERIOD: u64 = 600;
 
 impl Translator<'_> {
@@ -61,7 +60,7 @@ impl Translator<'_> {
                 .map(|(name, value)| json!({"name": name, "value": text(value)}))
                 .collect(),
             Value::Array(list) => list.clone(),
-            _ => return self.leave(from, TEMPLATE),
+            _ => return self.leave_behind(from, TEMPLATE),
         };
 
         for variable in list {
@@ -70,7 +69,7 @@ impl Translator<'_> {
             if name == "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS" && variable["value"].is_string() {
                 self.erlang_arguments(&from, &text(&variable["value"]));
             } else if BITNAMI_VARIABLES.iter().any(|start| name.starts_with(start)) {
-                self.leave(&from, "only the image of Bitnami reads this variable");
+                self.leave_behind(&from, "only the Bitnami image reads this variable");
             } else {
                 self.carry(&from, "extraEnv", json!([variable]));
             }
@@ -79,7 +78,10 @@ impl Translator<'_> {
 
     fn erlang_arguments(&mut self, from: &str, arguments: &str) {
         if arguments.contains("-proto_dist") {
-            self.leave(from, "the chart sets how brokers connect; see `tls.betweenNodes`");
+            self.leave_behind(
+                from,
+                "the chart controls how brokers connect to each other; see `tls.betweenNodes`",
+            );
         } else {
             self.carry(from, "erlangArguments", arguments.into());
         }
@@ -93,7 +95,7 @@ impl Translator<'_> {
             let online =
                 self.take(&format!("{section}onlineSchedulers")).unwrap_or_else(|| all.clone());
 
-            // The charts leave the argument out for 0 and for an empty text.
+            // The old charts omit the argument for 0 or an empty string.
             if !["0", ""].contains(&text(&all).as_str()) {
                 self.add("erlangArguments", format!("+S {}:{}", text(&all), text(&online)).into());
             }
@@ -116,10 +118,10 @@ impl Translator<'_> {
         }
     }
 
-    /// Gives the extra volumes names that the chart does not use, and removes what needs a volume
-    /// of the old chart.
+    /// Renames the extra volumes to avoid collisions with the new chart's, and drops anything that
+    /// depends on one of the old chart's volumes.
     pub(super) fn volumes(&mut self) {
-        const OLD_VOLUME: &str = "it uses a volume or folder of the old chart";
+        const OLD_VOLUME: &str = "it depends on a volume or directory from the old chart";
         let volumes = self.remove_list("extraVolumes");
         let is_extra = |mount: &Value| volumes.iter().any(|volume| volume["name"] == mount["name"]);
 
@@ -129,19 +131,21 @@ impl Translator<'_> {
 
         for mount in self.remove_list("extraVolumeMounts") {
             let path = text(&mount["mountPath"]);
-            let is_reserved =
-                RESERVED_FOLDERS.iter().any(|folder| Path::new(&path).starts_with(folder));
+            let is_reserved = RESERVED_DIRS.iter().any(|dir| Path::new(&path).starts_with(dir));
             if is_extra(&mount) && !is_reserved {
                 self.add("extraVolumeMounts", json!([renamed(&mount)]));
             } else {
-                self.leave(&format!("mount {path}"), OLD_VOLUME);
+                self.leave_behind(&format!("mount {path}"), OLD_VOLUME);
             }
         }
 
         for key in ["initContainers", "sidecars"] {
             for mut container in self.remove_list(key) {
                 if !items(&container["volumeMounts"]).iter().all(is_extra) {
-                    self.leave(&format!("container {}", text(&container["name"])), OLD_VOLUME);
+                    self.leave_behind(
+                        &format!("container {}", text(&container["name"])),
+                        OLD_VOLUME,
+                    );
                     continue;
                 }
                 if let Some(mounts) = container.get_mut("volumeMounts") {
@@ -152,8 +156,8 @@ impl Translator<'_> {
         }
     }
 
-    /// Completes the old resources. Helm adds the defaults of the built-in chart, and no request
-    /// may exceed its limit.
+    /// Fills in missing requests and limits. Otherwise Helm would merge in the built-in chart's
+    /// defaults, and a request could exceed its limit.
     pub(super) fn memory_limit(&mut self) {
         let preset = self.take("resourcesPreset").unwrap_or_default();
         let resources = self.values["resources"].clone();
@@ -177,7 +181,7 @@ impl Translator<'_> {
         }
     }
 
-    /// Keeps the longer of both grace periods.
+    /// Keeps the longer of the two grace periods.
     pub(super) fn grace_period(&mut self) {
         const KEY: &str = "terminationGracePeriodSeconds";
         if let Some(seconds) = self.take(KEY)
@@ -187,8 +191,8 @@ impl Translator<'_> {
         }
     }
 
-    /// Points the scheduling rules at the pods of the new release. Removes the labels by which the
-    /// old Service would select these pods.
+    /// Points the scheduling rules at the new release's pods, and removes labels that would make
+    /// the old Service select them.
     pub(super) fn selectors(&mut self) {
         let old = self.old.pod_labels();
         for key in ["affinity", "topologySpreadConstraints"] {
@@ -208,7 +212,7 @@ fn exceeds(request: &Value, limit: &Value) -> bool {
     amounts.is_some_and(|(request, limit)| request > limit)
 }
 
-/// A volume or a mount with a prefix in its name.
+/// Prefixes the name of a volume or mount.
 fn renamed(entry: &Value) -> Value {
     let mut entry = entry.clone();
     if let Some(Value::String(name)) = entry.get_mut("name") {
@@ -217,7 +221,7 @@ fn renamed(entry: &Value) -> Value {
     entry
 }
 
-/// Replaces each `labelSelector` that consists of labels of the old pods.
+/// Replaces every `labelSelector` that uses only the old pods' labels.
 fn replace_selectors(rules: &mut Value, old_labels: &Value, new: &Value) {
     if let Some(selector) = rules.get_mut("labelSelector")
         && selects(selector, old_labels)
@@ -235,7 +239,7 @@ fn replace_selectors(rules: &mut Value, old_labels: &Value, new: &Value) {
     }
 }
 
-/// Whether the selector has conditions, and each of them demands one of these labels.
+/// Whether the selector is non-empty and each of its conditions requires one of these labels.
 fn selects(selector: &Value, labels: &Value) -> bool {
     let mut matches = Vec::new();
     for (key, value) in selector["matchLabels"].as_object().into_iter().flatten() {

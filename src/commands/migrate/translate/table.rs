@@ -1,6 +1,6 @@
-//! What the values that several families share mean for the built-in chart. The table of a family
-//! has the rows for its own values. Other files of this module translate the values that need more
-//! than a row. A value that nothing translates is reported.
+//! Maps values that several chart families share to the built-in chart. Family-specific values are
+//! in each family's own table, and the sibling modules handle anything too complex for a table row.
+//! Values that nothing translates are reported.
 //!
 //! Source: values.yaml and templates of stable 6.18.2, bitnami 16.0.16, cloudpirates 0.21.18,
 //! groundhog2k 2.3.6.
@@ -48,9 +48,8 @@ pub(super) const OPTIONAL: &[&str] = &[
     "volumePermissions",
 ];
 
-/// Values for tasks that the new chart solves in its own way: names, probes, peer discovery and the
-/// order of the pods. The lists of plugins are here too, because mqctl asks the brokers for their
-/// plugins.
+/// Values for things that the new chart handles its own way: names, probes, peer discovery and pod
+/// ordering. Plugin lists are included because mqctl gets the plugins from the running brokers.
 pub(super) const REPLACED: &[&str] = &[
     "fullnameOverride",
     "nameOverride",
@@ -76,7 +75,7 @@ pub(super) const REPLACED: &[&str] = &[
     "metrics.plugins",
 ];
 
-/// Switches for something that the built-in chart always does, or that other rows translate.
+/// Toggles for things that the built-in chart always does, or that other rows translate.
 pub(super) const IMPLIED: &[&str] = &[
     "clustering.enabled",
     "managementPlugin.enabled",
@@ -87,7 +86,7 @@ pub(super) const IMPLIED: &[&str] = &[
     "tcpListenOptions.enabled",
 ];
 
-/// Keys that mean the same in each family that has them.
+/// Keys that mean the same thing in every family that has them.
 pub(super) const SHARED: Rows = &[
     ("image.pullPolicy", To("image.pullPolicy")),
     ("image.pullSecrets", To("image.pullSecrets")),
@@ -114,7 +113,7 @@ pub(super) const SHARED: Rows = &[
 ];
 
 pub(super) const DEFINITIONS: &str =
-    "mqctl imports the definitions once; set `definitions` to keep them in a file";
+    "definitions are only imported once; set `definitions` to keep managing them in a file";
 
 /// Sections that are not translated, and what that means for the user.
 pub(super) const REASONS: &[(&[&str], &str)] = &[
@@ -124,20 +123,20 @@ pub(super) const REASONS: &[(&[&str], &str)] = &[
     (&["ingress"], "set the new chart's `ingress` once the old release is retired"),
     (
         &["podAffinityPreset", "podAntiAffinityPreset", "nodeAffinityPreset"],
-        "write these rules into `affinity`",
+        "add these rules to `affinity`",
     ),
     (
         &["extraSecrets", "extraDeploy", "extraObjects"],
-        "Helm deletes these objects with the old release; create the ones that the new release \
-         needs",
+        "Helm will delete these objects along with the old release; recreate any that the \
+         new release needs",
     ),
     (
         &["communityPlugins", "installPlugins"],
-        "the new chart downloads no plugins; use an image that contains them",
+        "the new chart doesn't download plugins; use an image that includes them",
     ),
     (
         &["podSecurityContext", "containerSecurityContext", "securityContext", "volumePermissions"],
-        "the new chart has its own security contexts, which fit the official image",
+        "the new chart sets its own security contexts to suit the official image",
     ),
     (
         &[
@@ -147,11 +146,11 @@ pub(super) const REASONS: &[(&[&str], &str)] = &[
             "extraSecretConfigs",
             "extraSecretAdvancedConfigs",
         ],
-        "write these settings into `configuration`, each secret as `$(VARIABLE)`",
+        "add these settings to `configuration`, using `$(VARIABLE)` for secrets",
     ),
 ];
 
-/// Values that give the old release its address outside the cluster.
+/// Values that give the old release its external address.
 pub(super) const ADDRESS: &[&str] = &[
     "service.type",
     "service.loadBalancerIP",
@@ -160,7 +159,7 @@ pub(super) const ADDRESS: &[&str] = &[
     "service.nodePorts",
 ];
 
-/// Why a value that belongs to an address is not translated.
+/// Why address-related values aren't translated.
 pub(super) fn address_reason() -> String {
-    format!("`{}` gives the new release its own address outside the cluster", mqctl!["expose"])
+    format!("use `{}` to give the new release its own external address", mqctl!["expose"])
 }

@@ -1,14 +1,14 @@
-//! Translates the certificate of the brokers, and their checks of client certificates.
+//! Translates the server certificate and the settings for verifying client certificates.
 
 use serde_json::{Value, json};
 
 use super::{Translator, items, text};
 use crate::profile::listeners::Listeners;
 
-/// The folder in which the built-in chart mounts `tls.existingSecret`.
-pub(super) const FOLDER: &str = "/mqctl/tls";
-/// The folder in which the charts of Bitnami mount their certificate.
-const BITNAMI_FOLDER: &str = "/opt/bitnami/rabbitmq/certs";
+/// Where the built-in chart mounts `tls.existingSecret`.
+pub(super) const DIR: &str = "/mqctl/tls";
+/// Where Bitnami's charts mount their certificate.
+const BITNAMI_DIR: &str = "/opt/bitnami/rabbitmq/certs";
 
 impl Translator<'_> {
     pub(super) fn tls_switches(&mut self) {
@@ -29,7 +29,7 @@ impl Translator<'_> {
     fn bitnami_tls(&mut self, section: &str) {
         let path = |key: &str| format!("{section}.{key}");
 
-        // The new brokers could not read an encrypted key.
+        // The new brokers wouldn't be able to read an encrypted key.
         if self.old_value(&path("sslOptionsPassword.enabled")) == true {
             return;
         }
@@ -49,26 +49,26 @@ impl Translator<'_> {
             self.mounts("secret", &json!({"name": secret, "mountPath": "/etc/client-ca"}));
             "/etc/client-ca/ca.crt".to_owned()
         } else if is_chain {
-            format!("{FOLDER}/tls.crt")
+            format!("{DIR}/tls.crt")
         } else {
-            format!("{FOLDER}/ca.crt")
+            format!("{DIR}/ca.crt")
         };
 
-        // Unlike the built-in chart, these charts demand a client certificate by default.
+        // Unlike the built-in chart, these charts require a client certificate by default.
         let verify = text(&self.take(&path("sslOptionsVerify")).unwrap_or(json!("verify_peer")));
-        let demands = text(&self.take(&path("failIfNoPeerCert")).unwrap_or(json!(true)));
+        let requires_cert = text(&self.take(&path("failIfNoPeerCert")).unwrap_or(json!(true)));
         self.set_line("ssl_options.verify", &verify);
-        self.set_line("ssl_options.fail_if_no_peer_cert", &demands);
+        self.set_line("ssl_options.fail_if_no_peer_cert", &requires_cert);
         self.set_line("ssl_options.cacertfile", &authority);
 
         self.replace_bitnami_file("ca_certificate.pem", &authority);
-        self.replace_bitnami_file("server_certificate.pem", &format!("{FOLDER}/tls.crt"));
-        self.replace_bitnami_file("server_key.pem", &format!("{FOLDER}/tls.key"));
+        self.replace_bitnami_file("server_certificate.pem", &format!("{DIR}/tls.crt"));
+        self.replace_bitnami_file("server_key.pem", &format!("{DIR}/tls.key"));
     }
 
-    /// Replaces the path of a file in all values that are not translated yet.
+    /// Rewrites a file's path in all values that haven't been translated yet.
     fn replace_bitnami_file(&mut self, file: &str, new_path: &str) {
-        let old_path = format!("{BITNAMI_FOLDER}/{file}");
+        let old_path = format!("{BITNAMI_DIR}/{file}");
         let replaced = Value::Object(self.rest.clone()).to_string().replace(&old_path, new_path);
         if let Ok(rest) = serde_json::from_str(&replaced) {
             self.rest = rest;
@@ -77,43 +77,45 @@ impl Translator<'_> {
 
     pub(super) fn generate_certificate(&mut self) {
         self.generates_certificate = true;
-        let note = "mqctl generates a new certificate authority; clients need its ca.crt";
+        let note =
+            "mqctl will generate a new certificate authority, and clients will need its ca.crt";
         self.notes.push(note.to_owned());
     }
 
     pub(super) fn note_shared_certificate(&mut self) {
         let host = format!("{}.{}.svc", self.release, self.old.namespace);
-        let note = format!("both releases use one certificate; clients need the name {host} in it");
+        let note =
+            format!("both releases will share a certificate, so it must also be valid for {host}");
         self.notes.push(note);
     }
 
-    /// Hands the certificate to the chart if rabbitmq.conf takes it from a Secret of type
-    /// `kubernetes.io/tls`. Other certificates keep their mounts and lines.
+    /// Lets the chart manage the certificate if rabbitmq.conf reads it from a `kubernetes.io/tls`
+    /// Secret. Other certificates keep their mounts and settings.
     pub(super) fn mounted_certificate(&mut self) {
-        let Some(folder) = self.certificate_folder() else { return };
-        let Some(secret) = self.secret_at(&folder) else { return };
+        let Some(dir) = self.certificate_dir() else { return };
+        let Some(secret) = self.secret_at(&dir) else { return };
 
         self.add("tls.existingSecret", secret);
         for value in self.settings.values_mut() {
-            if let Some(file) = value.strip_prefix(&format!("{folder}/")) {
-                *value = format!("{FOLDER}/{file}");
+            if let Some(file) = value.strip_prefix(&format!("{dir}/")) {
+                *value = format!("{DIR}/{file}");
             }
         }
         self.settings.remove("ssl_options.certfile");
         self.settings.remove("ssl_options.keyfile");
     }
 
-    fn certificate_folder(&self) -> Option<String> {
-        let folder = self.settings.get("ssl_options.certfile")?.strip_suffix("/tls.crt")?;
-        let key_folder = self.settings.get("ssl_options.keyfile")?.strip_suffix("/tls.key")?;
-        (key_folder == folder).then(|| folder.to_owned())
+    fn certificate_dir(&self) -> Option<String> {
+        let dir = self.settings.get("ssl_options.certfile")?.strip_suffix("/tls.crt")?;
+        let key_dir = self.settings.get("ssl_options.keyfile")?.strip_suffix("/tls.key")?;
+        (key_dir == dir).then(|| dir.to_owned())
     }
 
-    /// The name of the Secret that is mounted in this folder with all of its keys.
-    fn secret_at(&self, folder: &str) -> Option<Value> {
+    /// The name of the Secret that is mounted, with all its keys, at this directory.
+    fn secret_at(&self, dir: &str) -> Option<Value> {
         let mount = items(&self.values["extraVolumeMounts"])
             .iter()
-            .find(|mount| mount["mountPath"] == folder)?;
+            .find(|mount| mount["mountPath"] == dir)?;
         let volume = items(&self.values["extraVolumes"])
             .iter()
             .find(|volume| volume["name"] == mount["name"])?;
@@ -124,7 +126,7 @@ impl Translator<'_> {
         volume["secret"].get("secretName").cloned()
     }
 
-    /// Whether the new brokers get a certificate, or need none.
+    /// Whether the new brokers either get a certificate or don't need one.
     pub(super) fn keeps_tls(&mut self) -> bool {
         if !Listeners::from_profile(self.old).have_tls()
             || self.generates_certificate
@@ -138,7 +140,7 @@ impl Translator<'_> {
             return false;
         }
 
-        // mqctl can check the names only in `tls.existingSecret`.
+        // mqctl can only verify the hostnames of a certificate in `tls.existingSecret`.
         if !self.is_in_place() {
             self.note_shared_certificate();
         }

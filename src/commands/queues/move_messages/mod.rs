@@ -8,7 +8,7 @@ use clap::{ArgGroup, Args, value_parser};
 use super::live_queue::{Candidates, LiveQueue};
 use super::selection::{QueueArgs, require_name};
 use crate::context::Context;
-use crate::engine::{Impact, Loss, Plan, Step, lease};
+use crate::engine::{Impact, Loss, Plan, Step, Verb, lease};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::discovery;
@@ -29,9 +29,9 @@ pub(crate) mod task;
 
 /// Move messages to another queue, or dead letters back to their origin
 ///
-/// The messages keep their bodies, properties and order. A message leaves its queue only after the
-/// target has confirmed it. mqctl stops before a target exceeds its length limit. After an
-/// interruption, run the command again to move the rest.
+/// Bodies, properties and order are preserved. Each message is removed only after the target queue
+/// confirms it, and mqctl stops before a target would exceed its length limit. If the move is
+/// interrupted, run it again to move the rest.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("destination").required(true))]
 #[command(mut_args = require_name)]
@@ -41,10 +41,10 @@ pub(crate) mod task;
 pub struct MoveArgs {
     #[command(flatten)]
     pub queue: QueueArgs,
-    /// Move the messages to this queue of the same virtual host
+    /// Move the messages to this queue in the same virtual host
     #[arg(long, value_name = "QUEUE", group = "destination")]
     pub to: Option<String>,
-    /// Move each dead letter to the queue that it last came from
+    /// Move each dead letter back to the queue it last came from
     #[arg(long, group = "destination")]
     pub to_origin: bool,
     /// Move at most this many messages (default: all that are ready now)
@@ -55,7 +55,7 @@ pub struct MoveArgs {
 pub(super) fn run(args: &MoveArgs, context: &Context) -> Result<ExitCode> {
     let QueueArgs { name, queue, vhost } = &args.queue;
     if args.to.as_ref() == Some(queue) {
-        let message = "`--to` names the queue that has the messages";
+        let message = "`--to` must be different from the source queue";
         return Err(Failure::before_changes(ErrorKind::Usage, message).into());
     }
 
@@ -72,7 +72,8 @@ pub(super) fn run(args: &MoveArgs, context: &Context) -> Result<ExitCode> {
         let target = args.to.as_ref().map(|to| candidates.select(to, Some(&source.name.vhost)));
         let target = target.transpose()?;
 
-        // Without a fixed number, dead letters that fail again would keep the move going forever.
+        // Fix the count up front, or dead letters that fail again would keep the move going
+        // forever.
         let total = source.depth.ready.min(args.limit.unwrap_or(u64::MAX));
         let mut origins = Vec::new();
         if args.to_origin && total > 0 {
@@ -98,7 +99,7 @@ fn plan(
     }
 
     Ok(Plan {
-        summary: format!("move {}", count(total, "message")),
+        summary: format!("Move {}", count(total, "message")),
         no_change_message: format!("{} has no ready messages", source.name).into(),
         ..Plan::new("queues move", release, state, steps)
     })
@@ -111,15 +112,15 @@ fn step(
     origins: Vec<String>,
     total: u64,
 ) -> Result<Step> {
-    let to = target.map_or("the queues of origin".to_owned(), |target| target.name.to_string());
+    let to = target.map_or("their original queues".to_owned(), |target| target.name.to_string());
     let messages = Text::volatile(count(total, "message"));
-    let mut effects = vec![text!["moves ", messages, format!(" from {} to {to}", source.name)]];
+    let mut effects = vec![text![messages, format!(" will move from {} to {to}", source.name)]];
 
     effects.extend(
-        origins.iter().map(|origin| format!("may deliver to `{}`", one_line(origin)).into()),
+        origins.iter().map(|origin| format!("Messages may go to `{}`", one_line(origin)).into()),
     );
     if source.depth.consumers > 0 {
-        effects.push("the consumers of the queue keep their messages, and may get more".into());
+        effects.push("Consumers will keep the messages they hold, and may receive more".into());
     }
 
     let mut impact = Impact::Modifying;
@@ -127,8 +128,8 @@ fn step(
         if source.facts.kind == QueueType::Quorum && target.facts.kind == QueueType::Classic {
             effects.push(
                 format!(
-                    "{to} is a classic queue, which has no replicas; it will store all of these \
-                 messages as persistent"
+                    "{to} is a classic queue with no replicas, and will store all of these \
+                     messages as persistent"
                 )
                 .into(),
             );
@@ -155,33 +156,38 @@ fn step(
         },
         total,
     };
-    Ok(Step::new(impact, "move the messages", "each leaves once its target has confirmed it")
+    let detail = if impact == Impact::Destructive {
+        "the target queue may drop them"
+    } else {
+        "each is removed once its target confirms it"
+    };
+    Ok(Step::new(impact, Verb::MOVE, "the messages", detail)
         .effects(effects)
         .loses([Loss::MessagesOf(source.name.clone())])
-        .action(task)
-        .done("messages moved"))
+        .action(task))
 }
 
 fn risk_of_loss(source: &LiveQueue, target: &LiveQueue) -> Option<String> {
     let LiveQueue { name, facts, .. } = target;
     if let Some(ttl) = facts.message_ttl {
         return Some(format!(
-            "messages in {name} expire after {ttl} ms; even with a dead-letter exchange, RabbitMQ \
-             deletes those that are dead-lettered in a cycle"
+            "Messages in {name} expire after {ttl} ms. Even with a dead-letter exchange, \
+             RabbitMQ drops any that are dead-lettered in a cycle"
         ));
     }
     if facts.is_temporary {
-        return Some(format!("{name} is temporary, and its messages end with it"));
+        return Some(format!("{name} is temporary, and its messages will be deleted with it"));
     }
 
     (source.facts.has_dead_letter_exchange && !facts.has_dead_letter_exchange).then(|| {
         format!(
-            "{name} has no dead-letter exchange, so it deletes a message whose `expiration` ends"
+            "{name} has no dead-letter exchange, so messages that reach their `expiration` \
+             will be deleted"
         )
     })
 }
 
-/// The broker repeats this check for each message, with its exact size.
+/// The broker repeats this check for each message, using its exact size.
 fn require_room(
     profile: &str,
     source: &LiveQueue,
@@ -190,8 +196,9 @@ fn require_room(
 ) -> Result<(), Failure> {
     let LiveQueue { name, facts, depth, .. } = target;
     let refusal = |room: String, needed: String, setting: &str| {
-        let message =
-            format!("{name} has room for {room}, not for {needed}, under its `{setting}`");
+        let message = format!(
+            "{name} has room for {room} under its `{setting}`, but the move needs {needed}"
+        );
         Failure::before_changes(ErrorKind::Failed, message)
     };
 

@@ -1,5 +1,5 @@
-//! The queues that `--to-origin` may deliver to. The plan names them, and the broker moves no message
-//! anywhere else.
+//! Determines which queues `--to-origin` may deliver to. The plan lists them, and the broker won't
+//! move a message anywhere else.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ use crate::text::printable::one_line;
 /// delivering them, returns every queue that dead-letters to the source.
 ///
 /// # Errors
-/// A message names an origin that it can't have come from, or no queue dead-letters to the source.
+/// A message claims an origin that it can't have come from, or no queue dead-letters to the source.
 pub(super) fn fetch(
     context: &Context,
     release: &Release,
@@ -32,7 +32,8 @@ pub(super) fn fetch(
         let Some(forged) = origin.as_ref().filter(|origin| !origin.is_trusted) else { continue };
 
         let message = format!(
-            "message {} of {} names `{}` as its origin, but can't be a dead letter of that queue",
+            "message {} in {} claims to come from `{}`, but cannot have been dead-lettered \
+             by that queue",
             position + 1,
             source.name,
             one_line(&forged.queue)
@@ -41,7 +42,7 @@ pub(super) fn fetch(
             command(&["--to=QUEUE", "--limit=1"]).comment("sets that message aside")
         } else {
             command(&["--to-origin", &format!("--limit={position}")])
-                .comment("moves the messages before it")
+                .comment("moves the messages ahead of it")
         };
         return Err(Failure::before_changes(ErrorKind::Failed, message).hint(hint).into());
     }

@@ -1,4 +1,4 @@
-//! Moves messages in calls of a few seconds each, between which mqctl shows its progress.
+//! Moves messages in batches of a few seconds each, reporting progress in between.
 
 use anyhow::{Context as _, Result};
 use schemars::JsonSchema;
@@ -18,7 +18,7 @@ use crate::text::printable::one_line;
 use crate::text::{Text, mqctl};
 use crate::ui::page::Page;
 
-pub(super) const MAKE_ROOM: &str = "raise the limit, or wait until consumers have made room";
+pub(super) const MAKE_ROOM: &str = "raise the limit, or wait for consumers to make room";
 
 #[derive(Debug)]
 pub(super) struct MoveMessages {
@@ -81,32 +81,34 @@ impl MoveMessages {
     fn failure(&self, obstacle: &Obstacle, moved: u64) -> Failure {
         let queue = format!("`{}`", one_line(&obstacle.queue));
         let reason = match obstacle.cause {
-            Cause::Alarm => "a memory or disk alarm blocks all publishers".to_owned(),
-            Cause::Silent => format!("{queue} does not answer"),
-            Cause::Withheld => format!("{queue} delivers only to its other consumers"),
-            Cause::NoOrigin => "the next message is no dead letter of another queue".to_owned(),
-            Cause::Forged => format!(
-                "the next message names {queue} as its origin, but can't be a dead letter of a queue \
-                 in the plan"
-            ),
-            Cause::Fleeting => {
-                format!("the origin {queue} is temporary, or deletes expired messages")
+            Cause::Alarm => "a memory or disk alarm is blocking all publishers".to_owned(),
+            Cause::Silent => format!("{queue} is not responding"),
+            Cause::Withheld => format!("{queue} is only delivering to its other consumers"),
+            Cause::NoOrigin => {
+                "the next message is not a dead letter from another queue".to_owned()
             }
-            Cause::Missing => format!("the target of the next message, {queue}, does not exist"),
+            Cause::Forged => format!(
+                "the next message claims to come from {queue}, but cannot have been \
+                 dead-lettered by any queue in the plan"
+            ),
+            Cause::Transient => {
+                format!("the original queue {queue} is temporary or deletes expired messages")
+            }
+            Cause::Missing => format!("the next message's target queue {queue} does not exist"),
             Cause::Unsupported => format!("{queue} is neither a classic nor a quorum queue"),
             Cause::Full => format!("{queue} has reached its length limit"),
-            Cause::Unconfirmed => format!("{queue} has not confirmed all messages"),
+            Cause::Unconfirmed => format!("{queue} did not confirm all messages"),
         };
 
         let hint: Text = match obstacle.cause {
             Cause::Alarm | Cause::Silent | Cause::Unconfirmed => {
                 mqctl!["doctor", self.profile].into()
             }
-            Cause::Withheld => "stop these consumers first".into(),
-            Cause::Fleeting => self
+            Cause::Withheld => "stop those consumers first".into(),
+            Cause::Transient => self
                 .source
                 .command("move", &self.profile, &[&format!("--to={}", obstacle.queue)])
-                .comment("sends all messages there, if you accept that"),
+                .comment("sends all messages there anyway"),
             Cause::Full => MAKE_ROOM.into(),
             Cause::NoOrigin | Cause::Forged | Cause::Missing | Cause::Unsupported => self
                 .source
@@ -116,7 +118,7 @@ impl MoveMessages {
 
         let kind = if moved == 0 { ErrorKind::Failed } else { ErrorKind::PartialFailure };
         let share = self.share(moved);
-        let message = format!("{reason}; moved {share}, and the rest is still in {}", self.source);
+        let message = format!("{reason}; moved {share}, and the rest are still in {}", self.source);
         Failure::new(kind, message).hint(hint)
     }
 }
@@ -124,7 +126,7 @@ impl MoveMessages {
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct MoveCount {
     moved: u64,
-    /// The ready messages of the source. `None` if it did not answer.
+    /// The number of ready messages left in the source queue. `None` if it didn't respond.
     left: Option<u64>,
 }
 
@@ -138,7 +140,7 @@ impl TaskOutput for MoveCount {
     }
 
     fn result(&self) -> Option<Page> {
-        let left = self.left.map(|left| format!("; {left} left")).unwrap_or_default();
-        Some(format!("moved {}{left}", count(self.moved, "message")).into())
+        let left = self.left.map(|left| format!(" ({left} left)")).unwrap_or_default();
+        Some(format!("Moved {}{left}", count(self.moved, "message")).into())
     }
 }

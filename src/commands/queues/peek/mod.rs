@@ -19,18 +19,21 @@ use page::PeekedMessages;
 
 pub(crate) mod page;
 
-/// The bytes of all bodies together. The broker holds several copies of its answer in memory.
-const ALL_BODIES: u64 = 4 << 20;
+/// The byte budget for all bodies combined. The broker holds several copies of its response in
+/// memory.
+const TOTAL_BODY_BYTES: u64 = 4 << 20;
 
-/// The bytes of headers for all messages together, and for a single one.
-const ALL_HEADERS: u64 = 2 << 20;
-const HEADERS_OF_ONE: u64 = 32 << 10;
+/// The byte budgets for headers, in total and per message.
+const TOTAL_HEADER_BYTES: u64 = 2 << 20;
+const HEADER_BYTES_PER_MESSAGE: u64 = 32 << 10;
 
-/// Show the first messages of a queue, and leave them in it
+/// Show the first messages in a queue without removing them
 ///
-/// Groups dead letters by reason and origin. No message is deleted or reordered, and no delivery
-/// limit is touched. A classic queue marks the messages as redelivered: mqctl says so first, and
-/// asks at a terminal. With --dry-run, it reads no message of a classic queue.
+/// Dead letters are grouped by reason and origin. Peeking doesn't delete or reorder messages, or
+/// count toward a delivery limit.
+///
+/// A classic queue marks the messages as redelivered, so mqctl warns you first and, in a terminal,
+/// asks for confirmation. With --dry-run, it doesn't read from classic queues.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   mqctl queues peek prodmq orders                      list the first messages
@@ -42,7 +45,7 @@ pub struct PeekArgs {
     #[arg(long, value_name = "COUNT", default_value_t = 25)]
     #[arg(value_parser = value_parser!(u64).range(1..=1000))]
     pub limit: u64,
-    /// Print properties, headers and bodies, up to 4Mi of bodies in all
+    /// Print properties, headers and bodies (up to 4Mi of bodies in total)
     #[arg(long)]
     pub full: bool,
 }
@@ -61,7 +64,7 @@ pub(super) fn run(args: &PeekArgs, context: &Context) -> Result<ExitCode> {
     let mut messages = Vec::new();
     if limit > 0 && may_read(context, &queue, limit)? {
         let (body, headers) = if args.full || context.json() {
-            (ALL_BODIES / limit, HEADERS_OF_ONE.min(ALL_HEADERS / limit))
+            (TOTAL_BODY_BYTES / limit, HEADER_BYTES_PER_MESSAGE.min(TOTAL_HEADER_BYTES / limit))
         } else {
             (page::EXCERPT, 0)
         };
@@ -79,21 +82,21 @@ pub(super) fn run(args: &PeekArgs, context: &Context) -> Result<ExitCode> {
     Ok(ExitCode::Success)
 }
 
-/// Tells the user what the read will change.
+/// Peeking at a classic queue has side effects, so this tells the user first and asks if it can.
 fn may_read(context: &Context, queue: &LiveQueue, limit: u64) -> Result<bool> {
     if queue.facts.kind != QueueType::Classic {
         return Ok(true);
     }
 
     output::print_status_always(format!(
-        "{} is a classic queue: a peek holds {} for a moment, and sets the redelivered flag",
+        "{} is a classic queue. Peeking will briefly hold {} and set the redelivered flag.",
         queue.name,
         count(limit, "message")
     ));
     if context.globals.dry_run {
         return Ok(false);
     }
-    if context.may_ask() && !prompt::agrees("Continue? [y/N]")? {
+    if context.can_prompt() && !prompt::confirm("Continue? [y/N]")? {
         return Err(Failure::new(ErrorKind::Declined, "nothing was changed").into());
     }
     Ok(true)

@@ -1,4 +1,4 @@
-//! Prints messages. Publishers choose every byte of them, so all of it is escaped.
+//! Prints messages. Publishers control every byte, so everything is escaped.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -19,10 +19,10 @@ use crate::text::text;
 use crate::ui::document::Document;
 use crate::ui::page::{Page, Table};
 
-/// The bytes of a body that the table shows.
+/// How many bytes of each body the table shows.
 pub(super) const EXCERPT: u64 = 40;
 
-/// The first messages of a queue.
+/// The first messages in a queue.
 pub(super) struct PeekedMessages<'a> {
     pub(super) release: &'a Release,
     pub(super) queue: LiveQueue,
@@ -111,7 +111,7 @@ impl PeekedMessages<'_> {
             let back =
                 self.queue.name.command("move", &self.release.profile.name, &["--to-origin"]);
             page.blank();
-            page.line(text!["send them back: ", back]);
+            page.line(text!["To send them back: ", back]);
         }
         page
     }

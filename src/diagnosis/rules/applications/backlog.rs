@@ -1,4 +1,4 @@
-//! The rules for queues that fill up.
+//! Rules for queues that fill up.
 
 use super::{blame, consumers};
 use crate::diagnosis::finding::Finding;
@@ -11,25 +11,26 @@ use crate::system::units::{approximate, format_number, format_rate, named, whole
 use crate::text::{text, with_remark};
 use crate::ui::output::format_age;
 
-/// A queue is reported at this length, or at a tenth of it if it grows without a consumer.
+/// A queue is reported at this length, or at a tenth of it if it's growing with no consumer.
 const MANY: u64 = 1000;
 const MANY_DEAD_LETTERS: u64 = 100;
-/// Seconds. A backlog that the consumers could clear in this time is only a burst.
+/// A backlog that the consumers could clear in this many seconds is just a burst.
 const BURST: f64 = 30.0;
-/// Seconds. An alarm that is further away isn't a reason for a warning.
+/// An alarm more than this many seconds away doesn't merit a warning.
 const DAY: u64 = 86_400;
-/// Seconds. A few seconds of traffic say nothing about a more distant future.
-const LONGEST_FORECAST: u64 = 30 * DAY;
-/// Milliseconds. A longer time to live is the last resort of a work queue, and no delay for a retry.
-const LONGEST_DELAY: u64 = 3_600_000;
-/// Bytes for the properties and the index entry of a message. This is an estimate.
+/// The forecast horizon, in seconds. A short traffic sample can't be extrapolated further.
+const MAX_FORECAST: u64 = 30 * DAY;
+/// The longest TTL that counts as a retry delay, in milliseconds. A longer one is a work queue's
+/// safety net.
+const MAX_DELAY: u64 = 3_600_000;
+/// Estimated bytes for a message's properties and index entry.
 const DISK_OVERHEAD: u64 = 250;
-/// Bytes. Source: RabbitMQ documentation, Quorum Queues, "Resource Use".
+/// Bytes of memory per message. Source: RabbitMQ documentation, Quorum Queues, "Resource Use".
 const QUORUM_MEMORY: u64 = 32;
 
-/// Symptom: work is not done, and at last an alarm blocks all publishers.
-/// Cause: the consumers do not run, or have not subscribed again after a reconnect. Consumers that
-/// run on a schedule look just the same, so the finding is only information until an alarm is near.
+/// Symptom: work doesn't get done, and eventually an alarm blocks all publishers.
+/// Cause: the consumers aren't running, or didn't resubscribe after reconnecting. Consumers that
+/// run on a schedule look the same, so the finding is informational until an alarm is near.
 /// Source: RabbitMQ documentation, Consumers.
 pub(crate) fn no_consumer(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<Finding> {
     let messages = unconsumed(snapshot, queue, MANY)?;
@@ -40,7 +41,7 @@ pub(crate) fn no_consumer(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<F
     let title = format!("{} has {} messages and no consumer", queue.id, format_number(messages));
     let show = queue.id.command("show", &snapshot.profile.name, &[]);
     let is_urgent = is_alarm_near(snapshot, queue);
-    let finding = Finding::information(ErrorCode::NoConsumer, title)
+    let finding = Finding::info(ErrorCode::NoConsumer, title)
         .warning_if(is_urgent)
         .evidence(outlook(snapshot, queue))
         .evidence_lines(blame(snapshot, "published by", queue.clients(Flow::is_publisher)))
@@ -50,7 +51,7 @@ pub(crate) fn no_consumer(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<F
 }
 
 /// Symptom: a dead-letter queue fills the volume.
-/// Cause: consumers reject messages, or these expire, and no one looks at them.
+/// Cause: messages are rejected or expire, and nobody looks at them.
 /// Source: RabbitMQ documentation, Dead Letter Exchanges.
 pub(crate) fn dead_letters(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<Finding> {
     let messages = unconsumed(snapshot, queue, MANY_DEAD_LETTERS)?;
@@ -72,14 +73,14 @@ pub(crate) fn dead_letters(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<
         .evidence_lines(blame(snapshot, "rejected by", rejecting))
         .fix(with_remark(
             queue.id.command("peek", name, &[]),
-            text!["shows why; when that is cured: ", send_back],
+            text!["shows why; once that's fixed: ", send_back],
         ));
     Some(finding)
 }
 
 /// Symptom: messages wait longer and longer.
-/// Cause: the consumers are slower than the publishers. A burst looks just the same, so the finding
-/// is only information until an alarm is near.
+/// Cause: the consumers are slower than the publishers. A burst looks the same, so the finding is
+/// informational until an alarm is near.
 /// Source: RabbitMQ documentation, Consumers, "Consumer Capacity".
 pub(crate) fn slow_consumers(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<Finding> {
     let messages = queue.messages();
@@ -88,20 +89,20 @@ pub(crate) fn slow_consumers(snapshot: &Snapshot, queue: &QueueTraffic) -> Optio
     if !is_behind || !grows || !has_consumer(queue) {
         return None;
     }
-    // That rule names the cause.
+    // That rule reports the underlying cause.
     if consumers::unacknowledged(snapshot, queue).is_some() {
         return None;
     }
 
     let title = format!(
-        "{} has {} messages, and its consumers fall behind",
+        "{} has {} messages, and its consumers are falling behind",
         queue.id,
         format_number(messages)
     );
     let [incoming, outgoing] = [queue.incoming(), queue.outgoing()].map(format_rate);
     let show = queue.id.command("show", &snapshot.profile.name, &[]);
     let is_urgent = is_alarm_near(snapshot, queue);
-    let finding = Finding::information(ErrorCode::Backlog, title)
+    let finding = Finding::info(ErrorCode::Backlog, title)
         .warning_if(is_urgent)
         .evidence(format!("in {incoming}/s, out {outgoing}/s"))
         .evidence(outlook(snapshot, queue))
@@ -117,15 +118,15 @@ pub(super) fn has_consumer(queue: &QueueTraffic) -> bool {
         || queue.flows.iter().any(Flow::is_consumer)
 }
 
-/// The messages of a queue without a consumer, if they are too many.
+/// The message count, if the queue has no consumer and too many messages.
 fn unconsumed(snapshot: &Snapshot, queue: &QueueTraffic, many: u64) -> Option<u64> {
     let limit = if queue.growth() > 0.0 { many / 10 } else { many };
     let messages = queue.messages();
     (messages >= limit && !has_consumer(queue) && !is_delay(snapshot, queue)).then_some(messages)
 }
 
-/// The usual way to retry later: messages wait without a consumer until they expire, and then go on
-/// to a queue that is in use.
+/// Detects the usual retry pattern: messages wait without a consumer until they expire, then move
+/// on to a queue that is in use.
 fn is_delay(snapshot: &Snapshot, queue: &QueueTraffic) -> bool {
     if queue.text("dead-letter-exchange").is_none() || has_consumer(queue) {
         return false;
@@ -137,16 +138,17 @@ fn is_delay(snapshot: &Snapshot, queue: &QueueTraffic) -> bool {
         snapshot.applications.traffic.queues.get(&id)
     });
     if let Some(ttl) = queue.number("message-ttl") {
-        let goes_on = queue.dead_letter_targets.is_none() || targets.any(is_in_use);
-        return ttl <= LONGEST_DELAY && goes_on;
+        let moves_on = queue.dead_letter_targets.is_none() || targets.any(is_in_use);
+        return ttl <= MAX_DELAY && moves_on;
     }
 
-    // Each message may have its own time to live. A consumer that puts its work off shows that.
+    // Messages may have individual TTLs. The giveaway is a consumer of the target that also
+    // publishes here.
     let publishers = queue.clients(Flow::is_publisher);
     targets.flat_map(|target| target.clients(Flow::is_consumer)).any(|it| publishers.contains(&it))
 }
 
-/// False for a queue in which dead letters only pile up.
+/// False for a queue where dead letters just pile up.
 fn is_in_use(queue: &QueueTraffic) -> bool {
     has_consumer(queue)
         || queue.flows.iter().any(Flow::is_publisher)
@@ -155,7 +157,7 @@ fn is_in_use(queue: &QueueTraffic) -> bool {
 
 /// The queues whose dead letters can reach this one.
 fn dead_letter_sources<'a>(snapshot: &'a Snapshot, queue: &QueueTraffic) -> Vec<&'a QueueTraffic> {
-    // A work queue may get its retries that way.
+    // A queue with publishers is a work queue, even if its retries arrive as dead letters.
     if !queue.clients(Flow::is_publisher).is_empty() {
         return Vec::new();
     }
@@ -177,14 +179,14 @@ fn dead_letter_sources<'a>(snapshot: &'a Snapshot, queue: &QueueTraffic) -> Vec<
         .collect()
 }
 
-/// Says how fast the queue grows, and when that ends in an alarm.
+/// Describes how fast the queue is growing, and when that will trigger an alarm.
 pub(super) fn outlook(snapshot: &Snapshot, queue: &QueueTraffic) -> String {
     if queue.growth() <= 0.0 {
-        return "it does not grow at the moment".to_owned();
+        return "it isn't growing right now".to_owned();
     }
 
-    let growth = format!("it grows by {} a second", format_rate(queue.growth()));
-    match next_alarm(snapshot, queue).filter(|alarm| alarm.seconds <= LONGEST_FORECAST) {
+    let growth = format!("it's growing by {} per second", format_rate(queue.growth()));
+    match next_alarm(snapshot, queue).filter(|alarm| alarm.seconds <= MAX_FORECAST) {
         Some(Alarm { resource, seconds, .. }) => format!(
             "{growth}; at that rate, the {resource} alarm will block all publishers in about {}",
             format_age(seconds)
@@ -193,8 +195,8 @@ pub(super) fn outlook(snapshot: &Snapshot, queue: &QueueTraffic) -> String {
     }
 }
 
-/// The rate alone doesn't tell, because any short burst would fill the disk if it went on. So the
-/// queue must also have come a good part of the way already.
+/// The rate alone isn't enough, because any short burst would fill the disk if it continued. The
+/// queue must also be a good part of the way there.
 pub(super) fn is_alarm_near(snapshot: &Snapshot, queue: &QueueTraffic) -> bool {
     next_alarm(snapshot, queue)
         .is_some_and(|alarm| alarm.seconds <= DAY && queue.messages() >= alarm.room / 10)
@@ -203,7 +205,7 @@ pub(super) fn is_alarm_near(snapshot: &Snapshot, queue: &QueueTraffic) -> bool {
 /// An alarm that one growing queue will cause on its broker.
 struct Alarm {
     resource: &'static str,
-    /// How many more messages it takes.
+    /// How many more messages will trigger it.
     room: u64,
     seconds: u64,
 }

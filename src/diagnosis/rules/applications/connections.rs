@@ -1,4 +1,4 @@
-//! The rules for how clients connect. Each examines the clients of one application and user.
+//! Rules for how clients connect. Each looks at the clients that share an application and user.
 
 use std::cmp::Reverse;
 
@@ -11,13 +11,13 @@ use crate::rabbitmq::traffic::{ClientId, Counter};
 use crate::system::units::{count, format_number};
 use crate::text::{Text, mqctl, text, with_remark};
 
-/// The pools of client libraries hold up to some dozen idle connections or channels.
+/// Client libraries pool up to a few dozen idle connections or channels.
 const LEAKED_CONNECTIONS: usize = 100;
 const LEAKED_CHANNELS: usize = 200;
-/// During the sample. A health check opens a connection now and then too.
+/// Counted over the sample. Health checks open the occasional connection too.
 const SHORT_CONNECTIONS: usize = 10;
 const SHORT_CHANNELS: usize = 100;
-/// Fewer refusals are a person's typing mistakes.
+/// Fewer failed logins than this are probably just typos.
 const REFUSED_LOGINS: usize = 3;
 
 pub(crate) fn of_applications(
@@ -33,14 +33,14 @@ pub(crate) fn of_applications(
     first_few(findings.collect())
 }
 
-/// Symptom: the memory of the brokers grows, until they refuse connections or raise an alarm.
-/// Cause: an application opens connections or channels, and does not close them.
+/// Symptom: broker memory grows until connections are refused or an alarm is raised.
+/// Cause: an application opens connections or channels and never closes them.
 /// Source: RabbitMQ documentation, Connections and Channels, "Leaks".
 pub(crate) fn leak(snapshot: &Snapshot, clients: &[&ClientId]) -> Option<Finding> {
     let applications = &snapshot.applications;
     let traffic = &applications.traffic;
 
-    // Many sound clients can share an address that is no pod's.
+    // Many well-behaved clients can share an address that doesn't belong to a pod.
     let factor = match applications.addresses.source(&clients[0].address) {
         Source::Plugin => return None,
         Source::Pod { .. } => 1,
@@ -60,7 +60,7 @@ pub(crate) fn leak(snapshot: &Snapshot, clients: &[&ClientId]) -> Option<Finding
         count(traffic.sum(&leaking, |client| client.channels), "channel")
     );
     let idle = format!(
-        "no consumer and no message {} on {} and {}",
+        "no consumers or messages {} on {} and {}",
         in_window(snapshot),
         count(traffic.sum(&leaking, |client| client.idle_connections), "connection"),
         count(traffic.sum(&leaking, |client| client.idle_channels), "channel")
@@ -69,12 +69,12 @@ pub(crate) fn leak(snapshot: &Snapshot, clients: &[&ClientId]) -> Option<Finding
     let finding = Finding::warning(ErrorCode::Leak, title)
         .evidence(format!("opened by {}", applications.describe_group(&leaking)))
         .evidence(idle)
-        .fix(with_remark(close, "for now; the application must close what it opens"))
-        .risk("its working connections are closed too");
+        .fix(with_remark(close, "a stopgap; the application needs to close what it opens"))
+        .risk("its active connections will be closed too");
     Some(finding)
 }
 
-/// Symptom: the brokers use much CPU time for few messages, and their logs grow fast.
+/// Symptom: the brokers use a lot of CPU for few messages, and their logs grow quickly.
 /// Cause: an application opens a connection or a channel for each message.
 /// Source: RabbitMQ documentation, Connections and Channels, "High Churn".
 pub(crate) fn churn(snapshot: &Snapshot, clients: &[&ClientId]) -> Option<Finding> {
@@ -92,15 +92,15 @@ pub(crate) fn churn(snapshot: &Snapshot, clients: &[&ClientId]) -> Option<Findin
 
     let application = applications.addresses.application(&clients[0].address);
     let title =
-        format!("{application} opens and closes {} {}", count(number, noun), in_window(snapshot));
+        format!("{application} opened and closed {} {}", count(number, noun), in_window(snapshot));
     let finding = Finding::warning(ErrorCode::Churn, title)
         .evidence(format!("opened by {}", applications.describe_group(clients)))
-        .fix(then_list(snapshot, &format!("let the application keep its {noun} open")));
+        .fix(then_list(snapshot, &format!("have the application keep its {noun} open")));
     Some(finding)
 }
 
-/// Symptom: the same as for `churn`, but at times.
-/// Cause: a job opens a connection for each message, and does not run during the sample.
+/// Symptom: the same as for `churn`, but intermittent.
+/// Cause: a job opens a connection for each message, but wasn't running during the sample.
 /// Source: RabbitMQ documentation, Connections, "High Connection Churn".
 pub(crate) fn earlier_churn(snapshot: &Snapshot) -> Option<Finding> {
     let traffic = &snapshot.applications.traffic;
@@ -113,9 +113,9 @@ pub(crate) fn earlier_churn(snapshot: &Snapshot) -> Option<Finding> {
     }
 
     let title =
-        format!("{} connections have ended since the brokers started", format_number(closed));
-    let finding = Finding::information(ErrorCode::Churn, title)
-        .evidence("that is more than one a second, but no application stands out at the moment")
+        format!("{} connections have closed since the brokers started", format_number(closed));
+    let finding = Finding::info(ErrorCode::Churn, title)
+        .evidence("that's more than one per second, but no application stands out right now")
         .fix(with_remark(mqctl!["logs", snapshot.profile.name], "shows their addresses"));
     Some(finding)
 }
@@ -126,35 +126,35 @@ pub(crate) fn earlier_churn(snapshot: &Snapshot) -> Option<Finding> {
 pub(crate) fn refused_logins(snapshot: &Snapshot, clients: &[&ClientId]) -> Option<Finding> {
     let applications = &snapshot.applications;
     let traffic = &applications.traffic;
-    let of_all = traffic.count(Counter::RefusedLogins);
-    let goes_on = of_all.recent > 0 && of_all.total >= REFUSED_LOGINS as u64;
+    let overall = traffic.count(Counter::RefusedLogins);
+    let is_ongoing = overall.recent > 0 && overall.total >= REFUSED_LOGINS as u64;
 
-    // A pod that is connected has got the right password by now, or keeps an old connection.
+    // A connected pod either has the right password by now or is holding on to an old connection.
     let mut refused = clients.to_vec();
     refused.retain(|id| {
         let client = &traffic.clients[*id];
-        let is_cured = client.connections > 0 && applications.addresses.pod(&id.address).is_some();
-        client.refused_logins > 0 && (goes_on || !is_cured)
+        let is_fixed = client.connections > 0 && applications.addresses.pod(&id.address).is_some();
+        client.refused_logins > 0 && (is_ongoing || !is_fixed)
     });
     let application = applications.addresses.application(&refused.first()?.address);
 
-    // The lines that mqctl reads of a busy log may span only seconds.
+    // The part of a busy log that mqctl reads may span only seconds.
     let attempts = traffic.sum(&refused, |client| client.refused_logins);
-    if attempts < REFUSED_LOGINS && !goes_on {
+    if attempts < REFUSED_LOGINS && !is_ongoing {
         return None;
     }
 
     let finding = Finding::warning(ErrorCode::LoginRefused, format!("{application} cannot log in"))
-        .evidence(format!("tried by {}", applications.describe_group(&refused)))
+        .evidence(format!("attempted by {}", applications.describe_group(&refused)))
         .evidence(format!(
-            "{} lately; {} of all clients since the brokers started",
+            "{} recently; {} across all clients since the brokers started",
             count(attempts, "refused login"),
-            format_number(of_all.total)
+            format_number(overall.total)
         ))
-        .fix(then_list(snapshot, "correct the user name or the password in the application"));
+        .fix(then_list(snapshot, "correct the application's username or password"));
     Some(finding)
 }
 
-fn then_list(snapshot: &Snapshot, cure: &str) -> Text {
-    text![cure, ", then look: ", mqctl!["clients", "list", snapshot.profile.name]]
+fn then_list(snapshot: &Snapshot, remedy: &str) -> Text {
+    text![remedy, ", then check: ", mqctl!["clients", "list", snapshot.profile.name]]
 }

@@ -1,4 +1,4 @@
-//! The rules for consumers that receive messages and do not finish them.
+//! Rules for consumers that receive messages but don't finish processing them.
 
 use std::collections::BTreeMap;
 
@@ -11,14 +11,14 @@ use crate::system::units::{count, format_number};
 use crate::text::{Text, text, with_remark};
 use crate::ui::output::format_age;
 
-/// Seconds. A shorter wait for an acknowledgment isn't worth mentioning.
+/// Waiting fewer seconds than this for an acknowledgment isn't worth reporting.
 const LONG_WAIT: u64 = 60;
-/// So many messages must have come back for a loop.
+/// The minimum number of requeues that counts as a loop.
 const MANY_RETURNS: u64 = 10;
 
-/// Symptom: a queue has consumers, but its messages are not processed.
-/// Cause: a consumer hangs or forgets to acknowledge. A long job or a batch looks just the same, so
-/// the finding is only information until the consumer timeout or an alarm is near.
+/// Symptom: a queue has consumers, but its messages aren't being processed.
+/// Cause: a consumer hangs or forgets to acknowledge. A long job or a batch looks the same, so the
+/// finding is informational until the consumer timeout or an alarm is near.
 /// Source: RabbitMQ documentation, Consumers, "Delivery Acknowledgement Timeout".
 pub(crate) fn unacknowledged(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<Finding> {
     // One overdue consumer is no reason to cut off the others.
@@ -38,8 +38,9 @@ pub(crate) fn unacknowledged(snapshot: &Snapshot, queue: &QueueTraffic) -> Optio
     let timeout = near_timeout(queue, longest)
         .map(|seconds| format!("the consumer timeout is {}", format_age(seconds)));
 
-    let title = format!("{}: consumers hold {}", queue.id, count(held, "unacknowledged message"));
-    let finding = Finding::information(ErrorCode::Unacked, title)
+    let title =
+        format!("{}: consumers are holding {}", queue.id, count(held, "unacknowledged message"));
+    let finding = Finding::info(ErrorCode::Unacked, title)
         .evidence_lines(blame(snapshot, "held by", clients.clone()))
         .evidence(format!("{prefetch}; the oldest delivery was {} ago", format_age(longest.oldest)))
         .evidence_lines(timeout)
@@ -48,7 +49,7 @@ pub(crate) fn unacknowledged(snapshot: &Snapshot, queue: &QueueTraffic) -> Optio
     if !has_overdue && !backlog::is_alarm_near(snapshot, queue) {
         let watch = queue.id.command("show", &snapshot.profile.name, &["--sample=60s"]);
         let finding = finding
-            .evidence("that's normal for a long job, or for acknowledgments in batches")
+            .evidence("that's normal for long jobs or batched acknowledgments")
             .fix(with_remark(watch, "shows whether the consumers are making progress"));
         return Some(finding);
     }
@@ -61,7 +62,7 @@ pub(crate) fn unacknowledged(snapshot: &Snapshot, queue: &QueueTraffic) -> Optio
         "requeues them"
     };
     let risk = if queue.owner.is_some() || queue.auto_delete {
-        "the queue is temporary, and is deleted with its messages"
+        "the queue is temporary, so it will be deleted along with its messages"
     } else {
         REDELIVERY_RISK
     };
@@ -82,7 +83,7 @@ fn near_timeout(queue: &QueueTraffic, flow: &Flow) -> Option<u64> {
 /// Cause: the consumer fails on a message and requeues it, so it gets the same message again.
 /// Source: RabbitMQ documentation, Quorum Queues, "Poison Message Handling".
 pub(crate) fn redelivery(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<Finding> {
-    // A consumer that crashes on the message has a new channel each time.
+    // A consumer that crashes on the message comes back on a new channel each time.
     let mut by_client: BTreeMap<&ClientId, Vec<&Flow>> = BTreeMap::new();
     for flow in queue.flows.iter().filter(|flow| flow.redelivered.recent > 0) {
         let Some(client) = &flow.client else { continue };
@@ -99,25 +100,26 @@ pub(crate) fn redelivery(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<Fi
     let [recent, total] = [redelivered.recent, redelivered.total].map(format_number);
     let show = queue.id.command("show", &snapshot.profile.name, &[]);
 
-    let title = format!("{}: the same messages are delivered again and again", queue.id);
+    let title = format!("{}: the same messages keep being redelivered", queue.id);
     let mut finding = Finding::warning(ErrorCode::Redelivery, title)
-        .evidence(format!("{recent} redeliveries {}, {total} in all", in_window(snapshot)))
-        .evidence_lines(blame(snapshot, "given back by", by_client.into_keys().collect()))
-        .fix(text!["let the consumer reject with requeue=false, then look: ", show]);
+        .evidence(format!("{recent} redeliveries {}, {total} total", in_window(snapshot)))
+        .evidence_lines(blame(snapshot, "requeued by", by_client.into_keys().collect()))
+        .fix(text!["have the consumer reject with requeue=false, then check: ", show]);
     if queue.text("dead-letter-exchange").is_none() {
-        finding =
-            finding.risk("rejected messages are lost until the queue has a dead-letter exchange");
+        finding = finding.risk(
+            "rejected messages will be lost unless you give the queue a dead-letter exchange",
+        );
     }
     Some(finding)
 }
 
-/// After the restart of a consumer many messages are redelivered too, but then acknowledged.
+/// Restarting a consumer also causes many redeliveries, but those get acknowledged.
 fn is_loop(flows: &[&Flow], period: fn(Count) -> u64) -> bool {
     let sum = |of: fn(&Flow) -> Count| period(flows.iter().map(|flow| of(flow)).sum());
     let delivered = sum(|flow| flow.delivered);
     let held: u64 = flows.iter().map(|flow| flow.held).sum();
 
-    let given_back = delivered.saturating_sub(sum(|flow| flow.acknowledged) + held);
-    let returns = given_back.min(sum(|flow| flow.redelivered));
+    let requeued = delivered.saturating_sub(sum(|flow| flow.acknowledged) + held);
+    let returns = requeued.min(sum(|flow| flow.redelivered));
     returns >= MANY_RETURNS && returns >= delivered / 5
 }

@@ -12,13 +12,14 @@ use crate::rabbitmq::traffic::QueueTraffic;
 use crate::text::{Command, mqctl, text};
 
 /// Symptom: delayed messages and retries are missing after a restart.
-/// Cause: they expired while their target was unavailable, and the queue dead-letters at most once.
-/// That is RabbitMQ's default, so the finding is only information.
-/// Source: RabbitMQ documentation, Dead Letter Exchanges, "Safety"; Quorum Queues, "Dead Lettering".
+/// Cause: they expired while their target was unavailable, and the queue uses at-most-once
+/// dead-lettering. That's RabbitMQ's default, so the finding is informational.
+/// Source: RabbitMQ documentation, Dead Letter Exchanges, "Safety"; Quorum Queues, "Dead
+/// Lettering".
 pub(crate) fn at_most_once(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<Finding> {
     let obstacles = queue.at_most_once.as_ref()?;
 
-    // Without a time to live on the queue, each waiting message may have its own.
+    // Even if the queue has no TTL, each waiting message may have its own.
     let has_delays = queue.number("message-ttl").is_some() || queue.messages() > 0;
     let is_temporary = queue.auto_delete || queue.owner.is_some();
     if !has_delays || has_consumer(queue) || is_temporary {
@@ -26,14 +27,15 @@ pub(crate) fn at_most_once(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<
     }
 
     let title = format!("{} can drop dead-lettered messages while a broker restarts", queue.id);
-    let finding = Finding::information(ErrorCode::AtMostOnce, title).evidence(format!(
-        "a {} queue without consumers that dead-letters at most once",
+    let finding = Finding::info(ErrorCode::AtMostOnce, title).evidence(format!(
+        "it's a {} queue with no consumers and at-most-once dead-lettering",
         queue.kind
     ));
 
     let mut risk = "messages stay in the queue until their target accepts them".to_owned();
     if queue.number("max-length").or(queue.number("max-length-bytes")).is_some() {
-        risk += "; at its length limit, it refuses new messages instead of dropping old ones";
+        risk +=
+            "; at its length limit, the queue rejects new messages instead of dropping old ones";
     }
 
     if queue.kind != QueueType::Quorum || obstacles.has_strategy_argument {
@@ -50,7 +52,7 @@ pub(crate) fn at_most_once(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<
     }
 
     if obstacles.policy_priority.is_some() {
-        risk += "; the new policy is a copy of the queue's current one, and takes its place";
+        risk += "; the new policy copies and overrides the queue's current one";
     }
     Some(finding.fix(set_policy(snapshot, queue, obstacles)).risk(risk))
 }

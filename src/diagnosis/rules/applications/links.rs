@@ -10,7 +10,7 @@ use crate::rabbitmq::traffic::{Link, LinkKind};
 use crate::text::{mqctl, text};
 
 /// Symptom: messages do not arrive in the other cluster.
-/// Cause: the link cannot reach its peer, log in there, or find its queue. It tries again silently.
+/// Cause: the link can't reach its peer, log in, or find its queue, and keeps retrying silently.
 /// Source: RabbitMQ documentation, Shovel Plugin and Federation Plugin, "Status".
 pub(crate) fn stopped(snapshot: &Snapshot) -> Vec<Finding> {
     // An upstream has one link for each queue or exchange.
@@ -23,7 +23,7 @@ pub(crate) fn stopped(snapshot: &Snapshot) -> Vec<Finding> {
 }
 
 fn finding(snapshot: &Snapshot, reports: &[&Link]) -> Option<Finding> {
-    // A link that its destination slows down is `flow` or `blocked`.
+    // A link that is throttled by its destination is `flow` or `blocked`.
     let runs = |link: &&Link| matches!(link.state.as_deref(), Some("running" | "flow" | "blocked"));
     let have_all_answered = snapshot.applications.brokers.len() == snapshot.brokers.len();
     let state = reports.iter().find_map(|link| link.state.as_deref());
@@ -38,13 +38,11 @@ fn finding(snapshot: &Snapshot, reports: &[&Link]) -> Option<Finding> {
 
     let Link { kind, id, source, peers, .. } = reports[0];
     let logs = mqctl!["logs", snapshot.profile.name];
-    let finding = Finding::warning(ErrorCode::LinkDown, format!("{kind} {id} does not run"))
+    let finding = Finding::warning(ErrorCode::LinkDown, format!("{kind} {id} is not running"))
         .subjects([&id.name])
         .evidence(state)
-        .evidence_lines(
-            source.iter().map(|source| format!("it carries the messages of `{source}`")),
-        )
+        .evidence_lines(source.iter().map(|source| format!("it carries messages from `{source}`")))
         .evidence_lines(peers.iter().map(|peer| format!("it connects to {peer}")))
-        .fix(text!["check its address, its login and its queue; the whole error is in: ", logs]);
+        .fix(text!["check its address, credentials and queue; for the full error: ", logs]);
     Some(finding)
 }

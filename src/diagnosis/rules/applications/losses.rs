@@ -1,5 +1,5 @@
-//! The rules for messages that RabbitMQ drops as it is told to. It counts these for the whole
-//! broker since its start, so a loss that has ended is only information.
+//! Rules for messages that RabbitMQ drops by design. Its counters are broker-wide and cumulative,
+//! so a loss that has stopped is only informational.
 
 use super::{blame, first_few, in_window, queues};
 use crate::diagnosis::finding::Finding;
@@ -11,12 +11,12 @@ use crate::rabbitmq::versions::Series;
 use crate::system::units::{count, format_number, named};
 use crate::text::{mqctl, text, with_remark};
 
-/// A publisher that is still connected is reported if it has lost so many messages.
+/// A publisher that is still connected is reported once it has lost this many messages.
 const MANY_UNROUTABLE: u64 = 100;
-/// From this series on, direct reply-to is a type of queue.
+/// Starting with this series, direct reply-to is a queue type.
 const ROUTES_REPLIES: Series = Series(4, 2);
 
-/// Symptom: messages are missing, or publishers get a negative confirm.
+/// Symptom: messages are missing, or publishers get nacks.
 /// Cause: the queue has reached `max-length` or `max-length-bytes`.
 /// Source: RabbitMQ documentation, Queue Length Limit.
 pub(crate) fn length_limit(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<Finding> {
@@ -32,10 +32,10 @@ pub(crate) fn length_limit(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<
     };
     let effect = match (queue.text("overflow"), queue.text("dead-letter-exchange")) {
         (Some("reject-publish" | "reject-publish-dlx"), _) if queue.incoming() > 0.0 => {
-            "refuses new messages"
+            "is rejecting new messages"
         }
         (None | Some("drop-head"), None) if overflows && dropped.recent > 0 => {
-            "drops its oldest messages"
+            "is dropping its oldest messages"
         }
         (None | Some("drop-head"), Some(_))
             if overflows && dropped.recent > 0 && !has_other_cause() =>
@@ -47,20 +47,20 @@ pub(crate) fn length_limit(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<
 
     let show = queue.id.command("show", &snapshot.profile.name, &[]);
     let finding =
-        Finding::warning(ErrorCode::Dropped, format!("{} is full, and {effect}", queue.id))
+        Finding::warning(ErrorCode::Dropped, format!("{} is full and {effect}", queue.id))
             .evidence(format!("its `{setting}` is {}", format_number(limit)))
             .evidence_lines(
                 (dropped.recent > 0)
-                    .then(|| format!("all queues together: {}", tally(snapshot, dropped))),
+                    .then(|| format!("across all queues: {}", tally(snapshot, dropped))),
             )
             .evidence_lines(blame(snapshot, "published by", queue.clients(Flow::is_publisher)))
-            .fix(text!["add consumers or raise the limit, then look: ", show])
+            .fix(text!["add consumers or raise the limit, then check: ", show])
             .risk("a longer queue needs more disk space");
     Some(finding)
 }
 
-/// Consumers make room all the time, so a queue counts as full a little below its limit. The limits
-/// apply only to ready messages.
+/// Consumers are constantly making room, so a queue counts as full slightly below its limit. The
+/// limits only apply to ready messages.
 fn reached_limit(queue: &QueueTraffic) -> Option<(&'static str, u64)> {
     let ready = queue.counts?.ready;
     let ready_bytes = queue.size.bytes.checked_div(queue.size.messages).unwrap_or(0) * ready;
@@ -72,29 +72,30 @@ fn reached_limit(queue: &QueueTraffic) -> Option<(&'static str, u64)> {
     })
 }
 
-/// Symptom: messages on which a consumer fails disappear.
-/// Cause: a quorum queue drops a message at its delivery limit, which is 20 since RabbitMQ 4.0.
+/// Symptom: messages disappear after a consumer fails on them.
+/// Cause: a quorum queue drops a message at its delivery limit, which defaults to 20 as of RabbitMQ
+/// 4.0.
 /// Source: RabbitMQ documentation, Quorum Queues, "Poison Message Handling".
 pub(crate) fn delivery_limit(snapshot: &Snapshot) -> Option<Finding> {
     let dropped = snapshot.applications.traffic.count(Counter::DroppedAtDeliveries);
-    let gives_back = |flow: &Flow| {
+    let requeues = |flow: &Flow| {
         flow.redelivered.total > 0 && flow.delivered.total > flow.acknowledged.total + flow.held
     };
 
     let mut suspects = queues(snapshot);
-    suspects.retain(|queue| has_delivery_limit(queue) && queue.flows.iter().any(gives_back));
+    suspects.retain(|queue| has_delivery_limit(queue) && queue.flows.iter().any(requeues));
     let first = suspects.first().filter(|_| dropped.total > 0)?;
 
     let names: Vec<String> = suspects.iter().map(|queue| queue.id.to_string()).collect();
-    let clients = suspects.iter().flat_map(|queue| queue.clients(gives_back)).collect();
+    let clients = suspects.iter().flat_map(|queue| queue.clients(requeues)).collect();
     let show = first.id.command("show", &snapshot.profile.name, &[]);
 
-    let title = format!("messages are dropped at the delivery limit of {}", named(&names));
+    let title = format!("messages in {} are being dropped at the delivery limit", named(&names));
     let finding = Finding::warning(ErrorCode::Dropped, title)
         .subjects(suspects.iter().map(|queue| &queue.id.name))
         .evidence(tally(snapshot, dropped))
-        .evidence_lines(blame(snapshot, "given back by", clients))
-        .fix(text!["set `dead-letter-exchange` in a policy, which keeps them, then look: ", show]);
+        .evidence_lines(blame(snapshot, "requeued by", clients))
+        .fix(text!["set `dead-letter-exchange` in a policy to keep them, then check: ", show]);
     Some(finding)
 }
 
@@ -119,31 +120,31 @@ pub(crate) fn unroutable(snapshot: &Snapshot) -> Vec<Finding> {
             continue;
         }
 
-        let (title, cure) = if exchange.name.is_empty() {
-            let title = "messages to queues that do not exist are dropped".to_owned();
+        let (title, remedy) = if exchange.name.is_empty() {
+            let title = "messages sent to nonexistent queues are being dropped".to_owned();
             (title, "declare the queue, or correct its name in the publisher")
         } else {
-            let title = format!("exchange {exchange} drops messages that match no binding");
+            let title = format!("exchange {exchange} is dropping messages that match no binding");
             (title, "bind a queue, or correct the routing key in the publisher")
         };
         let doubt = (exchange.name.is_empty() && may_send_replies(snapshot, &publishers))
-            .then(|| "RabbitMQ also counts answers over direct reply-to, which arrive".to_owned());
+            .then(|| "RabbitMQ also counts direct reply-to responses, which do arrive".to_owned());
 
         let list = mqctl!["queues", "list", snapshot.profile.name, "--all"];
         findings.push(
-            Finding::information(ErrorCode::Unroutable, title)
+            Finding::info(ErrorCode::Unroutable, title)
                 .warning_if(doubt.is_none())
                 .subjects([&exchange.name])
                 .evidence(tally(snapshot, dropped))
                 .evidence_lines(doubt)
                 .evidence_lines(blame(snapshot, "published by", publishers))
-                .fix(text![cure, ", then look: ", list]),
+                .fix(text![remedy, ", then check: ", list]),
         );
     }
     first_few(findings)
 }
 
-/// A server of remote procedure calls consumes requests, and answers through the default exchange.
+/// An RPC server consumes requests and replies through the default exchange.
 /// Source: rabbitmq/rabbitmq-server#6124.
 fn may_send_replies(snapshot: &Snapshot, publishers: &[&ClientId]) -> bool {
     let versions = snapshot.running().filter_map(|it| it.probe.answer.as_ref()?.version.as_ref());
@@ -155,14 +156,14 @@ fn may_send_replies(snapshot: &Snapshot, publishers: &[&ClientId]) -> bool {
     counts_replies && publishers.iter().all(consumes)
 }
 
-/// Symptom: messages are missing, and the rules above name no queue or exchange.
-/// Cause: the client has disconnected, or RabbitMQ does not count for each client.
+/// Symptom: messages are missing, but the rules above can't point to a queue or exchange.
+/// Cause: the client disconnected, or RabbitMQ isn't keeping per-client counts.
 /// Source: rabbitmq-server, `rabbit_global_counters`.
 pub(crate) fn without_culprit(snapshot: &Snapshot) -> Vec<Finding> {
     let traffic = &snapshot.applications.traffic;
     let exempt = &snapshot.profile.doctor;
 
-    // The losses of an exempt queue or exchange cannot be told from others.
+    // Losses in an ignored queue or exchange are indistinguishable from any others.
     let ignored = || traffic.queues.values().filter(|queue| exempt.ignores_queue(&queue.id));
     let is_length_explained = ignored().any(has_length_limit)
         || queues(snapshot).iter().any(|queue| length_limit(snapshot, queue).is_some());
@@ -207,9 +208,9 @@ fn counted(snapshot: &Snapshot, counter: Counter, reason: &str) -> Option<Findin
     let code =
         if counter == Counter::Unroutable { ErrorCode::Unroutable } else { ErrorCode::Dropped };
     let messages = count(dropped.total, "message");
-    let title = format!("the brokers have dropped {messages} {reason} since their start");
+    let title = format!("the brokers have dropped {messages} {reason} since they started");
     let list = mqctl!["clients", "list", snapshot.profile.name];
-    let finding = Finding::information(code, title)
+    let finding = Finding::info(code, title)
         .warning_if(dropped.recent > 0)
         .evidence(format!("{} {}; the client is unknown", dropped.recent, in_window(snapshot)))
         .fix(with_remark(list, "shows who is connected"));
@@ -218,5 +219,5 @@ fn counted(snapshot: &Snapshot, counter: Counter, reason: &str) -> Option<Findin
 
 fn tally(snapshot: &Snapshot, dropped: Count) -> String {
     let [recent, total] = [dropped.recent, dropped.total].map(format_number);
-    format!("{recent} dropped {}, {total} in all", in_window(snapshot))
+    format!("{recent} dropped {}, {total} total", in_window(snapshot))
 }

@@ -1,4 +1,5 @@
-//! The rules for what applications do. Their findings are never errors, because the brokers work.
+//! Rules for application behavior. Their findings are never errors, because the brokers themselves
+//! are fine.
 
 use std::cmp::Reverse;
 
@@ -15,13 +16,14 @@ pub(super) mod links;
 pub(super) mod losses;
 pub(super) mod usage;
 
-/// A rule reports this many findings, and a finding names this many applications.
-const MOST: usize = 5;
+/// The most findings that a rule reports, and the most applications that a finding lists.
+const MAX_SHOWN: usize = 5;
 
 /// The risk of closing a consumer that holds messages.
-const REDELIVERY_RISK: &str = "any job in progress is aborted, and its message is delivered again";
+const REDELIVERY_RISK: &str = "any job in progress will be aborted and its message redelivered";
 
-/// The queues that the rules examine, the largest first. A stream keeps its messages by design.
+/// The queues that the rules examine, largest first. Streams are skipped because they keep their
+/// messages by design.
 fn queues(snapshot: &Snapshot) -> Vec<&QueueTraffic> {
     let mut queues: Vec<_> = snapshot.applications.traffic.queues.values().collect();
     queues.retain(|queue| !queue.is_stream() && !snapshot.profile.doctor.ignores_queue(&queue.id));
@@ -41,9 +43,9 @@ pub(super) fn of_queues(
 
 /// One application can cause the same problem in thousands of queues.
 fn first_few(mut findings: Vec<Finding>) -> Vec<Finding> {
-    if findings.len() > MOST {
-        let others = findings.drain(MOST..).count();
-        findings[MOST - 1].evidence.push(format!("{others} more of this kind are not shown"));
+    if findings.len() > MAX_SHOWN {
+        let others = findings.drain(MAX_SHOWN..).count();
+        findings[MAX_SHOWN - 1].evidence.push(format!("{others} more like this not shown"));
     }
     findings
 }
@@ -51,14 +53,14 @@ fn first_few(mut findings: Vec<Finding>) -> Vec<Finding> {
 /// Returns lines such as "published by pod shop/checkout-5c8-x2k of Deployment shop/checkout".
 pub(super) fn blame(snapshot: &Snapshot, role: &str, clients: Vec<&ClientId>) -> Vec<String> {
     let mut applications = snapshot.applications.describe(clients);
-    if applications.len() > MOST {
-        let others = applications.drain(MOST..).count();
+    if applications.len() > MAX_SHOWN {
+        let others = applications.drain(MAX_SHOWN..).count();
         applications.push(format!("{others} more"));
     }
     applications.iter().map(|application| format!("{role} {application}")).collect()
 }
 
-/// Such as `in 4 s`.
+/// For example, `in 4 s`.
 fn in_window(snapshot: &Snapshot) -> String {
     format!("in {} s", snapshot.applications.traffic.window.as_secs())
 }

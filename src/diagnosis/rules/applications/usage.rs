@@ -1,4 +1,4 @@
-//! What fills the memory or the disk of a broker in an alarm.
+//! Explains what is using a broker's memory or disk during an alarm.
 
 use std::cmp::Reverse;
 
@@ -11,10 +11,10 @@ use crate::system::units::count;
 use crate::text::{text, with_remark};
 use crate::ui::output::{format_age, format_bytes};
 
-/// A queue or a client is named if it has this part of what the broker uses: a tenth.
+/// A queue or client is listed if it accounts for at least a tenth of the broker's usage.
 const NOTABLE_PART: u64 = 10;
 
-/// Adds the largest uses to the finding of an alarm. `resource` is `memory` or `disk`.
+/// Adds a usage breakdown to an alarm finding. `resource` is `memory` or `disk`.
 pub(crate) fn explain(
     mut finding: Finding,
     snapshot: &Snapshot,
@@ -32,9 +32,9 @@ pub(crate) fn explain(
         .map(|(kind, bytes)| format!("{} {}", plain_name(kind), format_bytes(**bytes)))
         .collect();
     if uses.is_empty() {
-        return finding.evidence("RabbitMQ's own data takes next to nothing");
+        return finding.evidence("RabbitMQ's own data takes up almost no space");
     }
-    finding = finding.evidence(format!("largest uses: {}", uses.join(", ")));
+    finding = finding.evidence(format!("mostly used by: {}", uses.join(", ")));
 
     // A quorum queue or a stream may have a member here, wherever its leader is.
     let size = |queue: &QueueTraffic| {
@@ -53,7 +53,7 @@ pub(crate) fn explain(
     for queue in &queues {
         let messages = count(queue.messages(), "message");
         finding = finding
-            .evidence(format!("{} takes {} with {messages}", queue.id, format_bytes(size(queue))))
+            .evidence(format!("{} uses {} for {messages}", queue.id, format_bytes(size(queue))))
             .evidence_lines(blame(snapshot, "published by", queue.clients(Flow::is_publisher)));
     }
 
@@ -67,8 +67,8 @@ pub(crate) fn explain(
 }
 
 /// Symptom: a quorum queue with hardly any messages fills the disk.
-/// Cause: it keeps its whole log from its oldest message on. Requeuing that message frees nothing
-/// yet, but the log shrinks within seconds once a consumer acknowledges it.
+/// Cause: it keeps its entire log back to its oldest message. Requeuing that message doesn't free
+/// anything, but the log shrinks within seconds once a consumer acknowledges it.
 /// Source: RabbitMQ documentation, Quorum Queues, "Resource Use"; seen with 3.10.8 and 4.2.5.
 fn add_pinned_log(
     finding: Finding,
@@ -87,22 +87,22 @@ fn add_pinned_log(
 
     let close = close_command(snapshot, &[client]);
     let fix = if missing_space(broker).is_some_and(|missing| missing < pinned) {
-        with_remark(close, "requeues the message, so that a consumer can acknowledge it")
+        with_remark(close, "requeues the message so a consumer can acknowledge it")
     } else {
-        text![close, "; that alone won't end the alarm, so also: ", finding.fix.clone()]
+        text![close, "; that alone won't clear the alarm, so also: ", finding.fix.clone()]
     };
 
     let role = format!("that message has been held for {} by", format_age(holder.oldest));
     finding.evidence_lines(blame(snapshot, &role, vec![client])).fix(fix).risk(REDELIVERY_RISK)
 }
 
-/// The bytes that must be freed to end the broker's disk alarm.
+/// How many bytes must be freed to clear the broker's disk alarm.
 fn missing_space(broker: &BrokerSnapshot) -> Option<u64> {
     let status = broker.probe.answer.as_ref()?;
     Some(status.disk_limit?.saturating_sub(status.disk_free?))
 }
 
-/// The alarm blocks the commit, so such a transaction never ends by itself.
+/// The alarm blocks the commit, so the transaction will never finish on its own.
 fn add_transaction(finding: Finding, snapshot: &Snapshot, notable: u64) -> Finding {
     let applications = &snapshot.applications;
     let largest = applications.traffic.clients.iter().max_by_key(|(_, it)| it.uncommitted_bytes);
@@ -115,13 +115,13 @@ fn add_transaction(finding: Finding, snapshot: &Snapshot, notable: u64) -> Findi
     let messages = count(client.uncommitted, "message");
     let close = close_command(snapshot, &[id]);
     finding
-        .evidence(format!("an open transaction takes {size} with {messages}"))
+        .evidence(format!("an open transaction uses {size} for {messages}"))
         .evidence_lines(blame(snapshot, "opened by", vec![id]))
-        .fix(with_remark(close, "ends the transaction"))
-        .risk("its messages are discarded; the publisher sees that they were not committed")
+        .fix(with_remark(close, "aborts the transaction"))
+        .risk("its messages will be discarded; the publisher will see that they weren't committed")
 }
 
-/// `kind` is a key of `rabbit_vm:memory`, or a folder in the broker's data.
+/// `kind` is a `rabbit_vm:memory` key, or a subdirectory of the broker's data directory.
 fn plain_name(kind: &str) -> &str {
     match kind {
         "binary" => "message bodies and buffers",

@@ -1,4 +1,4 @@
-//! Gathers the attachments of a new backup, and says what it can't contain.
+//! Collects the attachments for a new backup, and reports what can't be included.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ pub(crate) struct Collected {
 }
 
 impl Collected {
-    /// `recorded` is the profile that the backup contains.
+    /// `recorded` is the profile stored in the backup.
     pub(crate) fn fetch(
         context: &Context,
         volumes: &Volumes<'_>,
@@ -48,7 +48,7 @@ impl Collected {
             Self { requirements: requirements(volumes, &fields), ..Self::default() };
 
         if recorded.is_empty() {
-            collected.requirements.insert("a profile, because the release has none".to_owned());
+            collected.requirements.insert("a profile (the release has none)".to_owned());
         }
 
         collected.add_objects(context, volumes, &fields, repository)?;
@@ -87,8 +87,11 @@ impl Collected {
 
         if !forbidden.is_empty() {
             self.warnings.push(text![
-                format!("the backup lacks {}, which you may not read; ", forbidden.join(", ")),
-                "to give a scheduled backup that permission, run ",
+                format!(
+                    "the backup won't include {}, which you aren't allowed to read. ",
+                    forbidden.join(", ")
+                ),
+                "To grant scheduled backups access, run ",
                 mqctl!["upgrade", release.profile.name]
             ]);
         }
@@ -104,7 +107,8 @@ impl Collected {
             return;
         }
 
-        // The copy for the schedule is what was applied. The local files may have changed since.
+        // Prefer the schedule's copy, which is what was applied. The local files may have changed
+        // since.
         let archive = match stored.and_then(|mut secret| secret.data.remove(files::KEY)) {
             Some(archive) => Ok(Some(archive)),
             None => files::pack(&release.profile).map(|it| it.map(|bytes| STANDARD.encode(bytes))),
@@ -114,10 +118,10 @@ impl Collected {
                 self.attachments.files = Some(archive);
                 return;
             }
-            Ok(None) => "they aren't on this computer".to_owned(),
+            Ok(None) => "they aren't on this machine".to_owned(),
             Err(error) => format!("{error:#}"),
         };
-        let warning = format!("the backup lacks the files that the profile refers to: {reason}");
+        let warning = format!("the backup won't include the profile's files: {reason}");
         self.warnings.push(warning.into());
     }
 
@@ -125,18 +129,19 @@ impl Collected {
         Ok(checksum(&serde_json::to_string(&self.attachments)?))
     }
 
-    /// The step runs before any broker stops.
+    /// `step` must run before any broker stops.
     pub(crate) fn add_to(self, mut step: Step, backup: &Arc<Backup>) -> Step {
         let Self { attachments, requirements, warnings } = self;
 
         let mut stored: Vec<&str> = attachments.objects.keys().map(String::as_str).collect();
         stored.extend(attachments.files.as_ref().map(|_| "the profile's files"));
         if !stored.is_empty() {
-            step.effects.push(text!["whoever can read the backup also gets ", stored.join(", ")]);
+            step.effects
+                .push(text!["Anyone who can read the backup can also read ", stored.join(", ")]);
         }
         if !requirements.is_empty() {
             let requirements = one_line(&Vec::from_iter(requirements).join(", "));
-            step.effects.push(text!["a restore also needs ", requirements]);
+            step.effects.push(text!["A restore will also need ", requirements]);
         }
 
         step.warnings.extend(warnings);

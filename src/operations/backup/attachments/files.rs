@@ -1,6 +1,6 @@
-//! The definitions file and the local chart of a profile, as a compressed archive.
+//! Packs a profile's definitions file and local chart into a compressed archive.
 //!
-//! The archive has its own fixed layout, so a backup never chooses where a file is written.
+//! The archive has a fixed layout, so a backup never gets to choose where a file is written.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,24 +21,25 @@ use crate::system::input_file;
 use crate::text::printable::is_harmless;
 
 pub(crate) const DEFINITIONS: &str = "definitions.json";
-/// The folder of an unpacked chart. A packed one keeps its file name, which contains its version.
+/// The directory for an unpacked chart. A packaged chart keeps its file name, which includes the
+/// version.
 const CHART: &str = "chart";
 
-/// The key of the archive in [`secret`].
+/// The archive's key in [`secret`].
 pub(crate) const KEY: &str = "files.tar.gz";
 
-const LARGEST_ARCHIVE: usize = 8 << 20;
-const LARGEST_CONTENT: u64 = 300 << 20;
-const MOST_FILES: usize = 10_000;
+const MAX_ARCHIVE_SIZE: usize = 8 << 20;
+const MAX_CONTENT_SIZE: u64 = 300 << 20;
+const MAX_FILES: usize = 10_000;
 
 type Archive = tar::Builder<GzEncoder<Vec<u8>>>;
 
-/// The Secret in which `install` and `upgrade` leave the archive for scheduled backups.
+/// The Secret where `install` and `upgrade` store the archive for scheduled backups.
 pub(crate) fn secret(target: &Target) -> ObjectName {
     Kind::Secret.named(&format!("{}-mqctl-files", target.release))
 }
 
-/// Returns `None` if the profile refers to no files. The same files always give the same bytes.
+/// Returns `None` if the profile doesn't refer to any files. The output is deterministic.
 pub(crate) fn pack(profile: &Profile) -> Result<Option<Vec<u8>>> {
     let chart = local_chart(profile);
     if profile.definitions.is_none() && chart.is_none() {
@@ -65,7 +66,7 @@ fn local_chart(profile: &Profile) -> Option<PathBuf> {
     (is_local && profile.discovered.is_none()).then(|| profile.chart_reference().into())
 }
 
-#[expect(clippy::disallowed_methods, reason = "door: reads the files of a profile")]
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: reads a profile's files")]
 fn append(archive: &mut Archive, source: &Path, name: &Path) -> Result<()> {
     if source.is_dir() {
         let entries = fs_err::read_dir(source)?.map(|entry| Ok(entry?.file_name()));
@@ -88,11 +89,16 @@ fn append(archive: &mut Archive, source: &Path, name: &Path) -> Result<()> {
     archive.append_data(&mut header, name, fs_err::File::open(source)?)?;
 
     let size = archive.get_ref().get_ref().len();
-    ensure!(size <= LARGEST_ARCHIVE, "they exceed {} MiB, even compressed", LARGEST_ARCHIVE >> 20);
+    ensure!(
+        size <= MAX_ARCHIVE_SIZE,
+        "they exceed {} MiB, even compressed",
+        MAX_ARCHIVE_SIZE >> 20
+    );
     Ok(())
 }
 
-/// Whether the path stays inside its folder and has no hidden part, such as a `.git` with hooks.
+/// Whether the path stays inside its directory and has no hidden components, such as a `.git` with
+/// hooks.
 fn is_plain(path: &Path) -> bool {
     path.components().all(|part| {
         let Component::Normal(name) = part else { return false };
@@ -102,27 +108,27 @@ fn is_plain(path: &Path) -> bool {
     })
 }
 
-/// The content of an archive, by relative path.
+/// The contents of an archive, keyed by relative path.
 #[derive(Clone, Default)]
 pub(crate) struct AttachedFiles(BTreeMap<PathBuf, Vec<u8>>);
 
 impl AttachedFiles {
     pub(super) fn unpack(archive: &[u8]) -> Result<Self> {
-        let mut archive = tar::Archive::new(GzDecoder::new(archive).take(LARGEST_CONTENT));
+        let mut archive = tar::Archive::new(GzDecoder::new(archive).take(MAX_CONTENT_SIZE));
 
         let mut files = BTreeMap::new();
         for entry in archive.entries()? {
             let mut entry = entry?;
             let path = entry.path()?.into_owned();
             let is_valid = entry.header().entry_type().is_file() && is_plain(&path);
-            ensure!(is_valid && files.len() < MOST_FILES, "the profile's files are damaged");
+            ensure!(is_valid && files.len() < MAX_FILES, "the profile's files are damaged");
 
             let mut bytes = Vec::new();
             entry.read_to_end(&mut bytes)?;
             files.insert(path, bytes);
         }
 
-        // The plan names the definitions and the chart, so there must be nothing else.
+        // The plan only lists the definitions and the chart, so reject anything else.
         let files = Self(files);
         let is_named = |path: &PathBuf| {
             path == Path::new(DEFINITIONS) || files.chart().is_some_and(|it| path.starts_with(it))
@@ -135,7 +141,7 @@ impl AttachedFiles {
         self.0.contains_key(Path::new(DEFINITIONS))
     }
 
-    /// The name of the chart's folder or file.
+    /// The chart's directory or file name.
     pub(crate) fn chart(&self) -> Option<&str> {
         let mut names = self.0.keys().filter_map(|path| path.iter().next()?.to_str());
         names.find(|name| *name != DEFINITIONS)
@@ -145,19 +151,19 @@ impl AttachedFiles {
         self.0.iter().map(|(path, bytes)| (path.as_path(), bytes.as_slice()))
     }
 
-    /// Returns a file in the folder that [`Self::write`] would replace with other content.
-    pub(crate) fn conflict(&self, folder: &Path) -> Option<PathBuf> {
+    /// Finds an existing file that [`Self::write`] would overwrite with different contents.
+    pub(crate) fn conflict(&self, dir: &Path) -> Option<PathBuf> {
         self.iter().find_map(|(path, bytes)| {
-            let path = folder.join(path);
+            let path = dir.join(path);
             let existing = input_file::read(&path, input_file::Kind::Definitions).ok()?;
             (existing.as_slice() != bytes).then_some(path)
         })
     }
 
     /// Definitions contain password hashes, so only the owner can read the files.
-    pub(crate) fn write(&self, folder: &Path) -> Result<()> {
+    pub(crate) fn write(&self, dir: &Path) -> Result<()> {
         for (path, bytes) in self.iter() {
-            atomic_file::write_bytes(&folder.join(path), bytes, Readers::OwnerOnly)
+            atomic_file::write_bytes(&dir.join(path), bytes, Readers::OwnerOnly)
                 .context("cannot restore the profile's files")?;
         }
         Ok(())
@@ -174,7 +180,7 @@ impl fmt::Debug for AttachedFiles {
 mod tests {
     use super::*;
 
-    /// The name goes straight into the header, because the builder refuses the hostile ones.
+    /// Writes the name straight into the header, because the builder rejects malicious names.
     fn archive_with(name: &str, kind: tar::EntryType) -> Vec<u8> {
         let mut header = tar::Header::new_gnu();
         header.as_old_mut().name[..name.len()].copy_from_slice(name.as_bytes());

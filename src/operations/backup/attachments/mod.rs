@@ -1,7 +1,7 @@
-//! What a backup stores besides the brokers' data, so that a restore in a new cluster needs nothing
-//! else: the Secrets, ConfigMaps and files that the profile refers to.
+//! The Secrets, ConfigMaps and files that the profile refers to. A backup stores them along with
+//! the brokers' data, so that it's all you need to restore into a new cluster.
 //!
-//! They are secret, so they have a file of their own. The manifest has only its checksum.
+//! They're sensitive, so they go in a separate file. The manifest only records its checksum.
 
 use std::collections::BTreeMap;
 use std::io::Read as _;
@@ -26,7 +26,7 @@ pub(crate) mod collect;
 pub(crate) mod files;
 
 const FILE: &str = "attachments.json";
-const LARGEST_FILE: u64 = 64 << 20;
+const MAX_FILE_SIZE: u64 = 64 << 20;
 
 /// Kubernetes and Helm act on Secrets of these types, so a forged backup must not create them.
 const RESERVED_TYPES: [&str; 3] =
@@ -35,13 +35,13 @@ const RESERVED_TYPES: [&str; 3] =
 #[derive(Default, Deserialize, Serialize)]
 #[serde(default)]
 pub(crate) struct Attachments {
-    /// By names such as `secret/ldap`.
+    /// Keyed by kind and name, such as `secret/ldap`.
     objects: BTreeMap<String, Content>,
     /// The archive from [`files::pack`], in base64.
     files: Option<String>,
 }
 
-/// A Secret or ConfigMap without its metadata, which could hand it to a controller.
+/// A Secret or ConfigMap without its metadata, which could make a controller act on it.
 #[derive(Default, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Content {
@@ -53,14 +53,14 @@ struct Content {
 }
 
 impl Attachments {
-    /// Backups from earlier versions have none.
+    /// Backups made by earlier versions of mqctl have no attachments.
     pub(crate) fn read(backup: &Backup) -> Result<Self> {
         let Some(expected) = &backup.manifest.attachments_sha256 else {
             return Ok(Self::default());
         };
 
         backup.repository.get(&backup.entry, FILE, &mut |file| {
-            let text = io::read_to_string(file.take(LARGEST_FILE))?;
+            let text = io::read_to_string(file.take(MAX_FILE_SIZE))?;
             ensure!(checksum(&text) == *expected, "the checksum doesn't match");
             // The parser's error could quote a secret.
             serde_json::from_str(&text).ok().context("the file is damaged")
@@ -107,15 +107,15 @@ fn checksum(text: &str) -> String {
     digest::sha256_prefix([text.as_bytes()], 64)
 }
 
-/// mqctl's own Secrets that can't be generated again without locking out clients. A release has only
-/// those that its profile needs.
+/// mqctl's own Secrets that can't be regenerated without locking out clients. A release only has
+/// the ones its profile needs.
 pub(super) fn own_secrets(release: &Release) -> [ObjectName; 4] {
     let Release { profile, names, .. } = release;
     [&names.secret, &names.secret_values, &names.user_passwords, &profile.authority_secret()]
         .map(|name| Kind::Secret.named(name))
 }
 
-/// The Secrets from which the profile takes passwords or the Erlang cookie.
+/// The Secrets that the profile reads passwords or the Erlang cookie from.
 pub(crate) fn source_secrets(fields: &Value) -> Vec<ObjectName> {
     let credentials = SecretKind::BOTH.map(|kind| &fields["credentials"][kind.key()]);
     let users = fields["users"].as_array().into_iter().flatten().map(|user| &user["password"]);

@@ -1,4 +1,4 @@
-//! Checks the health of the release before and after a backup, with the verdict that `status` prints.
+//! Checks the release's health before and after a backup, the same way `status` does.
 
 use anyhow::Result;
 
@@ -9,7 +9,7 @@ use crate::diagnosis::health::fetch::{HealthQuery, HealthReport};
 use crate::diagnosis::health::{self, queue_faults};
 use crate::engine::execution::Execution;
 use crate::engine::health::LIMIT as SETTLING;
-use crate::engine::{ExpectedHealth, Plan, Step, Task, report, wait};
+use crate::engine::{ExpectedHealth, Plan, Step, Task, Verb, report, wait};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
@@ -26,10 +26,10 @@ fn is_alarm(problem: &Finding) -> bool {
     matches!(problem.code, ErrorCode::DiskAlarm | ErrorCode::Mem)
 }
 
-/// Returns a report with the answers of all brokers, in which the only problems are alarms.
+/// Returns a report in which every broker responded and the only problems are alarms.
 ///
 /// # Errors
-/// The release is degraded, or its health is unknown. Nothing was changed.
+/// Fails before changing anything if the release is degraded or its health is unknown.
 pub(crate) fn require_healthy(
     context: &Context,
     live: &mut Live,
@@ -55,7 +55,7 @@ pub(crate) fn require_healthy(
     Ok(report)
 }
 
-/// `status` only warns of these queues, but they may not survive the stop of a broker.
+/// `status` only warns about these queues, but they may not survive a broker being stopped.
 fn missing_members(release: &Release, report: &HealthReport) -> Option<Finding> {
     let cluster = report.answers.iter().find_map(BrokerStatus::impaired_queues)?;
     let faults = queue_faults::find(cluster, &release.names.pods);
@@ -79,11 +79,11 @@ fn refusal(mut problem: Finding) -> Failure {
     Failure { kind: ErrorKind::Mismatch, unchanged: true, ..health::to_failure(&problem) }
 }
 
-/// The backup is complete before this step, so whatever it finds is only a warning.
+/// The backup is already complete by this step, so any problem is only a warning.
 pub(super) fn check_afterwards(release: &Release) -> Step {
-    Step::reads("check the health", "members, alarms and queues of each broker")
+    Step::reads(Verb::CHECK, "the release's health", "members, alarms and queues on each broker")
         .action(WarnOfProblems(ExpectedHealth::of(release)))
-        .done("the release is healthy")
+        .done("The release is healthy")
 }
 
 #[derive(Debug)]
@@ -100,7 +100,7 @@ impl Task for WarnOfProblems {
             .unwrap_or_else(|error| Some(format!("its health is unknown: {error:#}")));
 
         if let Some(problem) = problem {
-            run.done_message = Some("the release needs attention".to_owned());
+            run.done_message = Some("The release needs attention".to_owned());
             run.report.set(RemainingProblem(problem));
         }
         Ok(())
@@ -108,7 +108,7 @@ impl Task for WarnOfProblems {
 }
 
 impl WarnOfProblems {
-    /// Gives the brokers that have just started time to settle. Returns the problem that remains.
+    /// Gives the restarted brokers time to settle, and returns any problem that persists.
     fn await_health(&self, run: &Execution<'_>) -> Result<Option<String>> {
         let Plan { target, names, timeout, .. } = run.plan;
         let query = HealthQuery { expected: &self.0, target, names, secrets: run.secrets };

@@ -20,7 +20,7 @@ use crate::live::Live;
 use crate::live::observe::permissions::{MOVE_PERMISSIONS, RECOVER_PERMISSIONS};
 use crate::live::observe::{StateQuery, require_permissions_for, require_readable_journal};
 use crate::live::queues::fetch_queues;
-use crate::live::refusals::{refusal, require_running_set, unread_queues};
+use crate::live::refusals::{refusal, require_running_set, unreadable_queues};
 use crate::live::state::ClusterState;
 use crate::live::state::backup::BackupId;
 use crate::live::state::lineage::{self, BrokerData, CurrentData, Lineage, RECOMMENDED_FOR};
@@ -39,20 +39,20 @@ pub(crate) mod health;
 pub(crate) mod planner;
 mod tasks;
 
-/// What the command line asks for, beyond the profile's `backup` section.
+/// Command-line options, on top of the profile's `backup` section.
 pub(crate) struct BackupRequest<'a> {
     pub(crate) is_cold: bool,
     pub(crate) keep: Option<u32>,
-    /// `--repository LOCATION` if the user has passed it, for the commands in hints.
+    /// `--repository LOCATION` if the user passed it, so that hints can repeat it.
     pub(crate) repository_flag: Vec<&'a str>,
 }
 
-/// Plans to start the brokers that an interrupted backup has left stopped.
+/// Plans to start any brokers that an interrupted backup left stopped.
 pub(crate) fn abandon(context: &Context, release: &Release) -> Result<Plan> {
     Ok(start_again(context, &observe(context, release)?))
 }
 
-/// Helm is not asked, so a scheduled backup need not read Helm's Secrets.
+/// Skips Helm, so that a scheduled backup doesn't need access to Helm's Secrets.
 pub(crate) fn observe(context: &Context, release: &Release) -> Result<Live> {
     let permissions = [&RECOVER_PERMISSIONS[..], &MOVE_PERMISSIONS].concat();
     let query = StateQuery { asks_helm: false, ..StateQuery::new(release, &permissions) };
@@ -78,21 +78,21 @@ pub(crate) fn plan(
     let Release { profile, target, names } = release;
     let set = &require_running_set(release, state)?.manifest;
     let volumes = Volumes { release, state, set };
-    let offline = Offline::new(state, volumes.pod_fate(), "a backup")?;
+    let offline = Offline::new(state, volumes.pod_handling(), "a backup")?;
 
     let copies = describe_brokers(context, release, state)?;
     let cluster = fetch_queues(context, release, Some(&names.pods[0]))?
-        .map_err(|reason| unread_queues(profile, &reason))?;
-    let census = message_counts::count_messages()
+        .map_err(|reason| unreadable_queues(profile, &reason))?;
+    let counts = message_counts::count_messages()
         .ask(&context.tools, target, &names.pods[0])?
-        .map_err(|reason| unread_queues(profile, &reason))?;
+        .map_err(|reason| unreadable_queues(profile, &reason))?;
 
     let now = context.now();
     let mut manifest = Manifest {
         began: Timestamp(now.as_second()),
         copies,
-        queues: census.queues,
-        routes: census.routes,
+        queues: counts.queues,
+        routes: counts.routes,
         password_fingerprint: secrets.get(SecretKind::Password).map(|it| it.fingerprint().long()),
         ..describe_release(&volumes)
     };
@@ -100,7 +100,7 @@ pub(crate) fn plan(
         || profile.backup.cold
         || planner::reason_for_cold(&volumes, &manifest).is_some();
     if volumes.probes_check_vhosts() {
-        manifest.copies.iter_mut().for_each(|copy| copy.vhost_folders.clear());
+        manifest.copies.iter_mut().for_each(|copy| copy.vhost_dirs.clear());
     }
     repository.require_room(manifest.bytes())?;
     require_restorable(&manifest)?;
@@ -108,7 +108,7 @@ pub(crate) fn plan(
     let attachments = Collected::fetch(context, &volumes, &manifest.profile, &repository)?;
     manifest.attachments_sha256 = Some(attachments.checksum()?);
 
-    // Compare the release with its earlier backups, to find those that have to stay.
+    // Compare the release with its earlier backups to find the ones that must be kept.
     let entry = Entry::new(target, now);
     let mut earlier = repository.entries(&target.release)?;
     earlier.retain(|other| other.id < entry.id);
@@ -129,9 +129,10 @@ pub(crate) fn plan(
 
     let backup = Backup { repository, entry, manifest };
     let verify = mqctl!["backup", "verify", profile.name].args(&request.repository_flag);
-    let next_steps = vec![text![format!("backup {} is complete.   ", backup.entry.id), verify]];
+    let next_steps =
+        vec![format!("Backup {} is complete.", backup.entry.id).into(), text!["Next: ", verify]];
 
-    // A copy within the pods needs only `exec`, which has just worked.
+    // Copying from the broker pods only needs `exec`, which just worked.
     let needs_permissions = volumes.needs_helper_pods();
     let input = CreateInput { offline, volumes, backup, attachments, cluster: &cluster, retention };
     let mut plan = planner::create(input)?;
@@ -142,13 +143,13 @@ pub(crate) fn plan(
     Ok(Plan { next_steps, timeout: context.timeout_or(profile.timeouts.boot), ..plan })
 }
 
-/// All brokers have answered, so their answers are in the order of the pods.
+/// Every broker responded, so the responses line up with the pods.
 fn data_ids<'a>(names: &'a ResourceNames, health: &'a HealthReport) -> BTreeMap<&'a str, &'a str> {
     let answers = names.pods.iter().zip(&health.answers);
     answers.filter_map(|(pod, answer)| Some((pod.as_str(), answer.data_id.as_deref()?))).collect()
 }
 
-/// A broker whose data has no ID yet gets the ID of the new backup.
+/// Data that doesn't have an ID yet gets the new backup's ID.
 fn identify_data(
     manifest: &Manifest,
     current: &CurrentData<'_>,
@@ -162,18 +163,19 @@ fn identify_data(
         let is_only_here =
             |queue: &&CountedQueue| matches!(&queue.members[..], [only] if pod_of(only) == pod);
         let has_sole_copies =
-            manifest.queues.iter().filter(is_only_here).any(|it| it.lasting() > 0);
+            manifest.queues.iter().filter(is_only_here).any(|it| it.persistent() > 0);
         brokers.push(BrokerData { pod, data_id, has_sole_copies });
     }
     brokers
 }
 
-/// The brokers have chosen the names and paths, which a restore would refuse after all the work.
+/// The names and paths come from the brokers. Fail now rather than create a backup that a restore
+/// would reject.
 fn require_restorable(manifest: &Manifest) -> Result<(), Failure> {
     for copy in &manifest.copies {
         if let Some(field) = copy.invalid_field(&manifest.mount) {
             let message = format!(
-                "`{}` reports an invalid `{field}`; mqctl copies only data below {}",
+                "`{}` reported an invalid `{field}`; mqctl only copies data under {}",
                 copy.pod, manifest.mount
             );
             return Err(Failure::before_changes(ErrorKind::Mismatch, message));
@@ -182,10 +184,10 @@ fn require_restorable(manifest: &Manifest) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Asks each broker for its data.
+/// Asks each broker to describe its data.
 ///
 /// # Errors
-/// A broker is missing, the brokers differ in their version, or one has data in several places.
+/// Fails if a broker is missing, the versions differ, or a broker stores data in several places.
 pub(super) fn describe_brokers(
     context: &Context,
     release: &Release,
@@ -195,7 +197,7 @@ pub(super) fn describe_brokers(
     let not_whole = |problem: String| {
         refusal(
             ErrorCode::NotWhole,
-            &format!("copying the volumes needs all brokers, but {problem}"),
+            &format!("all brokers must be up to copy the volumes, but {problem}"),
         )
         .hint(mqctl!["doctor", profile.name])
     };
@@ -213,14 +215,14 @@ pub(super) fn describe_brokers(
     let mut copies: Vec<BrokerCopy> = Vec::new();
     for (pod, answer) in answers {
         let copy =
-            answer.map_err(|reason| not_whole(format!("`{pod}` does not answer: {reason}")))?;
+            answer.map_err(|reason| not_whole(format!("`{pod}` is not responding: {reason}")))?;
         if copies.first().is_some_and(|first| first.version != copy.version) {
-            return Err(not_whole("they run different versions".to_owned()).into());
+            return Err(not_whole("they are running different versions".to_owned()).into());
         }
-        if let Some(folder) = copy.other_folders.first() {
+        if let Some(dir) = copy.other_dirs.first() {
             let message = format!(
-                "`{pod}` also keeps data in `{}`, and mqctl copies only one folder",
-                one_line(folder)
+                "`{pod}` also stores data in `{}`, but mqctl can only copy one directory",
+                one_line(dir)
             );
             return Err(Failure::before_changes(ErrorKind::Mismatch, message).into());
         }
@@ -237,7 +239,7 @@ fn describe_release(volumes: &Volumes<'_>) -> Manifest {
     let pull_secrets =
         pull_secrets.into_iter().flatten().filter_map(|secret| secret["name"].as_str());
 
-    // The profile that was applied describes the volumes. Its file may have changed since.
+    // Prefer the applied profile, which matches the volumes. The file may have changed since.
     let recorded = state.secret_annotations.profile.clone().filter(|text| !text.is_empty());
     let recorded = recorded.unwrap_or_else(|| record::encode(profile));
     let username = state.secret_annotations.username.as_ref();

@@ -1,4 +1,4 @@
-//! Plans a backup, and the start of the brokers after one that has failed.
+//! Plans a backup, and how to start the brokers again if it fails.
 
 use std::slice;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::health;
 use super::tasks::{CopyVolume, CountMessages, DeleteBackups, PrepareRepository, WriteManifest};
 use crate::context::operation::OperationKind;
-use crate::engine::{Action, Plan, Step};
+use crate::engine::{Action, Plan, Step, Verb};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::live::Live;
@@ -17,39 +17,40 @@ use crate::operations::backup::delays::{self, DelayFlow, Holds};
 use crate::operations::backup::manifest::Manifest;
 use crate::operations::backup::repository::{Backup, origin_file};
 use crate::operations::backup::retention::Retention;
-use crate::operations::backup::volumes::{self, RESTART_OF_POD, Volumes};
+use crate::operations::backup::volumes::{self, POD_RESTART_SECONDS, Volumes};
 use crate::operations::brokers::login::ready_line;
 use crate::operations::brokers::offline::{self, Offline};
 use crate::rabbitmq::backup::{BrokerCopy, write_data_id};
-use crate::rabbitmq::message_counts::Census;
+use crate::rabbitmq::message_counts::MessageCounts;
 use crate::rabbitmq::queues::{ClusterQueues, QueueType};
 use crate::system::units::{count, named};
 use crate::text::{Text, mqctl};
 use crate::ui::output::{format_age, format_bytes};
 
-/// Seconds for the stop and the start of a broker, for estimates.
+/// Estimated time to stop and start a broker, in seconds.
 pub(crate) const RESTART: u64 = 15;
 
 pub(crate) struct CreateInput<'a> {
     pub(super) offline: Offline<'a>,
     pub(super) volumes: Volumes<'a>,
-    /// The backup as it is expected to be.
+    /// The planned backup. Sizes and counts are estimates until it runs.
     pub(super) backup: Backup,
     pub(super) attachments: Collected,
     pub(super) cluster: &'a ClusterQueues,
     pub(super) retention: Retention,
 }
 
-/// Why these brokers cannot be copied one at a time.
+/// Why these brokers can't be copied one at a time.
 ///
-/// With more than three brokers on Khepri, three copies must start together. A quorum queue that
-/// has its members there could elect one of the two older ones, against what the newest has applied.
+/// With more than three brokers on Khepri, three copies must start together. A quorum queue with
+/// members on those three could elect one of the two older copies, contradicting what the newest
+/// has already applied.
 pub(super) fn reason_for_cold(volumes: &Volumes<'_>, manifest: &Manifest) -> Option<String> {
     let reason = match manifest.copies.as_slice() {
-        [_] => "the release has one broker",
+        [_] => "the release has only one broker",
         [_, _] => "two brokers lose quorum when either one stops",
         [first, _, _, _, ..] if first.khepri => {
-            "with Khepri, more than three copies from different moments cannot start safely"
+            "Khepri can't safely restore more than three brokers copied at different times"
         }
         // A rolling backup with a warning is better than none.
         _ if !can_start_together(volumes, manifest) => return None,
@@ -61,12 +62,13 @@ pub(super) fn reason_for_cold(volumes: &Volumes<'_>, manifest: &Manifest) -> Opt
 fn moving_messages(manifest: &Manifest) -> Option<String> {
     let DelayFlow { source, target } = *delays::between_copies(manifest).first()?;
     Some(format!(
-        "messages expire from {} into {}, which a rolling backup copies at different moments",
+        "messages expire from {} into {}, and a rolling backup copies those queues at \
+         different times",
         source.id, target.id
     ))
 }
 
-/// Khepri boots only with a majority, which pods that start in order never reach.
+/// Khepri needs a majority to boot, which never forms if the pods start one at a time.
 fn can_start_together(volumes: &Volumes<'_>, manifest: &Manifest) -> bool {
     let needs_peers = manifest.newest().khepri && manifest.copies.len() > 1;
     let is_parallel = volumes.set["spec"]["podManagementPolicy"] == "Parallel";
@@ -74,7 +76,7 @@ fn can_start_together(volumes: &Volumes<'_>, manifest: &Manifest) -> bool {
 }
 
 /// # Errors
-/// The brokers could not start again after a full shutdown.
+/// Fails if the brokers wouldn't be able to start again after a full shutdown.
 pub(super) fn create(input: CreateInput<'_>) -> Result<Plan, Failure> {
     let CreateInput { offline, volumes, backup, attachments, cluster, retention } = input;
     let Volumes { release, state, .. } = volumes;
@@ -83,14 +85,13 @@ pub(super) fn create(input: CreateInput<'_>) -> Result<Plan, Failure> {
     require_restartable(&volumes, manifest)?;
 
     let began = manifest.began;
-    let prepare = Step::changes("open the repository", backup.repository.to_string())
+    let prepare = Step::changes(Verb::OPEN, "the repository", backup.repository.to_string())
         .record(&release.target, move |journal| journal.failed_backup = Some(began))
-        .action(PrepareRepository { backup: Arc::clone(&backup), origin_file: origin_file(state) })
-        .done("repository opened");
+        .action(PrepareRepository { backup: Arc::clone(&backup), origin_file: origin_file(state) });
     let mut steps = vec![attachments.add_to(prepare, &backup)];
     steps.extend(mark_data(&volumes, &backup));
 
-    // The manifest comes before the last start: if that fails, the backup is needed all the more.
+    // Write the manifest before the last start. If that start fails, the backup matters even more.
     let copier = Copier { offline: &offline, volumes: &volumes, backup: &backup };
     let complete = write_manifest(&backup, &retention);
     let mut copying =
@@ -103,13 +104,13 @@ pub(super) fn create(input: CreateInput<'_>) -> Result<Plan, Failure> {
 
     let mut warnings = Vec::from_iter(cluster.stream_warning().filter(|_| !manifest.is_cold));
     if let Some(moving) = moving_messages(manifest).filter(|_| !manifest.is_cold) {
-        warnings.push(format!("{moving}; the backup may miss some, or have them twice").into());
+        warnings.push(format!("{moving}, so some messages may be missed or duplicated").into());
     }
     warnings.extend(delays::warnings(manifest).into_iter().map(Text::from));
 
-    let order = if manifest.is_cold { "all stop together" } else { "one stops at a time" };
+    let order = if manifest.is_cold { "stopping all brokers" } else { "one broker at a time" };
     Ok(Plan {
-        summary: format!("backup: {} · {order}", manifest.summary()),
+        summary: format!("Back up {}, {order}", manifest.summary()),
         warnings,
         ..Plan::new("backup create", release, state, steps)
     })
@@ -118,11 +119,12 @@ pub(super) fn create(input: CreateInput<'_>) -> Result<Plan, Failure> {
 fn require_restartable(volumes: &Volumes<'_>, manifest: &Manifest) -> Result<(), Failure> {
     let profile = &volumes.release.profile;
     if manifest.is_cold && !can_start_together(volumes, manifest) {
-        let message = "the pods start in order, so Khepri would find no majority after the stop";
+        let message =
+            "the pods start one at a time, so Khepri could not reach quorum after a full shutdown";
         let upgrade = mqctl!["upgrade", profile.name, "--recreate-statefulset"];
         return Err(refusal(ErrorCode::KhepriLeader, message)
             .hint(Text::setting(profile.parallel_setting()).comment("in the profile"))
-            .hint(upgrade.comment("applies it")));
+            .hint(upgrade.comment("to apply it")));
     }
     Ok(())
 }
@@ -138,11 +140,10 @@ impl Copier<'_> {
     fn in_turn(&self, complete: Step) -> Vec<Step> {
         let mut steps = Vec::new();
         for (ordinal, pod) in self.backup.manifest.pods().iter().enumerate().rev() {
-            let stop = Step::changes(format!("stop {pod}"), "once the queues can do without it");
+            let stop = Step::changes(Verb::STOP, pod, "once it's safe for the queues");
             let count = CountMessages(pod.clone()).into();
 
-            steps
-                .push(self.offline.take_one(stop, pod, Some(count)).done(format!("{pod} stopped")));
+            steps.push(self.offline.take_one(stop, pod, Some(count)));
             steps.push(self.copy(ordinal));
             steps.push(self.start(pod, slice::from_ref(pod)));
         }
@@ -156,12 +157,12 @@ impl Copier<'_> {
         let target = &self.volumes.release.target;
         let holds = Holds::new(&self.backup.manifest);
 
-        let stop = Step::changes(format!("stop {brokers}"), "disconnects all clients first");
+        let stop = Step::changes(Verb::STOP, &brokers, "after disconnecting all clients");
         let mut last_actions = vec![CountMessages(pods[0].clone()).into()];
         last_actions.extend(holds.hold(target).map(Action::Do));
         let stop = self.offline.take_all(stop, last_actions);
 
-        let mut steps = vec![stop.done(format!("{brokers} stopped"))];
+        let mut steps = vec![stop];
         steps.extend((0..pods.len()).rev().map(|ordinal| self.copy(ordinal)));
         steps.push(complete);
         steps.push(self.start(&brokers, &pods));
@@ -171,12 +172,13 @@ impl Copier<'_> {
 
     fn copy(&self, ordinal: usize) -> Step {
         let BrokerCopy { pod, bytes, .. } = &self.backup.manifest.copies[ordinal];
-        let mut step = Step::reads(format!("copy {pod}"), format_bytes(*bytes));
+        let mut step =
+            Step::reads(Verb::COPY, format!("{pod}'s data"), format_bytes(*bytes)).listed();
 
         let mount = if self.volumes.needs_helper_pods() {
             let helper = self.volumes.helper_pod(ordinal, false);
             step = self.volumes.start_helper_pod(
-                Step::changes(step.title, step.detail),
+                Step::changes(step.verb, step.object, step.detail),
                 ordinal,
                 &helper,
             );
@@ -188,76 +190,77 @@ impl Copier<'_> {
     }
 
     fn start(&self, subject: &str, pods: &[String]) -> Step {
-        let step = Step::changes(format!("start {subject}"), "").done(format!("{subject} started"));
+        let step = Step::changes(Verb::START, subject, "");
         self.offline.bring_back(step, pods)
     }
 }
 
-/// What is away, for how long, and what the copy cannot contain.
+/// What will be unavailable and for how long, and what the backup can't include.
 fn effects(volumes: &Volumes<'_>, manifest: &Manifest, cluster: &ClusterQueues) -> Vec<String> {
-    let restart = if volumes.needs_helper_pods() { RESTART_OF_POD } else { RESTART };
+    let restart = if volumes.needs_helper_pods() { POD_RESTART_SECONDS } else { RESTART };
     let mut effects = Vec::new();
 
     if manifest.is_cold {
         let seconds = restart * manifest.copies.len() as u64 + manifest.bytes() / ASSUMED_RATE;
-        let reason = reason_for_cold(volumes, manifest).map(|reason| format!(": {reason}"));
+        let reason = reason_for_cold(volumes, manifest).map(|reason| format!(", because {reason}"));
         effects.push(format!(
-            "all queues are away for about {}{}",
+            "All queues will be unavailable for about {}{}",
             format_age(seconds),
             reason.unwrap_or_default()
         ));
     } else {
         let largest = manifest.copies.iter().map(|copy| copy.bytes).max().unwrap_or_default();
         let time = format_age(restart + largest / ASSUMED_RATE);
-        effects
-            .push(format!("each broker is away for about {time}, and its clients must reconnect"));
+        effects.push(format!("Each broker will be down for about {time}"));
 
         let away =
             cluster.queues.iter().filter(|it| it.kind == QueueType::Classic || it.voters() < 3);
         let away: Vec<String> = away.map(|queue| format!("`{queue}`")).collect();
         if !away.is_empty() {
             effects.push(format!(
-                "away with their broker ({}): {}",
+                "{} will be unavailable while a broker is down: {}",
                 count(away.len(), "queue"),
                 named(&away)
             ));
         }
-        effects.push("messages that arrive during the backup may be missing in it".to_owned());
+        effects.push("Messages published during the backup may not be included".to_owned());
     }
 
     let mut loss =
-        "transient messages and temporary queues are not copied, and end with the stop".to_owned();
-    if let Some(fleeting) = Census::fleeting(&manifest.queues) {
-        loss += &format!(": now {fleeting}");
+        "Transient messages and temporary queues aren't copied and will be lost".to_owned();
+    if let Some(transient) = MessageCounts::transient(&manifest.queues) {
+        loss += &format!(": currently {transient}");
     }
     effects.push(loss);
 
     if volumes.needs_helper_pods() {
         let why = "the liveness probe would restart a stopped broker";
-        effects.push(format!("the pods and the StatefulSet are recreated, because {why}"));
+        effects.push(format!("The pods and the StatefulSet will be recreated, because {why}"));
     }
     effects
 }
 
-/// Writes an ID to each volume that has none yet.
+/// Writes an ID to each volume that doesn't have one yet.
 fn mark_data(volumes: &Volumes<'_>, backup: &Backup) -> Option<Step> {
     let id = &backup.entry.id;
     let write = write_data_id(&id.to_string());
 
-    let mut step = Step::changes("mark the volumes", "so that later backups notice a loss of data");
+    let mut step =
+        Step::changes(Verb::MARK, "the volumes", "so that later backups can detect data loss");
     for broker in backup.manifest.lineage.brokers.iter().filter(|broker| broker.data_id == *id) {
         step = step.run(write.op(&volumes.release.target, &broker.pod));
     }
-    (!step.actions.is_empty()).then(|| step.done("volumes marked"))
+    (!step.actions.is_empty()).then(|| step.internal())
 }
 
 fn write_manifest(backup: &Arc<Backup>, retention: &Retention) -> Step {
-    let kept = retention.protected.iter().map(|(id, reason)| format!("also keeps {id}, {reason}"));
+    let kept =
+        retention.protected.iter().map(|(id, reason)| format!("Will also keep {id}, {reason}"));
 
-    Step::changes("write the manifest", "with the checksums; this completes the backup")
+    Step::changes(Verb::WRITE, "the manifest", "records the checksums and completes the backup")
         .effects(kept)
         .action(WriteManifest(Arc::clone(backup)))
-        .done(format!("backup {} written", backup.entry.id))
+        .done(format!("Wrote backup {}", backup.entry.id))
 }
 
 fn delete_earlier(backup: &Arc<Backup>, retention: Retention) -> Option<Step> {
@@ -268,14 +271,14 @@ fn delete_earlier(backup: &Arc<Backup>, retention: Retention) -> Option<Step> {
 
     let ids: Vec<String> = entries.iter().map(|entry| entry.id.to_string()).collect();
     let backups = count(ids.len(), "old or incomplete backup");
-    let step = Step::changes("delete earlier backups", "")
-        .effects(vec![format!("deletes {backups}: {}", named(&ids))])
+    let step = Step::changes(Verb::DELETE, "earlier backups", "")
+        .effects(vec![format!("{backups} will be deleted: {}", named(&ids))])
         .action(DeleteBackups { repository: backup.repository.clone(), entries })
-        .done(format!("{backups} deleted"));
+        .done(format!("Deleted {backups}"));
     Some(step)
 }
 
-/// Has no steps unless a backup was interrupted or has failed.
+/// The plan is empty unless a backup failed or was interrupted.
 pub(super) fn start_again(state: &Live) -> Plan {
     let release = state.release();
 
@@ -284,14 +287,14 @@ pub(super) fn start_again(state: &Live) -> Plan {
         && let Some(set) = &state.manifest()
     {
         let volumes = Volumes { release, state, set };
-        let step = Step::changes("start the brokers", "that the backup has left stopped");
-        let step = offline::bring_all_back(state, step, volumes.pod_fate())
+        let step = Step::changes(Verb::START, "the brokers", "left stopped by the backup");
+        let step = offline::bring_all_back(state, step, volumes.pod_handling())
             .repeat(delays::release_any(&release.target, &release.names.pods[0]));
-        steps.push(step.done("all brokers run"));
+        steps.push(step.done("All brokers are running"));
     }
 
     Plan {
-        summary: "end the interrupted backup".to_owned(),
+        summary: "Clean up after the interrupted backup".to_owned(),
         no_change_message: "nothing to abandon: no backup was interrupted".into(),
         next_steps: vec![ready_line(release)],
         operation: Some(OperationKind::Backup),

@@ -1,4 +1,5 @@
-//! The tasks of a backup. They pass what they find to the one that writes the manifest.
+//! The tasks that make up a backup. They collect their results for the task that writes the
+//! manifest.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,31 +13,31 @@ use crate::engine::report::{ReportSection, Section, TaskOutput};
 use crate::kube::kubectl;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
-use crate::live::state::backup::BackupNote;
+use crate::live::state::backup::BackupRecord;
 use crate::operations::backup::archive::{self, Mount};
 use crate::operations::backup::counts::{self, STOPPING_SECONDS};
 use crate::operations::backup::delays::{self, DelayFlow};
 use crate::operations::backup::manifest::Manifest;
 use crate::operations::backup::repository::{Backup, Entry, MANIFEST, Repository};
-use crate::rabbitmq::message_counts::{Census, CountedQueue};
+use crate::rabbitmq::message_counts::{CountedQueue, MessageCounts};
 use crate::rabbitmq::queues::QueueType;
 use crate::rabbitmq::{membership, pod_of};
 use crate::ui::output::format_bytes;
 
-/// Messages per second that a consumer may take although it was idle whenever mqctl looked.
+/// The rate, in messages per second, allowed for a consumer that was idle every time mqctl checked.
 const IDLE_RATE: u64 = 2;
 
 #[derive(Default)]
 struct Results {
-    /// From just before the stop of each pod, in the order of the copies. A cold backup has one.
-    counts: Vec<(String, Census)>,
-    /// The size and the checksum of each archive, by ordinal.
+    /// Taken just before each pod stops, in copy order. A cold backup has only one count.
+    counts: Vec<(String, MessageCounts)>,
+    /// Each archive's size and checksum, by ordinal.
     archives: BTreeMap<usize, (u64, String)>,
-    note: Option<BackupNote>,
+    note: Option<BackupRecord>,
     warnings: Vec<String>,
 }
 
-impl ReportSection for BackupNote {
+impl ReportSection for BackupRecord {
     const KEY: &'static str = "backup";
 }
 
@@ -51,21 +52,21 @@ impl TaskOutput for Results {
 }
 
 impl Results {
-    /// Replaces the expectations of the plan.
+    /// Replaces the plan's estimates with the actual results.
     fn complete(&self, manifest: &mut Manifest) {
         let Some((_, last)) = self.counts.last() else { return };
         let remaining: BTreeSet<&String> =
-            last.member_folders.iter().flat_map(|(_, folders)| folders).collect();
+            last.member_dirs.iter().flat_map(|(_, dirs)| dirs).collect();
 
         for (ordinal, (bytes, sha256)) in &self.archives {
             let copy = &mut manifest.copies[*ordinal];
             copy.bytes = *bytes;
             copy.sha256.clone_from(sha256);
 
-            let seen = self.counts.iter().flat_map(|(_, census)| &census.member_folders);
+            let seen = self.counts.iter().flat_map(|(_, counts)| &counts.member_dirs);
             let own = seen.filter(|(broker, _)| pod_of(broker) == copy.pod);
-            let own: BTreeSet<&String> = own.flat_map(|(_, folders)| folders).collect();
-            copy.stale_folders = own.difference(&remaining).copied().cloned().collect();
+            let own: BTreeSet<&String> = own.flat_map(|(_, dirs)| dirs).collect();
+            copy.stale_dirs = own.difference(&remaining).copied().cloned().collect();
         }
 
         // The last copy decides which queues exist, and how they are bound.
@@ -75,7 +76,7 @@ impl Results {
             self.rewind_to_copies(manifest);
         }
 
-        let counts: Vec<_> = self.counts.iter().map(|(_, census)| census.by_name()).collect();
+        let counts: Vec<_> = self.counts.iter().map(|(_, counts)| counts.by_name()).collect();
         for queue in &mut manifest.queues {
             let history = counts.iter().filter_map(|queues| queues.get(&queue.id).copied());
             let history: Vec<_> = history.filter(|then| then.is_same(queue)).collect();
@@ -83,10 +84,10 @@ impl Results {
         }
     }
 
-    /// Gives each queue the messages that it had when the copy that decides about it was made.
+    /// Sets each queue's counts to what they were when its authoritative copy was made.
     fn rewind_to_copies(&self, manifest: &mut Manifest) {
         let counts: BTreeMap<_, _> =
-            self.counts.iter().map(|(pod, census)| (pod, census.by_name())).collect();
+            self.counts.iter().map(|(pod, counts)| (pod, counts.by_name())).collect();
         let at_copy = |queue: &CountedQueue, ordinal: Option<usize>| {
             let then = *counts.get(&manifest.copies[ordinal?].pod)?.get(&queue.id)?;
             then.is_same(queue).then_some(then)
@@ -101,14 +102,14 @@ impl Results {
 
         // A message that left a delay queue after its target was copied is in neither copy. The
         // backup still counts it, so that a restore reports it.
-        let first = self.counts.first().map(|(_, census)| census.queues.clone());
+        let first = self.counts.first().map(|(_, counts)| counts.queues.clone());
         let at_start = Manifest { queues: first.unwrap_or_default(), ..manifest.clone() };
         for DelayFlow { source, target } in delays::between_copies(&at_start) {
             let earlier = at_copy(source, manifest.deciding_copy(target));
             if manifest.deciding_copy(target) > manifest.deciding_copy(source)
                 && let (Some(earlier), Some(copied)) = (earlier, queues.get_mut(&source.id))
                 && earlier.is_same(copied)
-                && earlier.lasting() > copied.lasting()
+                && earlier.persistent() > copied.persistent()
             {
                 *copied = earlier.clone();
             }
@@ -117,8 +118,8 @@ impl Results {
     }
 }
 
-/// The most that the consumers of this queue can finish before its broker stops. `history` has its
-/// counts during the backup.
+/// An upper bound on the messages this queue's consumers can process before its broker stops.
+/// `history` holds the queue's counts during the backup.
 fn in_flight(queue: &CountedQueue, history: &[&CountedQueue]) -> u64 {
     if queue.kind == QueueType::Stream {
         return 0;
@@ -127,10 +128,12 @@ fn in_flight(queue: &CountedQueue, history: &[&CountedQueue]) -> u64 {
     let rate = history.iter().map(|then| then.delivered_per_second).max().unwrap_or(0);
     let idle_rate = if queue.consumers > 0 { IDLE_RATE } else { 0 };
 
-    // Without statistics, only the shrinking of the queue tells. Expiry would shrink it too.
+    // Without statistics, a shrinking queue is the only sign of consumption, but expiration shrinks
+    // it too.
     let is_consumed = |then: &CountedQueue| then.consumers > 0 || !then.is_due_at(u64::MAX);
     let pairs = history.windows(2).filter(|pair| is_consumed(pair[0]));
-    let shrinkage = pairs.map(|pair| pair[0].lasting().saturating_sub(pair[1].lasting())).max();
+    let shrinkage =
+        pairs.map(|pair| pair[0].persistent().saturating_sub(pair[1].persistent())).max();
 
     let by_rate = STOPPING_SECONDS.saturating_mul(rate.saturating_add(idle_rate));
     by_rate.max(shrinkage.unwrap_or(0)).saturating_add(queue.unacked)
@@ -154,7 +157,7 @@ impl Task for PrepareRepository {
     }
 }
 
-/// Counts through the pod that stops next.
+/// Runs the count on the pod that's about to stop.
 #[derive(Debug)]
 pub(super) struct CountMessages(pub(super) String);
 
@@ -164,8 +167,8 @@ impl Task for CountMessages {
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let census = counts::fetch(run, &self.0)?;
-        run.report.output::<Results>().counts.push((self.0.clone(), census));
+        let counts = counts::fetch(run, &self.0)?;
+        run.report.output::<Results>().counts.push((self.0.clone(), counts));
         Ok(())
     }
 }
@@ -192,11 +195,12 @@ impl Task for CopyVolume {
         })?;
         ensure!(
             self.is_still_stopped(run, &copy.pod)?,
-            "`{}` has started during its copy",
+            "`{}` started while it was being copied",
             copy.pod
         );
 
-        run.done_message = Some(format!("{} copied ({})", copy.pod, format_bytes(archive.0)));
+        run.done_message =
+            Some(format!("Copied {}'s data ({})", copy.pod, format_bytes(archive.0)));
         run.report.output::<Results>().archives.insert(self.ordinal, archive);
         Ok(())
     }
@@ -217,7 +221,7 @@ impl CopyVolume {
     }
 }
 
-/// Completes the backup, reads it back, and notes it for `status` and `doctor`.
+/// Completes the backup, reads it back, and records it for `status` and `doctor`.
 #[derive(Debug)]
 pub(super) struct WriteManifest(pub(super) Arc<Backup>);
 
@@ -244,7 +248,7 @@ impl Task for WriteManifest {
         let results = run.report.output::<Results>();
         results.note = Some(note.without_lineage());
         if let Err(error) = recorded {
-            let problem = "the backup is complete, but `status` and `doctor` won't know of it";
+            let problem = "the backup is complete, but `status` and `doctor` won't know about it";
             results.warnings.push(format!("{problem}: {error:#}"));
         }
         Ok(())
@@ -262,14 +266,14 @@ impl Task for DeleteBackups {
         Vec::new()
     }
 
-    /// The new backup is complete, and a later one can try again.
+    /// A failure is only a warning, since the new backup is complete and the next one can retry.
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         if let Err(error) = self.repository.delete(&self.entries) {
-            run.done_message = Some("earlier backups stay".to_owned());
+            run.done_message = Some("Earlier backups were not deleted".to_owned());
             run.report
                 .output::<Results>()
                 .warnings
-                .push(format!("earlier backups were not deleted: {error:#}"));
+                .push(format!("could not delete earlier backups: {error:#}"));
         }
         Ok(())
     }

@@ -1,5 +1,6 @@
 # shellcheck shell=sh
-# copy.sh FROM TO : copies all files of a volume with their modes and times, and compares them.
+# Usage: copy.sh FROM TO
+# Copies every file on a volume, preserving modes and timestamps, then verifies the copy.
 set -eu
 cd "$1"
 entries() { find . -mindepth 1 -maxdepth 1 ! -name lost+found "$@"; }

@@ -1,5 +1,5 @@
-//! Moves the brokers to volumes of another StorageClass or a smaller size, one at a time. `upgrade`
-//! runs this plan before its own, which then changes the StatefulSet's template.
+//! Moves the brokers, one at a time, to smaller volumes or a different StorageClass. `upgrade` runs
+//! this plan before its own, which then updates the StatefulSet's template.
 
 use std::slice;
 use std::time::Duration;
@@ -9,12 +9,12 @@ use serde_json::{Value, json};
 
 use super::archive::ASSUMED_RATE;
 use super::create;
-use super::volumes::{self, LONGEST_COPY, RESTART_OF_POD, Volumes};
+use super::volumes::{self, MAX_COPY_SECONDS, POD_RESTART_SECONDS, Volumes};
 use crate::chart::ChartRef;
 use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::diagnosis::drift;
-use crate::engine::{Plan, Step};
+use crate::engine::{Plan, Step, Verb};
 use crate::error::code::ErrorCode;
 use crate::kube::objects::Kind;
 use crate::kube::op::Op;
@@ -24,7 +24,7 @@ use crate::live::preview::quota::{Quotas, RequestedVolume};
 use crate::live::refusals::{refusal, require_running_set};
 use crate::live::state::{ClusterState, Existence, VolumeClaim};
 use crate::operations::brokers::login::log_in;
-use crate::operations::brokers::offline::{self, Offline, PodFate};
+use crate::operations::brokers::offline::{self, Offline, PodHandling};
 use crate::operations::brokers::volumes::{check_permission, old_claims_selector};
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::backup::BrokerCopy;
@@ -39,10 +39,10 @@ mod swap;
 /// Where the helper pod mounts the new volume.
 const NEW_VOLUME: &str = "/mnt/new";
 
-/// Returns the plan if the profile wants other volumes.
+/// Returns a plan if the profile calls for different volumes.
 ///
 /// # Errors
-/// The StorageClass does not exist, the data would not fit, or a broker does not run.
+/// Fails if the StorageClass doesn't exist, the data wouldn't fit, or a broker isn't running.
 pub(crate) fn plan(
     context: &Context,
     release: &Release,
@@ -63,9 +63,9 @@ pub(crate) fn plan(
     let replicas = require_running_set(release, state)?.replicas;
     if replicas != release.profile.replicas {
         let message =
-            "`storage` needs new volumes, so `replicas` cannot change in the same upgrade";
+            "cannot change `replicas` in the same upgrade that moves `storage` to new volumes";
         let setting = Text::setting(format!("replicas: {replicas}"));
-        let hint = setting.comment("in the profile, until the volumes have moved");
+        let hint = setting.comment("in the profile, until the move is done");
         return Err(refusal(ErrorCode::Volumes, message).hint(hint).into());
     }
 
@@ -75,7 +75,7 @@ pub(crate) fn plan(
     let release = state.release();
     let Release { target, names, .. } = release;
     let volumes = Volumes { release, state, set: &require_running_set(release, state)?.manifest };
-    let offline = Offline::new(state, PodFate::Deleted, "a move to other volumes")?;
+    let offline = Offline::new(state, PodHandling::Deleted, "a volume move")?;
     let copies = create::describe_brokers(context, release, state)?;
 
     let mut steps = vec![require_permission(release, &claims)];
@@ -89,22 +89,22 @@ pub(crate) fn plan(
 
     let selector = format!("--selector={}", old_claims_selector(target));
     let delete_old = target.kubectl(&["delete", "pvc", &selector]);
-    let away = if names.pods.len() < 3 { "all queues are" } else { "its classic queues are" };
+    let away = if names.pods.len() < 3 { "all queues" } else { "its classic queues" };
     let largest = copies.iter().map(|copy| copy.bytes).max().unwrap_or_default();
-    let time = format_age(RESTART_OF_POD + largest / ASSUMED_RATE);
+    let time = format_age(POD_RESTART_SECONDS + largest / ASSUMED_RATE);
     let warnings = vec![
-        format!("for each broker, {away} away for about {time}; transient messages are lost")
-            .into(),
-        text!["the old volumes stay until you delete them: ", delete_old],
+        format!(
+            "as each broker moves, {away} will be unavailable for about {time}, and \
+             transient messages will be lost"
+        )
+        .into(),
+        text!["the old volumes are kept until you delete them: ", delete_old],
     ];
 
     let class = storage.class.as_deref().unwrap_or("the same class");
     let volumes = count(claims.len(), "volume");
     let plan = Plan {
-        summary: format!(
-            "move {volumes} to {} of {class}; a second plan then updates the release",
-            storage.size
-        ),
+        summary: format!("Move {volumes} to {} on {class}", storage.size),
         warnings,
         ..new_plan(context, release, state, steps)
     };
@@ -112,7 +112,7 @@ pub(crate) fn plan(
     Ok(Some(plan))
 }
 
-/// Changes the state to what a move would leave.
+/// Updates `state` as if the move had already happened.
 pub(crate) fn assume_moved(profile: &Profile, state: &mut ClusterState) {
     let moving = drift::claims_to_move(profile, state).into_iter();
     let moving: Vec<String> = moving.map(|claim| claim.metadata.name.clone()).collect();
@@ -125,8 +125,8 @@ pub(crate) fn assume_moved(profile: &Profile, state: &mut ClusterState) {
     }
 }
 
-/// Plans the end of a move that has failed or was interrupted: each broker runs again, on its old
-/// volume or on its new one. The plan has no steps if no move is recorded.
+/// Plans the cleanup after a failed or interrupted move, so that every broker is running on either
+/// its old or its new volume. The plan is empty if no move is recorded.
 pub(crate) fn settle(context: &Context, release: &Release) -> Result<Plan> {
     let state = &create::observe(context, release)?;
     let release = state.release();
@@ -135,26 +135,27 @@ pub(crate) fn settle(context: &Context, release: &Release) -> Result<Plan> {
     if state.journal.operation_kind() == Some(OperationKind::MoveVolumes)
         && state.manifest().is_some()
     {
-        let mut step = Step::changes("start the brokers", "each on the volume that has its data")
-            .run(helper_pod::delete(&release.target, &release.names.volume_readers));
+        let mut step =
+            Step::changes(Verb::START, "the brokers", "each on the volume that holds its data")
+                .run(helper_pod::delete(&release.target, &release.names.volume_readers));
         for claim in &release.names.claims {
             step = step.action(SwapVolumes { claim: claim.clone(), is_copied: false });
         }
-        step = offline::bring_all_back(state, step, PodFate::Deleted);
+        step = offline::bring_all_back(state, step, PodHandling::Deleted);
         for pod in &release.names.pods {
             step = with_disk_limit(step, release, pod);
         }
-        steps.push(step.done("all brokers run"));
+        steps.push(step.done("All brokers are running"));
     }
 
-    let summary = "end the interrupted move of the volumes".to_owned();
+    let summary = "Clean up after the interrupted volume move".to_owned();
     Ok(Plan { summary, ..new_plan(context, release, state, steps).abandoning() })
 }
 
 pub(crate) fn clean_up(context: &Context, release: &Release) {
     if !context.clean_up(|| settle(context, release)) {
         let upgrade = mqctl!["upgrade", release.profile.name];
-        output::print_warning(text!["a broker may still be stopped; start it: ", upgrade]);
+        output::print_warning(text!["a broker may still be stopped. To start it, run ", upgrade]);
     }
 }
 
@@ -166,7 +167,7 @@ fn new_plan(context: &Context, release: &Release, state: &ClusterState, steps: V
     }
 }
 
-/// The old volumes stay, and each volume has two claims while it gets another name.
+/// The old volumes are kept, and each volume briefly has two claims while it's being renamed.
 fn require_quota(context: &Context, release: &Release, claims: &[&VolumeClaim]) -> Result<()> {
     let quotas = Quotas::fetch(&context.tools, &release.target)?;
     let new: Vec<RequestedVolume> =
@@ -187,7 +188,7 @@ fn require_room(release: &Release, copy: &BrokerCopy, claim: &VolumeClaim) -> Re
 
     let needed = format_bytes(needed);
     let message = format!(
-        "`storage.size`: {size} is too small, `{}` needs {needed} with its disk limit",
+        "`storage.size`: {size} is too small; `{}` needs {needed}, including its free disk limit",
         copy.pod
     );
     let setting = Text::setting(format!("storage: {{size: {}}}", claim.size()));
@@ -203,7 +204,7 @@ fn derived_disk_limit(release: &Release) -> Option<u64> {
         .then(|| (profile.storage.size.bytes() / 8).min(4 << 30))
 }
 
-/// The broker has booted with the limit for its old volume, which may exceed the new one.
+/// The broker booted with its old volume's limit, which may be larger than the new volume.
 fn with_disk_limit(step: Step, release: &Release, pod: &str) -> Step {
     let Some(bytes) = derived_disk_limit(release) else { return step };
     step.repeat(kubectl::exec(
@@ -215,9 +216,8 @@ fn with_disk_limit(step: Step, release: &Release, pod: &str) -> Step {
 
 fn require_permission(release: &Release, claims: &[&VolumeClaim]) -> Step {
     let volumes: Vec<&str> = claims.iter().map(|claim| claim.spec.volume_name.as_str()).collect();
-    Step::reads("check the permission", "to patch PersistentVolumes")
+    Step::reads(Verb::CHECK, "permissions", "to patch PersistentVolumes")
         .run(check_permission(&release.target, &volumes))
-        .done("permission checked")
 }
 
 fn move_one(
@@ -232,7 +232,7 @@ fn move_one(
     let pod = &names.pods[ordinal];
     let name = &claim.metadata.name;
 
-    let stop = Step::changes(format!("stop {pod}"), "the StatefulSet is absent meanwhile")
+    let stop = Step::changes(Verb::STOP, pod, "temporarily removes the StatefulSet")
         .action(SwapVolumes { claim: name.clone(), is_copied: false });
     let new_claim = vec![StdinPart::Text(swap::new_claim(release, claim).to_string())];
     let stop = stop.run(kubectl::create(target, Kind::PersistentVolumeClaim, new_claim));
@@ -240,22 +240,21 @@ fn move_one(
 
     let script = ["sh", "-c", include_str!("copy.sh"), "copy.sh", &names.volume, NEW_VOLUME];
     let copy_files = volumes::helper_mount(release, ordinal).exec(target, &[], &script);
-    let copy =
-        Step::changes(format!("copy {name}"), format!("{}, to a new volume", format_bytes(bytes)));
+    let copy = Step::changes(Verb::COPY, name, format!("{}, to a new volume", format_bytes(bytes)));
     let copy = volumes
         .start_helper_pod(copy, ordinal, &helper_with_both(volumes, ordinal))
-        .run(Op::in_pod(copy_files).with_timeout(Duration::from_secs(LONGEST_COPY.into())))
+        .run(Op::in_pod(copy_files).with_timeout(Duration::from_secs(MAX_COPY_SECONDS.into())))
         .run(helper_pod::delete(&release.target, &release.names.volume_readers));
 
-    let start = Step::changes(format!("start {pod}"), "on the new volume")
+    let start = Step::changes(Verb::START, pod, "on the new volume")
         .action(SwapVolumes { claim: name.clone(), is_copied: true });
     let start = offline.bring_back(start, slice::from_ref(pod));
 
     [
-        stop.done(format!("{pod} stopped")),
-        copy.done(format!("{name} copied and compared")),
+        stop,
+        copy.done(format!("Copied and verified {name}")),
         with_disk_limit(start, release, pod)
-            .done(format!("{pod} runs on the new volume; {name}-old-* stays")),
+            .done(format!("Started {pod} on the new volume and kept {name}-old-*")),
     ]
 }
 

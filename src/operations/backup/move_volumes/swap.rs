@@ -1,5 +1,5 @@
-//! Gives the name of a broker's claim to the new volume, and sets the old one aside. The claims
-//! show how far an interrupted swap has come.
+//! Points a broker's claim name at the new volume and sets the old volume aside. The claims
+//! themselves show how far an interrupted swap got.
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
@@ -35,7 +35,8 @@ pub(super) fn new_claim(release: &Release, old: &VolumeClaim) -> Value {
 #[derive(Debug)]
 pub(super) struct SwapVolumes {
     pub(super) claim: String,
-    /// If not, the task only finishes a swap that has begun, and else deletes the new volume.
+    /// If false, the task finishes a swap that's already underway, or otherwise deletes the new
+    /// volume.
     pub(super) is_copied: bool,
 }
 
@@ -51,13 +52,13 @@ impl Task for SwapVolumes {
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let target = &run.plan.target;
         let Some(new) = fetch(run, "persistentvolumeclaim", &new_name(&self.claim))? else {
-            ensure!(!self.is_copied, "the new volume of `{}` is gone", self.claim);
+            ensure!(!self.is_copied, "the new volume for `{}` is gone", self.claim);
             return Ok(());
         };
         let name = objects::name(&new);
         ensure!(
             objects::annotation(&new, FINAL_METADATA).is_some(),
-            "claim `{name}` is not mqctl's"
+            "PVC `{name}` was not created by mqctl"
         );
 
         let present = fetch(run, "persistentvolumeclaim", &self.claim)?;
@@ -77,13 +78,14 @@ impl Task for SwapVolumes {
 }
 
 impl SwapVolumes {
-    /// Another program may have recreated the StatefulSet. The copy would then lack messages.
+    /// Another tool may have recreated the StatefulSet, in which case the copy would be missing
+    /// messages.
     fn require_unused(&self, run: &Execution<'_>) -> Result<()> {
         let names = &run.plan.names;
         for (pod, _) in
             names.pods.iter().zip(&names.claims).filter(|(_, claim)| **claim == self.claim)
         {
-            ensure!(fetch(run, "pod", pod)?.is_none(), "`{pod}` has started during its copy");
+            ensure!(fetch(run, "pod", pod)?.is_none(), "`{pod}` started while it was being copied");
         }
         Ok(())
     }

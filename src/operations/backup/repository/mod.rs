@@ -1,6 +1,6 @@
-//! The backups in a folder or a restic repository. Both hold files `NAMESPACE/RELEASE/ID/NAME`.
+//! Stores backups in a directory or a restic repository, as `NAMESPACE/RELEASE/ID/NAME`.
 //!
-//! A backup exists only if it has its manifest, which is written last and deleted first.
+//! A backup only counts if it has a manifest, which is written last and deleted first.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,7 +15,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
 use crate::live::credentials::approval::{Approval, Request};
 use crate::live::state::ClusterState;
-use crate::live::state::backup::{BackupId, BackupNote};
+use crate::live::state::backup::{BackupId, BackupRecord};
 use crate::profile::backup::Location;
 use crate::system::process::CommandRunner;
 use crate::system::timestamp::Timestamp;
@@ -23,21 +23,21 @@ use crate::system::units::{is_dns_label, named};
 use crate::text::printable::one_line;
 use restic::Restic;
 
-mod folder;
+mod directory;
 mod restic;
 
-/// restic takes the password of a repository from one of these.
+/// restic reads the repository password from one of these.
 pub(crate) const PASSWORD_VARIABLES: [&str; 3] =
     ["RESTIC_PASSWORD", "RESTIC_PASSWORD_FILE", "RESTIC_PASSWORD_COMMAND"];
 
 pub(crate) const MANIFEST: &str = "manifest.json";
-/// The name of this file ends with the time of a successful `verify`, in seconds since 1970.
+/// A file name prefix, followed by the Unix time of a successful `verify`.
 const VERIFIED: &str = "verified-";
-/// The name of this file ends with the uid of mqctl's Secret. Releases in two clusters may have the
-/// same name and namespace, and must not delete each other's backups.
+/// A file name prefix, followed by the UID of mqctl's Secret. Releases in two clusters can share a
+/// name and namespace, and must not delete each other's backups.
 const ORIGIN: &str = "origin-";
-/// Bytes. A manifest has about 200 for each queue.
-const LARGEST_MANIFEST: u64 = 64 << 20;
+/// In bytes. A manifest takes about 200 bytes per queue.
+const MAX_MANIFEST_SIZE: u64 = 64 << 20;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Repository {
@@ -51,7 +51,7 @@ pub(crate) struct Entry {
     pub(crate) id: BackupId,
     pub(crate) namespace: String,
     release: String,
-    /// By their names. The value is the path in a folder, or the id of restic's snapshot.
+    /// Maps each file name to its path on disk or its restic snapshot ID.
     files: BTreeMap<String, String>,
 }
 
@@ -87,7 +87,7 @@ impl Entry {
         self.namespace == target.namespace && self.files.contains_key(&origin_file(state))
     }
 
-    /// Whether the same installation has made both backups.
+    /// Whether both backups came from the same installation.
     pub(crate) fn has_same_origin(&self, other: &Self) -> bool {
         self.namespace == other.namespace && self.origin() == other.origin()
     }
@@ -103,7 +103,7 @@ impl Entry {
     }
 }
 
-/// Without mqctl's Secret, the first volume stands for the installation.
+/// Without mqctl's Secret, the first volume identifies the installation.
 pub(crate) fn origin_file(state: &ClusterState) -> String {
     let of_volume = state.claims.first().map(|claim| &claim.metadata.uid);
     format!(
@@ -113,12 +113,12 @@ pub(crate) fn origin_file(state: &ClusterState) -> String {
 }
 
 impl Repository {
-    pub(crate) fn folder(context: &Context, path: PathBuf) -> Self {
-        Self { location: Location::Folder(path), tools: context.tools.clone() }
+    pub(crate) fn dir(context: &Context, path: PathBuf) -> Self {
+        Self { location: Location::Directory(path), tools: context.tools.clone() }
     }
 
     /// # Errors
-    /// restic or its password is missing, or the repository lacks the user's approval.
+    /// Fails if restic or its password is missing, or the user hasn't approved the repository.
     pub(crate) fn restic(context: &Context, repository: String) -> Result<Self> {
         let location = Location::Restic(repository);
         if location.can_run_commands() {
@@ -129,10 +129,10 @@ impl Repository {
         Ok(Self { location, tools: context.tools.clone() })
     }
 
-    /// The backups of the releases with this name in all namespaces, the newest first.
+    /// Lists the backups for this release name across all namespaces, newest first.
     pub(crate) fn entries(&self, release: &str) -> Result<Vec<Entry>> {
         let files = match &self.location {
-            Location::Folder(root) => folder::list(root, release)?,
+            Location::Directory(root) => directory::list(root, release)?,
             Location::Restic(place) => Restic(&self.tools, place).list()?.unwrap_or_default(),
         };
 
@@ -153,8 +153,8 @@ impl Repository {
         Ok(backups.into_iter().rev().map(entry).collect())
     }
 
-    /// Reads the backup with this id, or else the newest one. Backups from other namespaces count
-    /// only if the target's own has none.
+    /// Reads the backup with this ID, or the newest one by default. Other namespaces are only
+    /// considered if there's no match in the target's.
     pub(crate) fn select(&self, target: &Target, id: Option<&str>) -> Result<Backup> {
         let refusal = |message| Failure::before_changes(ErrorKind::Usage, message);
         let all = self.entries(&target.release)?;
@@ -177,15 +177,15 @@ impl Repository {
             [] => {
                 let backup =
                     id.map_or("backup".to_owned(), |id| format!("backup `{}`", one_line(id)));
-                refusal(format!("`{self}` has no {backup} of `{}`", target.release))
+                refusal(format!("`{self}` contains no {backup} of `{}`", target.release))
             }
             _ => refusal(format!(
-                "`{self}` has backups of `{}` from several namespaces",
+                "`{self}` contains backups of `{}` from several namespaces",
                 target.release
             )),
         };
         if !known.is_empty() {
-            failure = failure.hint(format!("name one of these: {}", named(&known)));
+            failure = failure.hint(format!("specify one of these: {}", named(&known)));
         }
         Err(failure.into())
     }
@@ -194,7 +194,7 @@ impl Repository {
     /// The manifest is damaged, or an archive is missing.
     pub(crate) fn read(&self, entry: &Entry) -> Result<Backup> {
         let manifest = self.get(entry, MANIFEST, &mut |file| {
-            Manifest::parse(&std::io::read_to_string(file.take(LARGEST_MANIFEST))?)
+            Manifest::parse(&std::io::read_to_string(file.take(MAX_MANIFEST_SIZE))?)
         })?;
         for copy in &manifest.copies {
             entry.file(&copy.archive())?;
@@ -202,10 +202,10 @@ impl Repository {
         Ok(Backup { repository: self.clone(), entry: entry.clone(), manifest })
     }
 
-    /// Checks that so many more bytes can be stored, as far as that can be known.
+    /// Checks that there's room for `bytes`, if free space can be determined.
     pub(crate) fn require_room(&self, bytes: u64) -> Result<()> {
         match &self.location {
-            Location::Folder(root) => folder::require_room(root, bytes),
+            Location::Directory(root) => directory::require_room(root, bytes),
             Location::Restic(_) => Ok(()),
         }
     }
@@ -213,12 +213,12 @@ impl Repository {
     /// Creates the repository if it does not exist.
     pub(crate) fn prepare(&self) -> Result<()> {
         match &self.location {
-            Location::Folder(root) => folder::prepare(root),
+            Location::Directory(root) => directory::prepare(root),
             Location::Restic(place) => Restic(&self.tools, place).prepare(),
         }
     }
 
-    /// The file exists afterwards only if `write` has succeeded.
+    /// The file is only created if `write` succeeds.
     pub(crate) fn put<T>(
         &self,
         entry: &Entry,
@@ -227,7 +227,7 @@ impl Repository {
     ) -> Result<T> {
         let key = format!("{}/{}/{}/{name}", entry.namespace, entry.release, entry.id);
         match &self.location {
-            Location::Folder(root) => folder::put(&root.join(key), write),
+            Location::Directory(root) => directory::put(&root.join(key), write),
             Location::Restic(place) => Restic(&self.tools, place).put(&key, name, write),
         }
     }
@@ -240,10 +240,10 @@ impl Repository {
     ) -> Result<T> {
         let handle = entry.file(name)?;
         let result = match &self.location {
-            Location::Folder(_) => read(&mut fs_err::File::open(handle)?),
+            Location::Directory(_) => read(&mut fs_err::File::open(handle)?),
             Location::Restic(place) => Restic(&self.tools, place).get(handle, name, read),
         };
-        result.with_context(|| format!("`{}` of backup {}", one_line(name), entry.id))
+        result.with_context(|| format!("`{}` in backup {}", one_line(name), entry.id))
     }
 
     pub(crate) fn delete(&self, entries: &[Entry]) -> Result<()> {
@@ -253,7 +253,7 @@ impl Repository {
 
         match &self.location {
             _ if handles.is_empty() => Ok(()),
-            Location::Folder(_) => folder::delete(&handles),
+            Location::Directory(_) => directory::delete(&handles),
             Location::Restic(place) => Restic(&self.tools, place).delete(&handles),
         }
     }
@@ -264,9 +264,9 @@ fn require_approval(context: &Context, location: &Location) -> Result<()> {
     let request = Request {
         heading: "restic starts rclone or ssh for this repository, which can run any command",
         listing: format!("  {location}"),
-        question: "Use it now, and later without asking? [y/N]",
-        refusal: "the backup repository can run a command, and was not approved on this computer",
-        hint: "run the same command at a terminal to approve it".into(),
+        question: "Use it, and don't ask again? [y/N]",
+        refusal: "the backup repository can run commands and has not been approved on this machine",
+        hint: "run the same command in a terminal to approve it".into(),
     };
     Approval::of(["repository".to_owned(), location.to_string()]).require(context, request)
 }
@@ -278,8 +278,8 @@ impl fmt::Display for Repository {
 }
 
 impl Backup {
-    pub(crate) fn note(&self) -> BackupNote {
-        BackupNote {
+    pub(crate) fn note(&self) -> BackupRecord {
+        BackupRecord {
             id: self.entry.id.clone(),
             repository: self.repository.location.clone(),
             time: self.manifest.began,

@@ -14,10 +14,10 @@ use crate::system::units::MAX_TIMEOUT;
 use crate::text::printable::one_line;
 
 const TAG: &str = "mqctl/";
-/// restic itself tries a server that does not answer for a quarter of an hour.
-const PATIENCE: Duration = Duration::from_secs(90);
-/// Releases may share a repository, which restic locks while it prunes. The wait is short, because
-/// a broker may be stopped meanwhile.
+/// Left to itself, restic retries an unresponsive server for 15 minutes.
+const TIMEOUT: Duration = Duration::from_secs(90);
+/// Releases may share a repository, which restic locks while pruning. Keep the wait short, because
+/// a broker may be down the whole time.
 const AWAIT_LOCK: &str = "--retry-lock=2m";
 /// Source: restic documentation, Scripting, "Exit codes". Before 0.17 both were 1.
 const NO_REPOSITORY: i32 = 10;
@@ -29,9 +29,10 @@ pub(super) fn require_usable(context: &Context) -> Result<()> {
     if PASSWORD_VARIABLES.iter().any(|name| context.variable(name).is_some()) {
         return Ok(());
     }
-    Err(Failure::new(ErrorKind::Usage, "restic has no password for the repository")
+    Err(Failure::new(ErrorKind::Usage, "no password is set for the restic repository")
         .hint(
-            "set RESTIC_PASSWORD or RESTIC_PASSWORD_FILE, and keep it: no restore works without it",
+            "set RESTIC_PASSWORD or RESTIC_PASSWORD_FILE. Keep the password safe, because \
+             you can't restore without it",
         )
         .into())
 }
@@ -47,7 +48,7 @@ struct Snapshot {
 }
 
 impl Restic<'_> {
-    /// The key and the snapshot of each file. `None` if the repository does not exist.
+    /// Lists files as (key, snapshot ID) pairs. Returns `None` if the repository doesn't exist.
     pub(super) fn list(&self) -> Result<Option<Vec<(String, String)>>> {
         let reply = self.run(&self.command(&["snapshots", "--json", "--no-lock"]))?;
         if reply.code == Some(NO_REPOSITORY) {
@@ -61,7 +62,7 @@ impl Restic<'_> {
         Ok(Some(files.collect()))
     }
 
-    /// Also removes the locks of processes that have ended.
+    /// Also removes stale locks.
     pub(super) fn prepare(&self) -> Result<()> {
         let mut reply = self.run(&self.command(&["unlock"]))?;
         if reply.code == Some(NO_REPOSITORY) {
@@ -100,7 +101,7 @@ impl Restic<'_> {
 
     fn command(&self, args: &[&str]) -> CommandSpec {
         let command = CommandSpec::new(Program::Restic, [&["--repo", self.1], args].concat());
-        CommandSpec { subcommand: Some(args[0].to_owned()), ..command.with_timeout(PATIENCE) }
+        CommandSpec { subcommand: Some(args[0].to_owned()), ..command.with_timeout(TIMEOUT) }
     }
 
     fn run(&self, command: &CommandSpec) -> Result<CommandOutput> {
@@ -115,9 +116,13 @@ impl Restic<'_> {
                 ErrorKind::PermissionDenied,
                 format!("wrong password for `{repository}`"),
             )
-            .hint("set RESTIC_PASSWORD to the one with which the repository was created"),
-            None => Failure::new(ErrorKind::Unreachable, format!("`{repository}` does not answer"))
-                .hint("check its address, and the keys in restic's environment variables"),
+            .hint("set RESTIC_PASSWORD to the password the repository was created with"),
+            None => {
+                Failure::new(ErrorKind::Unreachable, format!("`{repository}` is not responding"))
+                    .hint(
+                        "check the address, and the access keys in restic's environment variables",
+                    )
+            }
             Some(_) => {
                 let reason = one_line(reply.stderr.trim());
                 Failure::new(
@@ -125,7 +130,8 @@ impl Restic<'_> {
                     format!("restic cannot use `{repository}`: {reason:.400}"),
                 )
                 .hint(
-                    "check the keys in its environment variables; mqctl needs restic 0.17 or later",
+                    "check the access keys in restic's environment variables, and that you \
+                     have restic 0.17 or later",
                 )
             }
         };

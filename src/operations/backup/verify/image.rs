@@ -1,7 +1,7 @@
-//! Decides whether the copies boot with the code that the release runs anyway.
+//! Checks whether the copies would boot with code that the release already runs.
 //!
-//! The manifest names the image, and the path at which its own files cover those of the image.
-//! Either one lets the author of a backup choose the program.
+//! The manifest specifies both the image and the path where the backup's files are mounted over it.
+//! Either one lets a backup's author choose what runs.
 
 use anyhow::Result;
 

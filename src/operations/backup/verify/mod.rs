@@ -1,4 +1,4 @@
-//! Boots the copies of a backup in a scratch namespace.
+//! Verifies a backup by booting it in a scratch namespace.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use super::delays::Holds;
 use super::manifest::Manifest;
 use super::repository::Backup;
 use crate::context::Context;
-use crate::engine::{Condition, LocalChange, Plan, Step};
+use crate::engine::{Condition, LocalChange, Plan, Step, Verb};
 use crate::kube::{kubectl, objects};
 use crate::live::state::ClusterState;
 use crate::profile::Release;
@@ -22,7 +22,7 @@ pub(crate) mod image;
 pub(crate) mod scratch;
 pub(crate) mod tasks;
 
-/// Plans to delete the namespace that an interrupted run has left, if there is one.
+/// Plans to delete the namespace left behind by an interrupted run, if any.
 pub(crate) fn abandon(context: &Context, live: &Release) -> Result<Option<Plan>> {
     let release = Release { target: scratch::target(&live.target), ..live.clone() };
     let get = kubectl::get(&live.target, &[format!("namespace/{}", release.target.namespace)]);
@@ -32,13 +32,13 @@ pub(crate) fn abandon(context: &Context, live: &Release) -> Result<Option<Plan>>
 
     let steps = vec![delete_namespace(&release)];
     Ok(Some(Plan {
-        summary: "delete the copy that `backup verify` has left".to_owned(),
+        summary: "Delete the copy left behind by `backup verify`".to_owned(),
         lease: None,
         ..Plan::new("backup verify", &release, &ClusterState::default(), steps)
     }))
 }
 
-/// The copies pull the image as the release does.
+/// The copies pull the image with the release's credentials.
 pub(crate) fn fetch_pull_secrets(
     context: &Context,
     live: &Release,
@@ -76,9 +76,13 @@ pub(crate) fn steps(
     }
 
     steps.push(
-        Step::changes("boot the copies", "with a new cookie, and without DNS, plugins and ports")
-            .action(BootCopies(Arc::clone(backup)))
-            .done("copies booted; each queue has a leader"),
+        Step::changes(
+            Verb::START,
+            "the copies",
+            "with a new Erlang cookie, and no DNS, plugins or ports",
+        )
+        .action(BootCopies(Arc::clone(backup)))
+        .done("Started the copies, and every queue has a leader"),
     );
     steps.extend(Holds::new(&backup.manifest).release_step(target));
     steps.push(counts::compare(backup).action(MarkVerified(Arc::clone(backup))));
@@ -95,25 +99,26 @@ fn create_namespace(
     let target = &release.target;
     let Manifest { image, mount, .. } = manifest;
 
-    let mut effects = vec![format!("runs image {image}, with the backup's files in {mount}")];
+    let mut effects =
+        vec![format!("The pods will run {image}, with the backup's files in {mount}")];
     if !pull_secrets.is_empty() {
         let names: Vec<&str> = pull_secrets.iter().map(objects::name).collect();
-        effects.push(format!("copies the image pull Secrets {}", names.join(", ")));
+        effects.push(format!("Image pull Secrets will be copied: {}", names.join(", ")));
     }
 
-    let detail = "with a pod and a volume for each broker; the live cluster is not touched";
-    let mut step = Step::changes(format!("create namespace {}", target.namespace), detail)
+    let detail = "one pod and volume per broker; the live cluster isn't touched";
+    let mut step = Step::changes(Verb::CREATE, format!("namespace {}", target.namespace), detail)
         .effects(effects)
         .run(scratch::delete(target))
         .run(scratch::create_namespace(target))
         .repeat(scratch::create_pods(release, manifest, pull_secrets))
-        .action(LocalChange::Generate(SecretKind::ErlangCookie))
-        .done(format!("namespace {} created", target.namespace));
+        .action(LocalChange::Generate(SecretKind::ErlangCookie));
 
     if !is_familiar {
-        step.needs_release_name = Some("this runs code that the backup has chosen");
+        step.needs_release_name = Some("this runs code chosen by the backup");
         step.warnings.push(
-            "the release doesn't use this image and path; go on only if you trust the backup"
+            "the release doesn't use this image and path, so continue only if you trust the \
+             backup"
                 .into(),
         );
     }
@@ -122,7 +127,6 @@ fn create_namespace(
 
 pub(crate) fn delete_namespace(release: &Release) -> Step {
     let namespace = &release.target.namespace;
-    Step::changes(format!("delete namespace {namespace}"), "")
+    Step::changes(Verb::DELETE, format!("namespace {namespace}"), "")
         .run(scratch::delete(&release.target))
-        .done(format!("namespace {namespace} deleted"))
 }

@@ -1,4 +1,4 @@
-//! The namespace in which a backup boots. It needs no chart.
+//! The scratch namespace that a backup boots in. No chart is involved.
 
 use std::time::Duration;
 
@@ -8,17 +8,17 @@ use crate::kube::helper_pod::{self, HelperPod};
 use crate::kube::kubectl;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
-use crate::operations::backup::manifest::{Manifest, SCRATCH_FOLDER};
-use crate::operations::backup::volumes::LONGEST_COPY;
+use crate::operations::backup::manifest::{Manifest, SCRATCH_DIR};
+use crate::operations::backup::volumes::MAX_COPY_SECONDS;
 use crate::profile::Release;
 use crate::rabbitmq::backup::BrokerCopy;
 use crate::system::digest;
 use crate::system::process::StdinPart;
 
-/// mqctl deletes no namespace without this label. Its value is the name of the namespace.
+/// mqctl only deletes namespaces with this label. Its value is the namespace name.
 const LABEL: &str = "mqctl/scratch";
 
-/// The name is always the same, so that the next run finds what a killed one has left.
+/// The name is deterministic, so that the next run finds anything a killed run left behind.
 pub(crate) fn target(live: &Target) -> Target {
     let digest = digest::sha256_prefix([live.namespace.as_bytes()], 6);
     Target {
@@ -35,7 +35,7 @@ pub(super) fn delete(target: &Target) -> Op {
     Op::unchecked(delete).with_timeout(Duration::from_secs(600))
 }
 
-/// Fails if a namespace of this name exists.
+/// Fails if the namespace already exists.
 pub(super) fn create_namespace(target: &Target) -> Op {
     let mut namespace = kubectl::namespace(target);
     namespace["metadata"]["labels"] = json!({LABEL: target.namespace});
@@ -63,7 +63,7 @@ pub(super) fn create_pods(release: &Release, manifest: &Manifest, pull_secrets: 
     }
 
     let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
-    // The plan has just created the namespace, so no object in it can have another owner.
+    // The plan just created the namespace, so nothing in it can belong to anyone else.
     kubectl::apply(&release.target, &[], vec![StdinPart::hidden("objects", list.to_string())])
 }
 
@@ -94,12 +94,12 @@ fn pod(release: &Release, manifest: &Manifest, copy: &BrokerCopy) -> Value {
         user: manifest.user,
         script: include_str!("boot.sh").to_owned(),
         writes: true,
-        seconds: LONGEST_COPY,
+        seconds: MAX_COPY_SECONDS,
     }
     .manifest();
-    helper_pod::add_volume(&mut pod, SCRATCH_FOLDER, &json!({"name": "scratch", "emptyDir": {}}));
+    helper_pod::add_volume(&mut pod, SCRATCH_DIR, &json!({"name": "scratch", "emptyDir": {}}));
 
-    // With the cluster's DNS, the old node names would lead to the live brokers.
+    // With cluster DNS, the old node names would resolve to the live brokers.
     let spec = &mut pod["spec"];
     spec["dnsPolicy"] = json!("None");
     spec["dnsConfig"] = json!({"nameservers": ["127.0.0.1"]});
@@ -107,11 +107,11 @@ fn pod(release: &Release, manifest: &Manifest, copy: &BrokerCopy) -> Value {
         manifest.pull_secrets.iter().map(|name| json!({"name": name})).collect();
 
     let variables = [
-        ("HOME", SCRATCH_FOLDER),
+        ("HOME", SCRATCH_DIR),
         ("ERL_INETRC", "/tmp/erl_inetrc"),
         ("RABBITMQ_NODENAME", &copy.node),
         ("RABBITMQ_USE_LONGNAME", &copy.node.contains('.').to_string()),
-        ("RABBITMQ_MNESIA_DIR", &copy.folder),
+        ("RABBITMQ_MNESIA_DIR", &copy.dir),
         ("RABBITMQ_FEATURE_FLAGS_FILE", &copy.flags_file),
     ];
     let container = &mut spec["containers"][0];

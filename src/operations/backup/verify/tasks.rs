@@ -23,7 +23,7 @@ use crate::system::secret::SecretKind;
 use crate::system::timestamp::Timestamp;
 use crate::text::printable::one_line;
 
-/// Starts the copies in the order of a restore.
+/// Starts the copies in the same order as a restore.
 #[derive(Debug)]
 pub(crate) struct BootCopies(pub(super) Arc<Backup>);
 
@@ -52,14 +52,14 @@ fn fetch_pods(run: &Execution<'_>) -> Result<Vec<Pod>> {
     Ok(objects::read_all(&run.require(&kubectl::list_all(&run.plan.target, "pods"))?)?)
 }
 
-/// The `erl_inetrc` that leads each old node name to its copy, and resolves no other name.
+/// Builds an `erl_inetrc` that resolves each old node name to its copy, and nothing else.
 fn hosts(manifest: &Manifest, pods: &[Pod]) -> Result<String> {
     let mut lines = "{lookup, [file]}.\n".to_owned();
     for copy in &manifest.copies {
         let pod = pods.iter().find(|pod| pod.metadata.name == copy.pod);
         let address = pod.and_then(|pod| pod.status.ip.as_ref()?.parse().ok());
 
-        let numbers = match address.with_context(|| format!("`{}` has no address", copy.pod))? {
+        let numbers = match address.with_context(|| format!("`{}` has no IP address", copy.pod))? {
             IpAddr::V4(address) => address.octets().map(|number| number.to_string()).join(","),
             IpAddr::V6(address) => {
                 lines += "{inet6, true}.\n";
@@ -72,7 +72,7 @@ fn hosts(manifest: &Manifest, pods: &[Pod]) -> Result<String> {
     Ok(lines)
 }
 
-/// Writes the files for which `boot.sh` waits.
+/// Writes the files that `boot.sh` is waiting for.
 fn start(target: &Target, pod: &str, hosts: &str) -> Op {
     let script = vec![
         StdinPart::Text(format!(
@@ -93,7 +93,7 @@ fn await_leaders(run: &Execution<'_>, manifest: &Manifest, size: usize) -> Resul
             let name = &ended.metadata.name;
             let log = run.run(&kubectl::call(target, &["logs", name, "--tail=2000"]))?;
             let reasons = events::reasons(&trusted::trusted(&log.stdout)).join("; ");
-            bail!("the copy of `{name}` does not boot: {:.600}", one_line(&reasons));
+            bail!("the copy of `{name}` failed to start: {:.600}", one_line(&reasons));
         }
 
         let call = backup::await_leaders(size);
@@ -103,7 +103,7 @@ fn await_leaders(run: &Execution<'_>, manifest: &Manifest, size: usize) -> Resul
     answer.map_err(|reason| timed_out(reason).into())
 }
 
-/// Does nothing if the counts have differed.
+/// Does nothing if messages were missing.
 #[derive(Debug)]
 pub(crate) struct MarkVerified(pub(super) Arc<Backup>);
 
@@ -117,7 +117,7 @@ impl Task for MarkVerified {
         if !run.report.output::<CountComparison>().has_losses()
             && let Err(error) = self.0.mark_verified(Timestamp(run.context.now().as_second()))
         {
-            run.progress.message(&format!("the result is not recorded: {error:#}"));
+            run.progress.message(&format!("could not record the result: {error:#}"));
         }
         Ok(())
     }

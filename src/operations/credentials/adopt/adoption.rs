@@ -1,4 +1,4 @@
-//! Decides which cookie and which password are right, and where they have to be written.
+//! Works out the correct cookie and password, and where they need to be written.
 
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
@@ -14,8 +14,8 @@ use crate::text::{Text, mqctl, text};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChosenSecret {
     Known(Holder),
-    /// The secret was not found, and a new one can replace it: a cookie if no broker runs, or a
-    /// password if the user asked for a new one.
+    /// The secret wasn't found, but a new one will do. That's true of the cookie if no broker is
+    /// running, and of the password if the user asked for a new one.
     New,
 }
 
@@ -24,23 +24,22 @@ pub enum ChosenSecret {
 pub struct Adoption {
     pub cookie: ChosenSecret,
     pub password: ChosenSecret,
-    /// Secrets that the secrets file lacks or has with another value.
+    /// Secrets that are missing or wrong in the secrets file.
     pub write_to_file: Vec<SecretKind>,
-    /// Whether the secrets file contains another secret than the right one. mqctl then keeps a copy
-    /// of the file.
+    /// Whether a wrong secret in the secrets file gets overwritten. If so, mqctl backs the file up.
     pub replaces_in_file: bool,
-    /// Secrets that mqctl's Secret lacks or has with another value.
+    /// Secrets that are missing or wrong in mqctl's Secret.
     pub write_to_secret: Vec<SecretKind>,
     /// The fingerprints of the secrets that are replaced in mqctl's Secret.
     pub superseded: Vec<(SecretKind, Fingerprint)>,
-    /// Sources in the profile that lack the right secret and that mqctl cannot write, with the
-    /// secret's fingerprint.
+    /// Sources in the profile that don't hold the correct secret and that mqctl can't write to,
+    /// along with that secret's fingerprint.
     pub external_sources: Vec<(SecretKind, String, Fingerprint)>,
     pub new_password_source: NewSecretSource,
     /// Whether a booted broker checked the passwords. Such a broker can also set a new one.
     pub booted: bool,
-    /// Whether the brokers run with a retired cookie. Only a rotation can change that, so it is
-    /// adopted.
+    /// Whether the brokers are using a retired cookie. It's adopted anyway, because only a rotation
+    /// can change it.
     pub has_retired_cookie: bool,
 }
 
@@ -59,25 +58,25 @@ impl Adoption {
     }
 }
 
-/// The input of [`decide`] in addition to the brokers' answers.
+/// What [`decide`] needs besides the brokers' responses.
 pub(crate) struct DecisionInput<'a> {
     pub(crate) profile: &'a Profile,
     /// The origins of the local secrets. The secrets themselves are among the candidates.
     pub(crate) local: &'a ResolvedCredentials,
     pub(crate) retired: &'a RetiredSecrets,
     pub(crate) new_password: bool,
-    /// A pod that already has a cookie but does not run, so that mqctl cannot ask it.
+    /// A pod that already has a cookie but can't be queried because it isn't running.
     pub(crate) stopped_pod: Option<&'a str>,
-    /// Whether the profile's file exists, so that hints can name commands that read it.
+    /// Whether the profile exists on disk, so that hints can suggest commands that read it.
     pub(crate) has_profile_file: bool,
 }
 
-/// Decides which cookie and which password to adopt, and returns them. If no broker can check them,
-/// the first candidate that has the secret is used.
+/// Picks the cookie and password to adopt. If no broker can check them, the first candidate that
+/// has the secret wins.
 ///
 /// # Errors
-/// A secret that was not found and that must not be replaced by a new one, or a source that mqctl
-/// cannot write: exit 78, nothing changed.
+/// A secret wasn't found and can't safely be replaced, or mqctl can't write to its source (exit
+/// code 78).
 pub(crate) fn decide(
     input: &DecisionInput<'_>,
     mut checked: CheckResult,
@@ -98,8 +97,8 @@ pub(crate) fn decide(
     Ok((adoption, take_secrets(&mut checked, cookie, password)))
 }
 
-/// Returns the index of the candidate with the right cookie. Returns nothing if no cookie was found
-/// and a new one can be used, because no broker runs.
+/// Returns the index of the candidate with the correct cookie, or `None` if there is none and a new
+/// one will do because no broker is running.
 fn choose_cookie(
     input: &DecisionInput<'_>,
     checked: &CheckResult,
@@ -117,8 +116,8 @@ fn choose_cookie(
     }
 }
 
-/// Returns the index of the candidate with the right password, or nothing if the brokers get a new
-/// one.
+/// Returns the index of the candidate with the correct password, or `None` if the brokers will get
+/// a new one.
 fn choose_password(
     input: &DecisionInput<'_>,
     checked: &CheckResult,
@@ -149,7 +148,8 @@ fn choose_password(
     }
     if let CredentialOrigin::Profile(source) = input.local.origin(SecretKind::Password) {
         let message = format!(
-            "the brokers refuse the password from {source}, and mqctl cannot write a new one there"
+            "the brokers rejected the password from {source}, and mqctl cannot write a new \
+             one there"
         );
         return Err(Failure::before_changes(ErrorKind::Mismatch, message)
             .hint("remove `credentials.password` from the profile, then run the same command again")
@@ -158,8 +158,8 @@ fn choose_password(
     Ok(None)
 }
 
-/// Finds out which places lack the right secrets. `cookie` and `password` are the indexes of the
-/// candidates that have them.
+/// Works out where the correct secrets are missing. `cookie` and `password` are the indexes of the
+/// candidates that hold them.
 fn compare(
     input: &DecisionInput<'_>,
     checked: &CheckResult,
@@ -236,7 +236,7 @@ fn take_secrets(
     secrets
 }
 
-/// Returns the index of the first candidate that has this secret, and not a retired one.
+/// Returns the index of the first candidate with a secret of this kind that isn't retired.
 fn first_with(input: &DecisionInput<'_>, checked: &CheckResult, kind: SecretKind) -> Option<usize> {
     checked.candidates.iter().position(|candidate| {
         candidate.secrets.get(kind).is_some_and(|secret| !input.retired.contains(secret))
@@ -264,13 +264,10 @@ fn secret_from<'a>(
     checked.candidates.iter().find(|candidate| candidate.holder == *holder)?.secrets.get(kind)
 }
 
-/// The errors.
 impl DecisionInput<'_> {
     fn lost_cookie(&self, stopped_pod: &str) -> Failure {
-        let message = format!(
-            "the Erlang cookie was not found: `{stopped_pod}` has it, but does not run and cannot \
-             be asked"
-        );
+        let message =
+            format!("could not find the Erlang cookie: `{stopped_pod}` has it but is not running");
         let failure =
             Failure::before_changes(ErrorKind::Mismatch, message).code(ErrorCode::CredUnknown);
         if !self.has_profile_file {
@@ -280,13 +277,13 @@ impl DecisionInput<'_> {
         let name = &self.profile.name;
         failure
             .hint(text!["stop all brokers and keep the volumes: ", mqctl!["delete", name]])
-            .hint(text!["then run the same command again, and ", mqctl!["install", name]])
+            .hint(text!["then run the same command again, followed by ", mqctl!["install", name]])
     }
 
     fn retired_password(&self) -> Failure {
         let Profile { name, release, .. } = self.profile;
         let message = format!(
-            "the brokers of `{release}` accept a retired password, which mqctl does not adopt"
+            "the brokers of `{release}` are using a retired password, which mqctl will not adopt"
         );
         let adopt = mqctl!["credentials", "adopt", name, "--new-password"];
         Failure::before_changes(ErrorKind::Mismatch, message)
@@ -295,7 +292,7 @@ impl DecisionInput<'_> {
     }
 
     fn no_ready_broker(&self) -> Failure {
-        let message = "the password was not found, and no broker is ready to check or change it";
+        let message = "could not find the password, and no broker is ready to check or change it";
         let hint = if self.has_profile_file {
             mqctl!["status", self.profile.name]
                 .comment("run the same command again when a broker is ready")
@@ -312,9 +309,9 @@ impl DecisionInput<'_> {
         let user = &credentials.username;
 
         let message = if has_booted {
-            format!("the brokers of `{release}` accept none of the known passwords for `{user}`")
+            format!("the brokers of `{release}` rejected every known password for `{user}`")
         } else {
-            format!("the password of `{user}` for `{release}` was not found")
+            format!("could not find the password for `{user}` on `{release}`")
         };
         let failure =
             Failure::before_changes(ErrorKind::Mismatch, message).code(ErrorCode::CredUnknown);
@@ -330,32 +327,35 @@ impl DecisionInput<'_> {
         if let CredentialOrigin::Profile(source) = self.local.origin(SecretKind::Password) {
             return failure
                 .hint(format!(
-                    "write the password that the brokers accept to {source}, then run the same \
-                     command again"
+                    "write the correct password to {source}, then run the same command again"
                 ))
-                .hint(text!["or remove `credentials.password` from the profile, then: ", replace]);
+                .hint(text![
+                    "or remove `credentials.password` from the profile, then run: ",
+                    replace
+                ]);
         }
         let file = self.local.file_name();
         failure
             .hint(text!["set a new password and keep the data: ", replace])
-            .hint(format!("or write the old password to {file} (key password; chmod 600)"))
+            .hint(format!("or write the old password to {file} (key `password`, mode 0600)"))
     }
 
     fn wrong_source(&self, kind: SecretKind, source: &str, right: &Fingerprint) -> Failure {
         let message = format!(
-            "the {kind} from {source} is wrong, and mqctl cannot change it there: {} is right",
+            "the {kind} from {source} is wrong, and mqctl cannot change it there (expected {})",
             right.long()
         );
         let show = mqctl!["credentials", "show", self.profile.name, "--reveal"];
         Failure::before_changes(ErrorKind::Mismatch, message)
-            .hint(show.comment("prints the right one from the Secret"))
+            .hint(show.comment("prints the correct one from the Secret"))
             .code(ErrorCode::CredMismatch)
     }
 
     /// This hint also works without a profile.
     fn write_to_file_hint(&self, kind: SecretKind) -> Text {
         Text::from(format!(
-            "write the right {kind} to {} (key {}; chmod 600), then run the same command again",
+            "write the correct {kind} to {} (key `{}`, mode 0600), then run the same command \
+             again",
             self.local.file.display(),
             kind.key()
         ))

@@ -1,4 +1,4 @@
-//! Takes over the cookie and the password that the brokers really use.
+//! Adopts the cookie and password that the brokers actually use.
 
 use std::mem;
 
@@ -31,7 +31,7 @@ pub(crate) struct AdoptionRequest<'a> {
 }
 
 impl AdoptionRequest<'_> {
-    /// Lets the brokers check all candidates, and plans to store the correct secrets in the secrets
+    /// Has the brokers check every candidate, and plans to store the correct secrets in the secrets
     /// file and in mqctl's Secret.
     pub(crate) fn plan(
         &self,
@@ -44,8 +44,8 @@ impl AdoptionRequest<'_> {
         let Release { profile, target, .. } = release;
         self.require_something_to_adopt(state, &local, !others.is_empty())?;
 
-        // If no broker can check, the first one counts: the pods start with the chart's Secret, not
-        // with a local file.
+        // If no broker can check them, the first candidate wins. The local file goes last because
+        // pods start with the chart's Secret.
         let mut candidates = Vec::new();
         if let Some(secrets) = state.secret.take() {
             candidates.push(Candidate { holder: Holder::Cluster, secrets });
@@ -122,8 +122,7 @@ fn require_writable(secrets: &SecretStore, local: &ResolvedCredentials) -> Resul
     Ok(())
 }
 
-/// Returns a pod that has already received an Erlang cookie but does not run now, so mqctl cannot
-/// ask it.
+/// Returns a pod that already has an Erlang cookie but can't be queried because it isn't running.
 fn stopped_pod_with_cookie(state: &ClusterState) -> Option<&str> {
     let stopped = state.pods.iter().find(|pod| {
         matches!(pod.state, PodState::HeldBack | PodState::Crashed(_) | PodState::Terminating)

@@ -1,11 +1,11 @@
-//! Stores the secrets that the cluster really uses in the secrets file and in mqctl's Secret. A
-//! lost password is replaced by a new one.
+//! Stores the secrets that the cluster actually uses in the secrets file and in mqctl's Secret. A
+//! lost password is replaced with a new one.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::adoption::{Adoption, ChosenSecret};
-use crate::engine::{LocalChange, Plan, Step, health};
+use crate::engine::{LocalChange, Plan, Step, Verb, health};
 use crate::error::Failure;
 use crate::kube::kubectl;
 use crate::live::Live;
@@ -21,7 +21,6 @@ use crate::system::secret::SecretKind;
 use crate::system::secrets_file;
 use crate::text::{Text, mqctl, text};
 
-/// The input of the planner.
 pub struct AdoptionInput<'a> {
     pub release: &'a Release,
     pub state: &'a Live,
@@ -30,7 +29,7 @@ pub struct AdoptionInput<'a> {
     pub file: &'a Path,
     /// The path for a backup of the secrets file, if the plan replaces secrets in it.
     pub backup: Option<PathBuf>,
-    /// The time limit for each wait.
+    /// The timeout for each wait.
     pub timeout: Duration,
 }
 
@@ -54,13 +53,13 @@ pub fn adopt(input: &AdoptionInput<'_>) -> Result<Plan, Failure> {
         steps.push(write_secret(input));
     }
 
-    let summary = "store the credentials of the cluster in the secrets file and in the Secret";
-    let no_change = "nothing to adopt: secrets file, Secret and brokers have the same credentials";
+    let summary = "Adopt the cluster's credentials";
+    let no_change = "nothing to adopt: the secrets file, Secret and brokers already match";
     Ok(Plan {
         summary: summary.to_owned(),
         warnings: warnings(input, !steps.is_empty()),
         no_change_message: no_change.into(),
-        next_steps: vec![next_step(input)],
+        next_steps: next_steps(input),
         timeout: input.timeout,
         ..Plan::new("credentials adopt", input.release, input.state, steps)
     })
@@ -69,8 +68,8 @@ pub fn adopt(input: &AdoptionInput<'_>) -> Result<Plan, Failure> {
 fn retire_superseded(input: &AdoptionInput<'_>) -> Option<Step> {
     let mut old = input.adoption.superseded.clone();
     if input.adoption.new_password_source == NewSecretSource::Resumed {
-        // The interrupted rotation has recorded the old password, and the Secret may contain the
-        // new one already.
+        // The interrupted rotation recorded the old password, and the Secret may already contain
+        // the new one.
         old.retain(|(kind, _)| *kind != SecretKind::Password);
     }
     retire(input.release, input.state, &old)
@@ -86,8 +85,8 @@ fn write_file(input: &AdoptionInput<'_>) -> Option<Step> {
     if let Some(copy) = input.backup.as_ref().and_then(|copy| copy.file_name()) {
         detail += &format!("; backup: {}", copy.to_string_lossy());
     }
-    let title = secrets_file::title(input.file, &input.release.profile.path);
-    let mut step = Step::changes(&*title, detail).done(format!("{title} written"));
+    let object = secrets_file::title(input.file, &input.release.profile.path);
+    let mut step = Step::changes(Verb::WRITE, object, detail);
 
     let file = input.file.to_owned();
     if input.adoption.cookie == ChosenSecret::New {
@@ -101,7 +100,7 @@ fn write_file(input: &AdoptionInput<'_>) -> Option<Step> {
 
 fn write_secret(input: &AdoptionInput<'_>) -> Step {
     let detail = describe_sources(input.adoption, &input.adoption.write_to_secret);
-    note_boot(input, CredentialsSecret::new(input.release, input.state).write(detail))
+    record_boot(input, CredentialsSecret::new(input.release, input.state).write(detail))
 }
 
 fn new_password(input: &AdoptionInput<'_>) -> Result<Vec<Step>, Failure> {
@@ -121,41 +120,37 @@ fn new_password(input: &AdoptionInput<'_>) -> Result<Vec<Step>, Failure> {
 
     Ok(rotate::planner::new_password(&rotation)?
         .into_iter()
-        .map(|step| if step.is(health::STEP) { note_boot(input, step) } else { step })
+        .map(|step| if step.is(health::STEP) { record_boot(input, step) } else { step })
         .collect())
 }
 
-/// Adds the action that notes on mqctl's Secret which image has booted on the volumes. A lost
-/// Secret has lost this note too, and a ready pod proves the boot.
-fn note_boot(input: &AdoptionInput<'_>, step: Step) -> Step {
+/// Records on mqctl's Secret which image has booted on the volumes. If the Secret was lost, so was
+/// this record, and a ready pod is proof of the boot.
+fn record_boot(input: &AdoptionInput<'_>, step: Step) -> Step {
     let mut ready = input.state.pods.iter().filter(|pod| pod.state == PodState::Ready);
     match ready.find_map(|pod| pod.tag()) {
         Some(tag) if input.state.secret_annotations.booted.is_none() => {
-            step.run(kubectl::note_boot(&input.release.target, &input.release.names.secret, tag))
+            step.run(kubectl::record_boot(&input.release.target, &input.release.names.secret, tag))
         }
         _ => step,
     }
 }
 
-fn next_step(input: &AdoptionInput<'_>) -> Text {
+fn next_steps(input: &AdoptionInput<'_>) -> Vec<Text> {
     let name = &input.release.profile.name;
-    if input.adoption.booted {
-        return text!["adopted.     ", mqctl!["credentials", "show", name]];
-    }
+    let next = if input.adoption.booted {
+        mqctl!["credentials", "show", name].into()
+    } else if input.sets_new_password() {
+        mqctl!["install", name].comment("starts the brokers and sets the new password")
+    } else {
+        mqctl!["install", name].comment("starts the brokers")
+    };
 
-    let mut next = text![
-        "adopted; no broker has booted yet.     ",
-        mqctl!["install", name],
-        "     starts the brokers"
-    ];
-    if input.sets_new_password() {
-        next.push(" and sets the new password");
-    }
-    next
+    vec!["Adopted the credentials.".into(), text!["Next: ", next]]
 }
 
-/// Returns warnings about replaced secrets (with their fingerprints), about manual steps, and about
-/// what could not be proven.
+/// Warns about replaced secrets (by fingerprint), manual steps, and anything that couldn't be
+/// verified.
 fn warnings(input: &AdoptionInput<'_>, has_steps: bool) -> Vec<Text> {
     let adoption = input.adoption;
     let name = &input.release.profile.name;
@@ -164,7 +159,7 @@ fn warnings(input: &AdoptionInput<'_>, has_steps: bool) -> Vec<Text> {
     for (kind, fingerprint) in &adoption.superseded {
         if *adoption.chosen(*kind) != ChosenSecret::New {
             let fingerprint = fingerprint.long();
-            warnings.push(format!("replaces the {kind} {fingerprint} in the Secret").into());
+            warnings.push(format!("this replaces the {kind} {fingerprint} in the Secret").into());
         }
     }
 
@@ -172,7 +167,7 @@ fn warnings(input: &AdoptionInput<'_>, has_steps: bool) -> Vec<Text> {
         let fingerprint = fingerprint.long();
         warnings.push(text![
             format!(
-                "mqctl cannot write to {source}: store the {kind} {fingerprint} there yourself"
+                "mqctl cannot write to {source}, so store the {kind} {fingerprint} there yourself"
             ),
             " (",
             mqctl!["credentials", "show", name, "--reveal"],
@@ -182,7 +177,7 @@ fn warnings(input: &AdoptionInput<'_>, has_steps: bool) -> Vec<Text> {
 
     if adoption.has_retired_cookie {
         warnings.push(text![
-            "the brokers still run with a retired Erlang cookie; replace it: ",
+            "the brokers are still using a retired Erlang cookie; to replace it, run: ",
             mqctl!["credentials", "rotate", name, "--cookie"]
         ]);
     }
@@ -194,8 +189,8 @@ fn warnings(input: &AdoptionInput<'_>, has_steps: bool) -> Vec<Text> {
 
     if has_steps && input.state.image_tag().is_none() {
         let warning = format!(
-            "mqctl does not know which RabbitMQ version wrote the volumes: make sure that it was \
-             `image.tag` {}",
+            "mqctl can't tell which RabbitMQ version wrote the volumes; make sure it matches \
+             `image.tag` ({})",
             input.release.profile.image.tag
         );
         warnings.push(warning.into());
@@ -203,7 +198,6 @@ fn warnings(input: &AdoptionInput<'_>, has_steps: bool) -> Vec<Text> {
     warnings
 }
 
-/// Says where these secrets come from.
 fn describe_sources(adoption: &Adoption, kinds: &[SecretKind]) -> String {
     let source_of = |kind: &SecretKind| describe_source(adoption.chosen(*kind));
 

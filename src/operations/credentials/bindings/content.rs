@@ -1,4 +1,4 @@
-//! The keys of a binding, after the Service Binding specification for Kubernetes.
+//! The keys in a binding, following the Service Binding Specification for Kubernetes.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -17,10 +17,10 @@ pub(crate) const WITH_PASSWORD: [&str; 2] = ["password", "uri"];
 
 #[derive(Debug)]
 pub(crate) struct Content {
-    /// A text for the plan, without the password.
+    /// Shown in the plan, so it leaves out the password.
     pub(super) description: String,
     entries: Vec<(&'static str, Option<Secret>)>,
-    /// The Secret with the brokers' certificate. An earlier step of the plan may still write it.
+    /// The Secret that holds the brokers' certificate. An earlier step may have yet to write it.
     pub(super) tls_secret: Option<String>,
 }
 
@@ -52,7 +52,7 @@ impl Content {
 
     pub(super) fn only_authority(release: &Release) -> Self {
         Self {
-            description: "the authority of the new certificate".to_owned(),
+            description: "the new certificate's CA".to_owned(),
             entries: Vec::new(),
             tls_secret: release.profile.tls_secret().map(str::to_owned),
         }

@@ -1,14 +1,14 @@
-//! The Secrets from which applications read their connection: `binding` in an entry of `users`.
+//! The Secrets that applications read their connection details from (`users[].binding`).
 //!
-//! They may be in any namespace, and few users may list Secrets everywhere. So an annotation of
-//! mqctl's own Secret lists them. That list only says where to look: mqctl changes or deletes a
-//! Secret only if the Secret itself names this release as its owner.
+//! They can be in any namespace, and few users are allowed to list Secrets everywhere, so they're
+//! tracked in an annotation on mqctl's own Secret. That list only says where to look: mqctl changes
+//! or deletes a Secret only if the Secret itself identifies this release as its owner.
 
 use std::collections::BTreeSet;
 
 use anyhow::Result;
 
-use crate::engine::Step;
+use crate::engine::{Step, Verb};
 use crate::error::code::ErrorCode;
 use crate::error::error_code_of;
 use crate::kube::annotations::BINDINGS;
@@ -33,10 +33,10 @@ pub(crate) struct Bindings<'a> {
 }
 
 impl Bindings<'_> {
-    /// The steps of an installation or an upgrade.
+    /// The steps for an install or upgrade.
     ///
     /// # Errors
-    /// A Secret has another owner, or mqctl cannot write it.
+    /// A Secret belongs to someone else, or mqctl can't write it.
     pub(crate) fn update_all(&self, issues_certificate: bool) -> Result<Vec<Step>> {
         let mut steps = Vec::new();
         if let Some(users) = &self.state.users {
@@ -48,7 +48,11 @@ impl Bindings<'_> {
         for binding in self.recorded().difference(&self.desired()) {
             remaining.remove(binding);
             let step = self.delete(binding)?.unwrap_or_else(|| {
-                Step::changes(format!("forget Secret {binding}"), "it is gone or has another owner")
+                Step::changes(
+                    Verb::FORGET,
+                    format!("Secret {binding}"),
+                    "it's gone or belongs to someone else",
+                )
             });
             steps.push(step.run(self.record(&remaining)));
         }
@@ -74,8 +78,8 @@ impl Bindings<'_> {
         Ok(steps)
     }
 
-    /// The steps that give each binding the authority of a renewed certificate. `is_new` tells
-    /// that it may differ from that of the present one.
+    /// The steps that copy a renewed certificate's CA to each binding. `is_new` means that it may
+    /// differ from the current CA.
     pub(crate) fn update_authority(&self, is_new: bool) -> Result<Vec<Step>> {
         let mut steps = Vec::new();
         for binding in self.recorded() {
@@ -89,7 +93,8 @@ impl Bindings<'_> {
         Ok(steps)
     }
 
-    /// The steps of a purge. They must run while mqctl's Secret with the list still exists.
+    /// The steps for a purge. They must run before mqctl's Secret, which holds the list, is
+    /// deleted.
     pub(crate) fn delete_all(&self) -> Result<Vec<Step>> {
         self.all().iter().filter_map(|binding| self.delete(binding).transpose()).collect()
     }
@@ -120,19 +125,19 @@ impl Bindings<'_> {
                 secret.require_namespace(self.tools)?;
             }
             secret.require_permission(self.tools, "create")?;
-            format!("+ readers of Secrets in namespace `{}` get this login", binding.namespace)
+            format!("Anyone who can read Secrets in `{}` can use this login", binding.namespace)
         } else if keys.is_empty() {
-            format!("= Secret {binding} stays; mqctl keeps it up to date from now on")
+            "The Secret is unchanged, but mqctl will keep it up to date from now on".to_owned()
         } else {
             secret.require_permission(self.tools, "patch")?;
             let keys: Vec<&str> = keys.iter().copied().collect();
-            format!("~ {} of Secret {binding}; mqctl restarts no application", keys.join(", "))
+            format!("~ {} (mqctl won't restart any applications)", keys.join(", "))
         };
 
-        let mut step = Step::changes(format!("Secret {binding}"), &content.description)
-            .effects(vec![effect])
-            .done(format!("Secret {binding} written"));
-        // The list comes first, so that no interruption leaves a Secret that mqctl cannot find.
+        let mut step =
+            Step::changes(Verb::WRITE, format!("Secret {binding}"), &content.description)
+                .effects(vec![effect]);
+        // Update the list first, so that an interruption can't leave an untracked Secret behind.
         if !self.recorded().contains(binding) {
             step = step.run(self.record(&self.all()));
         }
@@ -142,10 +147,10 @@ impl Bindings<'_> {
     /// Returns `None` if the release has no such Secret.
     fn delete(&self, binding: &Binding) -> Result<Option<Step>> {
         let secret = match self.fetch(binding) {
-            // The permissions in a namespace end when the namespace is deleted.
+            // Deleting a namespace also revokes the user's permissions in it.
             Err(error) if error_code_of(&error) == Some(ErrorCode::Rights) => {
-                let detail = "you may not read it; if it still exists, it stays";
-                return Ok(Some(Step::changes(format!("forget Secret {binding}"), detail)));
+                let detail = "you aren't allowed to read it, so it won't be deleted";
+                return Ok(Some(Step::changes(Verb::FORGET, format!("Secret {binding}"), detail)));
             }
             secret => secret?,
         };
@@ -154,11 +159,10 @@ impl Bindings<'_> {
         }
         secret.require_permission(self.tools, "delete")?;
 
-        let detail = "pods that read it cannot start any more";
-        let step = Step::destroys(format!("Secret {binding}"), detail)
+        let detail = "pods that read it will no longer start";
+        let step = Step::destroys(Verb::DELETE, format!("Secret {binding}"), detail)
             .because("this deletes an application's Secret")
-            .action(DeleteBinding(binding.clone()))
-            .done(format!("Secret {binding} deleted"));
+            .action(DeleteBinding(binding.clone()));
         Ok(Some(step))
     }
 

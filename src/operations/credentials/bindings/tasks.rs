@@ -1,5 +1,5 @@
-//! Writes and deletes the Secret of a binding. Both read its owner again, because the Lease of the
-//! release does not keep other programs out of the application's namespace.
+//! Writes and deletes a binding's Secret. Both tasks recheck its owner, because the release's Lease
+//! doesn't keep other programs out of the application's namespace.
 
 use anyhow::Result;
 use serde_json::{Value, json};
@@ -44,7 +44,7 @@ impl WriteBinding {
         kubectl::create(&target_of(release, &self.binding), Kind::Secret, vec![hide(&secret)])
     }
 
-    /// Keeps other keys and annotations. Fails if the Secret no longer has this version.
+    /// Keeps other keys and annotations. Fails if the Secret has changed since `version`.
     fn patch(&self, release: &Target, data: &Data, version: &str) -> Op {
         let patch = json!({"metadata": {"resourceVersion": version}, "data": data});
         let target = target_of(release, &self.binding);
@@ -52,14 +52,14 @@ impl WriteBinding {
     }
 }
 
-/// The engine's check of the owner is for the namespace of the release. These tasks make a stricter
+/// The engine's ownership check is meant for the release's namespace. These tasks run a stricter
 /// one right before the change.
 fn checked_by_task(op: Op, target: &Target) -> Op {
     op.affecting(target, &[])
 }
 
 fn hide(input: &Value) -> StdinPart {
-    StdinPart::hidden("connection with the password", input.to_string())
+    StdinPart::hidden("connection details with password", input.to_string())
 }
 
 impl Task for WriteBinding {
@@ -85,8 +85,7 @@ impl Task for WriteBinding {
 
         let changed = BindingSecret::fetch(tools, target, &self.binding)?.changed_keys(&data);
         if let Some(key) = changed.first() {
-            let message =
-                format!("another program has changed `{key}` in Secret `{}`", self.binding);
+            let message = format!("another program changed `{key}` in Secret `{}`", self.binding);
             return Err(Failure::new(ErrorKind::Mismatch, message).into());
         }
         Ok(())
@@ -113,7 +112,8 @@ impl Task for DeleteBinding {
         if BindingSecret::fetch(&run.context.tools, target, &self.0)?.own().is_some() {
             run.require(self.op(target).command())?;
         } else {
-            run.done_message = Some(format!("Secret {} is gone or has another owner", self.0));
+            run.done_message =
+                Some(format!("Secret {} is gone or belongs to someone else", self.0));
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-{{- /* A Secret with a new certificate authority. With `authority`, a Secret with a certificate that it has signed. */}}
+{{- /* A Secret with a new certificate authority. If `authority` is set, a Secret with a certificate signed by it instead. */}}
 {{- $new := "" }}
 {{- with .Values.authority }}
 {{- $new = genSignedCert $.Release.Name $.Values.addresses $.Values.hosts 730 (buildCustomCert .certificate .key) }}

@@ -1,4 +1,4 @@
-//! The certificate in `mqctl credentials show` and `mqctl credentials rotate`.
+//! Certificate handling for `mqctl credentials show` and `mqctl credentials rotate`.
 
 use anyhow::Result;
 use schemars::JsonSchema;
@@ -32,12 +32,12 @@ pub(crate) fn renew(context: &Context, release: &Release) -> Result<ExitCode> {
     match bindings.update_authority(is_new) {
         Ok(steps) => plan.steps.extend(steps),
         Err(error) if is_new => return Err(error),
-        Err(error) => plan.warnings.push(format!("the bindings stay as they are: {error}").into()),
+        Err(error) => plan.warnings.push(format!("the bindings won't be updated: {error}").into()),
     }
     context.run_plan_with_secrets(&plan, &mut state.into_state().secret.unwrap_or_default())
 }
 
-/// Whether the next certificate may have another authority than the present one.
+/// Whether the next certificate may come from a different CA than the current one.
 fn changes_authority(release: &Release, state: &ClusterState) -> bool {
     let profile = &release.profile;
     let present = profile.tls_secret().and_then(|name| state.tls_secret(name)?.authorities.first());
@@ -46,7 +46,7 @@ fn changes_authority(release: &Release, state: &ClusterState) -> bool {
     present.zip(next).is_none_or(|(present, next)| present.fingerprint != next.fingerprint)
 }
 
-/// The brokers' certificate and its authority.
+/// The brokers' certificate and the CA that signed it.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Certificates<'a> {
     secret: &'a str,

@@ -1,7 +1,7 @@
-//! Checks, generates and renews the brokers' certificate, and proves the login over TLS.
+//! Checks, generates and renews the brokers' certificate, and tests the login over TLS.
 
 use super::tasks::{Authority, CreateAuthority, IssueCertificate, VerifyTlsLogin};
-use crate::engine::{Plan, Step};
+use crate::engine::{Plan, Step, Verb};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
@@ -36,7 +36,7 @@ pub(crate) fn require_usable(
 
     match secret.defect(profile, now) {
         Some(defect) => Err(refusal(ErrorCode::Certificate, &format!("{subject} {defect}"))
-            .hint("correct the Secret, or write `generate: true` instead of `secret`")),
+            .hint("fix the Secret, or use `generate: true` instead of `secret`")),
         None => Ok(()),
     }
 }
@@ -55,7 +55,7 @@ pub(crate) fn issue_if_due(
     generate(release, state).map(Some)
 }
 
-/// The problems of a certificate that a deploy keeps.
+/// Problems with a certificate that a deploy leaves in place.
 pub(crate) fn warnings(profile: &Profile, state: &ClusterState, now: Timestamp) -> Vec<Text> {
     let Some(secret) = profile.tls_secret().and_then(|name| state.tls_secret(name)) else {
         return Vec::new();
@@ -69,21 +69,24 @@ pub(crate) fn warnings(profile: &Profile, state: &ClusterState, now: Timestamp) 
     let authority = profile.authority_secret();
     if profile.certificate.is_generated && state.tls_secret(&authority).is_none() {
         let warning = format!(
-            "Secret `{authority}` does not exist; restore it, or mqctl cannot renew the certificate"
+            "Secret `{authority}` does not exist, and mqctl cannot renew the certificate \
+             until you restore it"
         );
         warnings.push(warning.into());
     }
     warnings
 }
 
-/// Plans `mqctl credentials rotate --certificate`. It needs no running broker: an expired
-/// certificate may stop them all.
+/// Plans `mqctl credentials rotate --certificate`. It doesn't need a running broker, because an
+/// expired certificate can take them all down.
 pub(crate) fn renew(release: &Release, state: &ClusterState) -> Result<Plan, Failure> {
     let profile = &release.profile;
     let Some(name) = profile.tls_secret().filter(|_| profile.certificate.is_generated) else {
-        let message = "mqctl renews only the certificate of `tls: {generate: true}`";
-        return Err(refusal(ErrorCode::Certificate, message)
-            .hint("update the Secret with your own certificate; the brokers need no restart"));
+        let message =
+            "mqctl can only renew certificates that it generated (`tls: {generate: true}`)";
+        return Err(refusal(ErrorCode::Certificate, message).hint(
+            "update the Secret with your own certificate; the brokers don't need a restart",
+        ));
     };
     if state.tls_secrets.is_empty() {
         let message = format!("`{}` has no generated certificate yet", profile.release);
@@ -99,17 +102,17 @@ pub(crate) fn renew(release: &Release, state: &ClusterState) -> Result<Plan, Fai
 
     let show = mqctl!["credentials", "show", profile.name];
     Ok(Plan {
-        summary: "new certificate; no restart".to_owned(),
-        next_steps: vec![text!["the certificate is renewed.   ", show]],
+        summary: "Renew the certificate without a restart".to_owned(),
+        next_steps: vec!["Renewed the certificate.".into(), text!["Next: ", show]],
         ..Plan::new("credentials rotate", release, state, steps)
     })
 }
 
 pub(crate) fn log_in(profile: &Profile, secret: &str, pods: Vec<String>) -> Step {
     let username = profile.credentials.username.clone();
-    let detail = format!("each broker must show the certificate in Secret {secret}");
-    Step::reads("login over TLS", detail)
-        .done(format!("logged in as {username} over TLS"))
+    let detail = format!("each broker must present the certificate in Secret {secret}");
+    Step::reads(Verb::TEST, "the login over TLS", detail)
+        .done(format!("Logged in as {username} over TLS"))
         .action(VerifyTlsLogin { secret: secret.to_owned(), pods, username })
 }
 
@@ -129,9 +132,9 @@ fn generate(release: &Release, state: &ClusterState) -> Result<Step, Failure> {
     let secret = tls::generated_secret(&target.release);
     let authority = Authority::of(profile);
 
-    let detail = format!("new certificate for 2 years, signed by Secret {}", authority.secret);
-    let mut step =
-        Step::changes(format!("Secret {secret}"), detail).done(format!("Secret {secret} written"));
+    let detail =
+        format!("new certificate, valid for 2 years and signed by Secret {}", authority.secret);
+    let mut step = Step::changes(Verb::WRITE, format!("Secret {secret}"), detail);
 
     if state.tls_secret(&authority.secret).is_none() {
         if state.tls_secret(&secret).is_some() {
@@ -145,32 +148,36 @@ fn generate(release: &Release, state: &ClusterState) -> Result<Step, Failure> {
 fn describe_creation(authority: &Authority) -> Vec<String> {
     let mut notes = vec![
         format!(
-            "creates Secret {}: a certificate authority for 20 years, outside the release",
+            "Secret {} will be created outside the release, with a CA valid for 20 years",
             authority.secret
         ),
-        "its key can sign for any host: trust ca.crt only in the clients of these brokers"
+        "Its key can sign for any host, so only these brokers' clients should trust ca.crt"
             .to_owned(),
     ];
     if let Some(copy) = &authority.copy {
-        notes.push(format!("takes it from {}, or saves it there unless CI is set", copy.display()));
+        notes.push(format!(
+            "The CA in {} will be reused if it exists; otherwise a new one will be saved there \
+             (but not in CI)",
+            copy.display()
+        ));
     }
     notes
 }
 
-/// The error if the certificate in `secret` exists without its authority.
+/// The error for when the certificate in `secret` exists but its CA doesn't.
 fn lost_authority(target: &Target, authority: &Authority, secret: &str) -> Failure {
     let message = format!(
-        "Secret `{}` with the certificate authority that clients trust does not exist",
+        "Secret `{}`, which holds the CA that clients trust, does not exist",
         authority.secret
     );
     let restore = match &authority.copy {
         Some(copy) => target
             .kubectl(&["create", "--filename", &copy.to_string_lossy()])
-            .comment("or another backup"),
+            .comment("or use another backup"),
         None => Text::from("restore the Secret from a backup"),
     };
     let start_over = target
         .kubectl(&["delete", "secret", secret])
-        .comment("or start over; clients may need a new ca.crt then");
+        .comment("or start over; clients may then need a new ca.crt");
     refusal(ErrorCode::Certificate, &message).hint(restore).hint(start_over)
 }

@@ -1,6 +1,6 @@
-//! Generates certificates with the template functions of Helm, and tests the login over TLS.
-//! Private keys travel only through pipes. `helm template` creates no release, so no release record
-//! contains them.
+//! Generates certificates with Helm's template functions, and tests the login over TLS. Private
+//! keys only travel through pipes. `helm template` doesn't create a release, so they never end up
+//! in a release record.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -35,15 +35,15 @@ const CHART: [(&str, &str); 2] = [
     ("templates/secret.yaml", include_str!("certificate.tpl")),
 ];
 
-/// The time for the kubelet to update the files of a Secret, and for the broker to notice it.
+/// How long to wait for the kubelet to update a mounted Secret and for the broker to notice.
 const RELOAD_LIMIT: Duration = Duration::from_secs(180);
 
 /// Where a generated certificate authority is stored.
 #[derive(Clone, Debug)]
 pub(super) struct Authority {
     pub(super) secret: String,
-    /// The file with a copy of the Secret. `None` if the profile keeps its other secrets out of
-    /// files too.
+    /// The file that holds a copy of the Secret. `None` if the profile doesn't store secrets in
+    /// files.
     pub(super) copy: Option<PathBuf>,
 }
 
@@ -66,9 +66,9 @@ impl Authority {
         }
 
         let message =
-            format!("`{}` contains no Secret with `tls.crt` and `tls.key`", path.display());
+            format!("`{}` does not contain a Secret with `tls.crt` and `tls.key`", path.display());
         Err(Failure::new(ErrorKind::InvalidProfile, message)
-            .hint("restore the file, or delete it to get a new authority")
+            .hint("restore the file, or delete it to generate a new CA")
             .into())
     }
 
@@ -84,8 +84,7 @@ impl Authority {
     }
 }
 
-/// Creates the Secret of a certificate authority, from its copy or with a new authority. Fails if
-/// the Secret exists.
+/// Creates the CA's Secret from the local copy, or with a new CA. Fails if the Secret exists.
 #[derive(Debug)]
 pub(super) struct CreateAuthority(pub(super) Authority);
 
@@ -112,7 +111,7 @@ impl Task for CreateAuthority {
 pub(super) struct IssueCertificate {
     pub(super) secret: String,
     pub(super) authority: Authority,
-    /// The host names and IP addresses for which the certificate is valid.
+    /// The hostnames and IP addresses that the certificate covers.
     pub(super) names: Vec<String>,
 }
 
@@ -125,7 +124,7 @@ impl Task for IssueCertificate {
         let target = &run.plan.target;
         let data = fetch_secret(run, &self.authority.secret)?.data;
 
-        // The workspace of a job is no backup, and other jobs on the same runner may read it.
+        // A CI workspace is useless as a backup, and other jobs on the same runner could read it.
         if let Some(copy) = &self.authority.copy
             && run.context.variable("CI").is_none()
         {
@@ -147,7 +146,7 @@ impl Task for IssueCertificate {
     }
 }
 
-/// Waits until each broker shows the certificate in the Secret and accepts a login.
+/// Waits until each broker presents the certificate in the Secret and accepts a login.
 #[derive(Debug)]
 pub(super) struct VerifyTlsLogin {
     pub(super) secret: String,
@@ -163,7 +162,7 @@ impl Task for VerifyTlsLogin {
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let target = &run.plan.target;
 
-        // After a failure, the pods may still have the files of the old Secret.
+        // A failure may just mean that the pods still have the old Secret mounted.
         let mut login = self.log_in_to_all(run)?;
         if matches!(login, TlsLogin::Failed(_)) {
             run.run(secret_mounts::refresh(target).command())?;
@@ -179,12 +178,12 @@ impl Task for VerifyTlsLogin {
             TlsLogin::Accepted(_) => Ok(()),
             TlsLogin::Untested(setting) => {
                 run.done_message =
-                    Some(format!("no login over TLS was tested, because of `{setting}`"));
+                    Some(format!("Skipped the TLS login test because of `{setting}`"));
                 Ok(())
             }
             TlsLogin::Failed(reason) => {
                 let hint =
-                    format!("check that tls.key in Secret {} belongs to tls.crt", self.secret);
+                    format!("check that tls.key matches tls.crt in Secret `{}`", self.secret);
                 Err(Failure::new(ErrorKind::Failed, run.secrets.redact(&reason))
                     .code(ErrorCode::Certificate)
                     .hint(hint)
@@ -208,7 +207,10 @@ impl VerifyTlsLogin {
             let reason = match answer.unwrap_or_else(TlsLogin::Failed) {
                 TlsLogin::Accepted(shown) if shown == expected => continue,
                 TlsLogin::Accepted(_) => {
-                    format!("the broker does not show the certificate in Secret `{}`", self.secret)
+                    format!(
+                        "the broker is not presenting the certificate in Secret `{}`",
+                        self.secret
+                    )
                 }
                 TlsLogin::Failed(reason) => reason,
                 untested @ TlsLogin::Untested(_) => return Ok(untested),
@@ -224,20 +226,20 @@ fn fetch_secret(run: &Execution<'_>, name: &str) -> Result<SecretObject> {
     secret.with_context(|| format!("Secret `{name}` does not exist"))
 }
 
-/// Lets Helm generate a key and a certificate, and returns the manifest of their Secret.
+/// Has Helm generate a key and certificate, and returns the manifest for their Secret.
 fn render_secret(run: &Execution<'_>, name: &str, mut values: Value) -> Result<Vec<StdinPart>> {
     let target = &run.plan.target;
 
-    let folder = run.context.cache()?.join("certificate");
+    let dir = run.context.cache()?.join("certificate");
     for (file, content) in CHART {
-        atomic_file::write(&folder.join(file), content, Readers::OwnerOnly)?;
+        atomic_file::write(&dir.join(file), content, Readers::OwnerOnly)?;
     }
-    let chart = ChartSource { reference: folder.display().to_string(), version: None };
+    let chart = ChartSource { reference: dir.display().to_string(), version: None };
 
     values["metadata"] = json!({"name": name, "labels": target.own_labels()});
     let mut render =
         helm::template(target, &chart, WithPrivateKey(values.to_string().into()).into_stdin());
-    // Other files in the cache folder must not add objects.
+    // Don't let stray files in the cache directory add objects.
     render.args.extend(["--show-only".to_owned(), "templates/secret.yaml".to_owned()]);
 
     Ok(WithPrivateKey(run.require(&render)?.stdout).into_stdin())

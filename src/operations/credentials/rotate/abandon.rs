@@ -1,5 +1,5 @@
-//! Abandons a rotation: returns to the old secret, which mqctl's Secret keeps
-//! until a rotation ends.
+//! Abandons a rotation and goes back to the old secret, which stays in mqctl's Secret until a
+//! rotation finishes.
 
 use anyhow::Result;
 
@@ -7,7 +7,7 @@ use super::dependents;
 use super::planner::{self, RotationInput};
 use super::rotation::{self, NewSecretSource};
 use crate::context::Context;
-use crate::engine::{Plan, Step};
+use crate::engine::{Plan, Step, Verb};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::Live;
@@ -37,7 +37,7 @@ fn prepare(context: &Context, release: &Release, kind: SecretKind) -> Result<(Pl
     let mut state = read_to_rotate(context, release, &INSTALL_PERMISSIONS)?;
     let release = &state.release().clone();
 
-    // The old secret takes the place of the new one, so that the steps of a rotation restore it.
+    // Treat the old secret as the new one, so that the usual rotation steps restore it.
     let mut cluster = state.secret.take().unwrap_or_default();
     require_old_secret_in_source(&local, &cluster, kind)?;
     cluster.use_current_as_next(kind);
@@ -62,7 +62,7 @@ fn prepare(context: &Context, release: &Release, kind: SecretKind) -> Result<(Pl
     Ok((plan, local.secrets))
 }
 
-/// Refuses if the profile's source has the new secret, because mqctl cannot write to that source.
+/// Refuses if the profile's source already holds the new secret, because mqctl can't write to it.
 fn require_old_secret_in_source(
     local: &ResolvedCredentials,
     cluster: &SecretStore,
@@ -74,7 +74,7 @@ fn require_old_secret_in_source(
         return Ok(());
     }
 
-    let message = format!("the {kind} comes from {source}, which no longer has the old one");
+    let message = format!("the {kind} comes from {source}, which no longer contains the old one");
     Err(Failure::before_changes(ErrorKind::Mismatch, message)
         .hint("restore it there, then run the same command again"))
 }
@@ -94,7 +94,7 @@ fn plan(input: &RotationInput<'_>) -> Result<Plan, Failure> {
         steps.extend(planner::before_boot(input));
     } else if kind == SecretKind::Password {
         let (change, step) = planner::change_password(target, state, &profile.credentials.username);
-        let restore = step.run(change).done("the brokers have the old password");
+        let restore = Step { verb: Verb::RESTORE, ..step }.run(change);
         steps.extend([restore, restore_file, remove_new, log_in(release)]);
     } else {
         let start = Step { detail: "with the old cookie".to_owned(), ..planner::start(input)? };
@@ -103,8 +103,11 @@ fn plan(input: &RotationInput<'_>) -> Result<Plan, Failure> {
     }
 
     Ok(Plan {
-        summary: format!("abandon the rotation; the old {kind} stays"),
-        next_steps: vec![text!["Abandoned. Next: ", mqctl!["status", profile.name]]],
+        summary: format!("Abandon the rotation and keep the old {kind}"),
+        next_steps: vec![
+            "Abandoned the rotation.".into(),
+            text!["Next: ", mqctl!["status", profile.name]],
+        ],
         timeout: input.timeout,
         ..Plan::new("abandon", release, state, steps)
     })

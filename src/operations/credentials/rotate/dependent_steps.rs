@@ -1,10 +1,9 @@
-//! Adds to a rotation of the password what else depends on it: other Secrets, and the values of the
-//! chart.
+//! Extends a password rotation to other Secrets and chart values that depend on the password.
 
 use serde_json::json;
 
 use super::planner::ACTIVATE_STEP;
-use crate::engine::{Action, Condition, Plan, Step};
+use crate::engine::{Action, Condition, Plan, Step, Verb};
 use crate::kube::kubectl;
 use crate::kube::op::Op;
 use crate::live::Live;
@@ -17,17 +16,16 @@ use crate::system::process::StdinPart;
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::text::{Text, text};
 
-/// The places that have the password, besides the secrets file, mqctl's Secret and the brokers.
+/// Where the password is stored besides the secrets file, mqctl's Secret and the brokers.
 pub(crate) struct Dependents {
     pub(crate) copies: Vec<PasswordCopy>,
-    /// The Helm upgrade that renders the new password, if the values of the profile refer to it.
+    /// The Helm upgrade that renders the new password, if the profile's values refer to it.
     pub(crate) upgrade: Option<Op>,
 }
 
 impl Dependents {
-    /// Adds the steps and the warnings. The steps come before mqctl's Secret drops the old
-    /// password, so that a run after an interruption repeats them. `secrets` gets the new contents
-    /// of the copies.
+    /// Adds the steps and warnings. The steps run before the old password is dropped from mqctl's
+    /// Secret, so that a resumed run repeats them. The copies' new contents are added to `secrets`.
     pub(crate) fn add_to(self, plan: &mut Plan, live: &Live, secrets: &mut SecretStore) {
         let release = live.release();
         plan.warnings.extend(literal_values_warning(secrets));
@@ -40,7 +38,7 @@ impl Dependents {
             {
                 steps.push(update(copy, release, &secrets.values.add(&copy.id(), &content)));
             } else if copy.is_from_chart && self.upgrade.is_some() {
-                // Helm renders this Secret again.
+                // Helm will re-render this Secret.
                 continue;
             } else if !secrets.get(SecretKind::NextPassword).is_some_and(|next| copy.has(next)) {
                 warn_of_old_password(plan, copy, release);
@@ -70,8 +68,8 @@ impl Dependents {
     }
 }
 
-/// Returns whether the chart or the operator has made the Secret for the first user. mqctl writes
-/// to no other Secret: another release, or a program that syncs secrets, may depend on its content.
+/// Whether the chart or operator created this Secret for the default user. mqctl leaves all others
+/// alone, because another release or a secret sync tool may depend on their contents.
 fn is_own(copy: &PasswordCopy, release: &Release) -> bool {
     (copy.is_from_chart && copy.secret == release.names.stateful_set)
         || (release.target.has_operator
@@ -82,35 +80,34 @@ fn update(copy: &PasswordCopy, release: &Release, content: &str) -> Step {
     let PasswordCopy { secret, key, .. } = copy;
     let patch = StdinPart::JsonWithReferences(json!({"stringData": {key: content}}).to_string());
 
-    let detail = format!("`{key}` gets the new password, for applications");
-    Step::changes(format!("Secret {secret}"), detail)
+    let detail = format!("puts the new password in `{key}` for applications");
+    Step::changes(Verb::UPDATE, format!("Secret {secret}"), detail)
         .run(kubectl::patch_secret(&release.target, secret, patch).or_of_chart())
-        .done(format!("Secret {secret} has the new password in `{key}`"))
+        .done(format!("Updated `{key}` in Secret {secret}"))
 }
 
 fn warn_of_old_password(plan: &mut Plan, copy: &PasswordCopy, release: &Release) {
     let PasswordCopy { secret, key, .. } = copy;
     let warning = format!(
-        "Secret `{secret}` keeps an old password in `{key}`: applications that read it can no \
-         longer log in"
+        "Secret `{secret}` will still have an old password in `{key}`, so applications that \
+         read it won't be able to log in"
     );
     plan.warnings.push(warning.into());
 
     if copy.is_plain() {
-        plan.next_steps.push(text!["update Secret ", secret, ": ", copy.update_command(release)]);
+        plan.next_steps.push(text!["Update Secret ", secret, ": ", copy.update_command(release)]);
     }
 }
 
 fn render_again(live: &Live, upgrade: Op) -> Step {
-    let detail = "the chart's objects get the new password; the chart may restart the pods";
-    roll::by_controller(live, Step::changes("helm upgrade", detail))
-        .run(upgrade.stopping(&live.names().pods))
+    let detail = "renders the chart with the new password; may restart the pods";
+    roll::by_controller(live, Step::changes(Verb::UPGRADE, "the Helm release", detail))
+        .run(upgrade.restarting(&live.names().pods))
         .wait(Condition::AllReady)
-        .done("the chart's objects have the new password")
 }
 
-/// Names the secret values that contain the password itself. mqctl cannot tell whose password it is
-/// there.
+/// Lists the secret values that contain the literal password. They aren't updated, because mqctl
+/// can't tell which user it belongs to there.
 fn literal_values_warning(secrets: &SecretStore) -> Option<Text> {
     let old = secrets.get(SecretKind::Password)?;
     let with_password = secrets.values.reveal_all().filter(|(_, text)| text.contains(old.reveal()));
@@ -120,8 +117,8 @@ fn literal_values_warning(secrets: &SecretStore) -> Option<Text> {
     }
 
     let warning = format!(
-        "these secret values keep the old password, and a broker that imports them may restore \
-         it: {names}"
+        "these secret values will still contain the old password, and a broker that imports \
+         them may restore it: {names}"
     );
     Some(warning.into())
 }

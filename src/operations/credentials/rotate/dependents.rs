@@ -23,11 +23,10 @@ use crate::system::secret::{KEYS, SecretKind, SecretStore};
 use crate::text::{Text, mqctl, text};
 use crate::{chart, helm};
 
-/// Adds the steps and warnings for other Secrets and for the values of the chart.
+/// Adds the steps and warnings for other Secrets and for the chart values.
 ///
 /// # Errors
-/// The values refer to the secret, and the rotation cannot give them the new one: exit 78, nothing
-/// changed.
+/// The values refer to the secret, and the rotation can't update them (exit code 78).
 pub(crate) fn add(
     context: &Context,
     input: &RotationInput<'_>,
@@ -41,13 +40,13 @@ pub(crate) fn add(
     let is_in_values =
         source != NewSecretSource::NotYetApplied && refers_to(&release.profile, secrets, kind);
     if is_in_values && kind == SecretKind::ErlangCookie {
-        // The pods restart before Helm could render the new cookie.
+        // The pods would restart before Helm could render the new cookie.
         let message = format!(
-            "the values of the profile contain the {kind}, so the restarts of a rotation could \
-             restore the old one"
+            "the profile's values contain the {kind}, so restarting the brokers during the \
+             rotation could restore the old one"
         );
         let hint = format!(
-            "remove `{}` from the values and upgrade; then run the same command again",
+            "remove `{}` from the values and upgrade, then run the same command again",
             reference(kind.key())
         );
         return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
@@ -60,8 +59,8 @@ pub(crate) fn add(
     add_copies(context, release, state, upgrade, plan, secrets)
 }
 
-/// Adds what depends on a password that is lost. mqctl cannot render the release as it is without
-/// that password, so it leaves the Helm upgrade to the user.
+/// Like [`add`], for a lost password. mqctl can't render the current release without that password,
+/// so it leaves the Helm upgrade to the user.
 pub(crate) fn add_for_lost_password(
     context: &Context,
     release: &Release,
@@ -72,8 +71,8 @@ pub(crate) fn add_for_lost_password(
     secrets.values.add_missing(&state.secret_values);
     if refers_to(&release.profile, secrets, SecretKind::Password) {
         plan.warnings.push(text![
-            "the chart's objects keep the old password, and a broker that starts may restore it; \
-             afterwards run: ",
+            "the chart's objects will still contain the old password, and a broker may \
+             restore it on startup; afterward, run: ",
             mqctl!["upgrade", release.profile.name]
         ]);
     }
@@ -92,7 +91,8 @@ fn add_copies(
     let copies = match copies::find(&context.tools, release, state, password) {
         Ok(copies) => copies,
         Err(error) if error::error_code_of(&error) == Some(ErrorCode::Rights) => {
-            let warning = "you may not list Secrets, so other Secrets may keep the old password";
+            let warning = "you aren't allowed to list Secrets, so other Secrets may still contain the \
+                 old password";
             plan.warnings.push(warning.into());
             Vec::new()
         }
@@ -136,15 +136,15 @@ fn checked_upgrade(
     let (changes, ..) =
         preview::compare(&context.tools, target, (render, true), Vec::new(), secrets)?;
 
-    // After an interruption the release may have either password, so the places that can hold it
-    // may differ.
+    // After an interruption, the release could have either password, so allow differences wherever
+    // it might be stored.
     let is_resumed = input.source == NewSecretSource::Resumed;
     if changes.objects.iter().any(|object| !is_resumed || !may_be_the_password(object)) {
-        let message = "the values of the profile contain the password, and the upgrade for it \
-                       would apply other changes too";
+        let message = "the profile's values contain the password, and the Helm upgrade that updates it \
+             would apply other changes too";
         let hint = if is_resumed {
             Text::from(
-                "undo the changes of the profile since the rotation began, then run the same \
+                "revert the profile changes made since the rotation began, then run the same \
                  command again",
             )
         } else {
@@ -156,7 +156,7 @@ fn checked_upgrade(
     Ok(helm::upgrade_install(target, &source, values, profile.timeouts.install))
 }
 
-/// Returns whether only data, environment variables or the checksums of them differ.
+/// Whether only data, environment variables or their checksums differ.
 fn may_be_the_password(change: &ObjectChange) -> bool {
     let holds_data = matches!(change.kind.as_str(), "Secret" | "ConfigMap");
     let only_follows_data = change

@@ -56,8 +56,8 @@ pub(crate) fn prepare(
         rotation::drop_finished_password(&local, cluster);
     }
 
-    // Choose the new secret. A resumed rotation takes none from the profile, which may still have
-    // the old one.
+    // Choose the new secret. A resumed rotation ignores the profile, which may still have the old
+    // one.
     let is_resumed = state.secret.as_ref().is_some_and(|secret| secret.get(kind.next()).is_some());
     if !is_resumed {
         outdated::require_current(profile, &local.secrets, &state)?;
@@ -105,7 +105,7 @@ pub(crate) fn prepare(
     dependents::add(context, &input, &mut plan, &mut local.secrets)?;
     require_permissions_for(plan.ops(), &state, target)?;
     if is_offline {
-        // Pods must start with the new password, and no broker will be asked with the old one.
+        // Pods must start with the new password, and nothing will log in with the old one.
         drop(local.secrets.remove(kind));
     }
     Ok((plan, local.secrets))
@@ -115,16 +115,16 @@ pub(crate) fn prepare(
 fn require_cookie_from_secret(profile: &Profile) -> Result<()> {
     let Some(family) = profile.family_that_keeps_first_cookie() else { return Ok(()) };
     let message = format!(
-        "charts of `{family}` write the Erlang cookie to a volume only once, so no broker would \
-         get a new one"
+        "`{family}` charts only write the Erlang cookie to a volume once, so the brokers \
+         would never get a new one"
     );
     let hint =
         mqctl!["credentials", "rotate", profile.name].comment("changes the password instead");
     Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).into())
 }
 
-/// Refuses a new password if the pods set one from elsewhere at each start. That happens between
-/// taking over a release and its first upgrade.
+/// Refuses a new password if the pods reset it from another source on every start. This happens
+/// between taking over a release and its first upgrade.
 fn require_password_from_secret(release: &Release, state: &ClusterState) -> Result<(), Failure> {
     let secret = &release.names.secret;
     let Some(pod) = state.pod_spec().filter(|pod| !pod.uses_secret(secret)) else { return Ok(()) };
@@ -139,27 +139,27 @@ fn require_password_from_secret(release: &Release, state: &ClusterState) -> Resu
     }
 
     let message = format!(
-        "the pods of `{}` set the password at each start, but not from Secret `{secret}`, so the \
-         next start would restore the old one",
+        "the pods of `{}` reset the password on every start without using Secret `{secret}`, \
+         so the next start would restore the old one",
         release.name()
     );
-    let hint = mqctl!["upgrade", release.profile.name].comment("then the same command again");
+    let hint = mqctl!["upgrade", release.profile.name].comment("then run the same command again");
     Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint))
 }
 
-/// Refuses a new Erlang cookie while the Secret has a password that the brokers get at their next
-/// boot. The rotation would drop that mark.
+/// Refuses a new Erlang cookie while the Secret holds a password that is pending until the next
+/// boot. The rotation would clear the pending marker.
 fn require_no_pending_password(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
     if state.secret.as_ref().is_none_or(|secret| secret.get(SecretKind::NextPassword).is_none()) {
         return Ok(());
     }
 
     let message = format!("the brokers of `{}` do not have the new password yet", profile.release);
-    let install = mqctl!["install", profile.name].comment("then the same command again");
+    let install = mqctl!["install", profile.name].comment("then run the same command again");
     Err(refusals::refusal(ErrorCode::Unfinished, &message).hint(install))
 }
 
-/// Refuses a new password that the chart would change at the next start of a pod.
+/// Refuses a new password that the chart would mangle the next time a pod starts.
 fn require_accepted_by_chart(profile: &Profile, local: &ResolvedCredentials) -> Result<()> {
     if let Some(password) = local.secrets.get(SecretKind::NextPassword)
         && let Some(problem) = profile.password_problem(password)
@@ -175,8 +175,8 @@ fn require_accepted_by_chart(profile: &Profile, local: &ResolvedCredentials) -> 
 fn require_running(release: &Release, state: &ClusterState, kind: SecretKind) -> Result<()> {
     let profile = &release.profile;
 
-    // A rotation of the cookie stops all brokers itself, and may have been interrupted in that
-    // state.
+    // A cookie rotation stops all brokers itself, and may have been interrupted while they were
+    // down.
     let is_cookie = kind == SecretKind::ErlangCookie;
     if is_cookie {
         refusals::require_started(profile, state)?;
@@ -189,6 +189,6 @@ fn require_running(release: &Release, state: &ClusterState, kind: SecretKind) ->
         Some(_) if !is_cookie && state.ready().next().is_none() => mqctl!["doctor", profile.name],
         Some(_) => return Ok(()),
     };
-    let message = format!("no broker of `{}` is ready to change the {kind}", profile.release);
+    let message = format!("cannot change the {kind}: `{}` has no ready broker", profile.release);
     Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into())
 }

@@ -1,14 +1,14 @@
-//! Rotates the password while the brokers run, or the Erlang cookie with a full shutdown.
+//! Rotates the password on running brokers, or the Erlang cookie with a full shutdown.
 //!
-//! mqctl's Secret has the new secret beside the old one until all brokers use it. If a run finds
-//! one there, an earlier rotation was interrupted, and the run continues with the same secret.
+//! mqctl's Secret holds both the old and the new secret until all brokers use the new one. If a run
+//! finds both, an earlier rotation was interrupted, and it resumes with the same new secret.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use super::probe_login;
 use super::rotation::NewSecretSource;
-use crate::engine::{Action, Condition, Impact, LocalChange, Plan, Step, StepId};
+use crate::engine::{Action, Condition, Impact, LocalChange, Plan, Step, StepId, Verb};
 use crate::error::Failure;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -23,14 +23,13 @@ use crate::profile::Release;
 use crate::rabbitmq;
 use crate::system::secret::{Fingerprint, SecretKind};
 use crate::system::secrets_file;
-use crate::system::units::{count, format_duration};
+use crate::system::units::format_duration;
 use crate::text::{mqctl, text};
 
 pub(crate) const ACTIVATE_STEP: StepId = StepId("activate the new secret");
 
-/// The input of the planner.
 pub struct RotationInput<'a> {
-    /// The release of `state`.
+    /// The release that `state` describes.
     pub release: &'a Release,
     pub state: &'a Live,
     /// The secret to rotate.
@@ -40,9 +39,9 @@ pub struct RotationInput<'a> {
     pub source: NewSecretSource,
     /// The secrets file, if the secret is stored there.
     pub file: Option<PathBuf>,
-    /// The path for a backup of the secrets file, if there is to be one.
+    /// Where to back up the secrets file, if it needs a backup.
     pub backup: Option<PathBuf>,
-    /// The time limit for the boot.
+    /// How long to wait for the brokers to boot.
     pub timeout: Duration,
 }
 
@@ -61,34 +60,33 @@ pub fn rotate(input: &RotationInput<'_>) -> Result<Plan, Failure> {
         _ => new_cookie(input)?,
     });
 
-    let next_step = if source == NewSecretSource::NotYetApplied {
-        text!["the brokers get it when they start: ", mqctl!["install", name]]
+    let (result, next) = if source == NewSecretSource::NotYetApplied {
+        (format!("The brokers will get the new {kind} when they start."), mqctl!["install", name])
     } else {
-        let show = mqctl!["credentials", "show", name, "--reveal"];
-        text![format!("the {kind} is rotated.     "), show]
+        (format!("Rotated the {kind}."), mqctl!["credentials", "show", name, "--reveal"])
     };
 
-    let mut summary = format!("a new {kind}");
+    let mut summary = format!("Rotate the {kind}");
     if kind == SecretKind::ErlangCookie {
-        summary.push_str("; requires a full shutdown of all brokers");
+        summary.push_str(" (requires a full shutdown)");
     }
     Ok(Plan {
         summary,
-        next_steps: vec![next_step],
+        next_steps: vec![result.into(), text!["Next: ", next]],
         timeout: input.timeout,
         ..Plan::new("credentials rotate", release, state, steps)
     })
 }
 
-/// Returns the steps that rotate the password while no broker runs.
+/// The steps that rotate the password while no broker is running.
 pub(super) fn before_boot(input: &RotationInput<'_>) -> Vec<Step> {
     let mut write =
-        secret_with_both(input).write("new password; the brokers get it after they have booted");
+        secret_with_both(input).write("new password, applied once the brokers have booted");
     write.actions.insert(0, LocalChange::UseNextIfUnset(input.kind).into());
     vec![write, activate(input)]
 }
 
-/// Returns the steps for a new password while the brokers run.
+/// The steps that set a new password on running brokers.
 pub(crate) fn new_password(input: &RotationInput<'_>) -> Result<Vec<Step>, Failure> {
     probe_login::require_none(input.state, input.source)?;
 
@@ -100,8 +98,8 @@ pub(crate) fn new_password(input: &RotationInput<'_>) -> Result<Vec<Step>, Failu
     Ok(steps)
 }
 
-/// Returns the steps for a new password if no broker runs. It is stored, and the brokers get it
-/// after the next boot.
+/// The steps that store a new password while no broker is running. It's applied after the next
+/// boot.
 pub(crate) fn store_pending_password(input: &RotationInput<'_>) -> Vec<Step> {
     store_next(input).into_iter().chain([activate(input)]).collect()
 }
@@ -113,8 +111,7 @@ fn new_cookie(input: &RotationInput<'_>) -> Result<Vec<Step>, Failure> {
     Ok(steps)
 }
 
-/// Returns the step that stores the new secret beside the old one. `None` if an earlier run has
-/// done that.
+/// The step that stores the new secret alongside the old one, unless an earlier run already did.
 fn store_next(input: &RotationInput<'_>) -> Option<Step> {
     if matches!(input.source, NewSecretSource::Resumed | NewSecretSource::NotYetApplied) {
         return None;
@@ -124,8 +121,8 @@ fn store_next(input: &RotationInput<'_>) -> Option<Step> {
     let is_generated = input.source == NewSecretSource::Generated;
     let origin = if is_generated { "generated, 32 characters" } else { "from the profile" };
     let mut step = secret_with_both(input)
-        .write(format!("new {kind}: {origin}; stored beside the old one until all brokers use it"))
-        .done(format!("new {kind} stored in the Secret"));
+        .write(format!("adds the new {kind} ({origin})"))
+        .done(format!("Stored the new {kind} in the Secret"));
 
     if is_generated {
         // The chart needs a current secret, even if its value is unknown.
@@ -135,7 +132,7 @@ fn store_next(input: &RotationInput<'_>) -> Option<Step> {
     Some(step)
 }
 
-/// mqctl's Secret with the new secret beside the old one.
+/// mqctl's Secret with both the old and the new secret.
 fn secret_with_both<'a>(input: &RotationInput<'a>) -> CredentialsSecret<'a> {
     CredentialsSecret {
         next: Some(input.kind.next()),
@@ -152,14 +149,13 @@ pub(crate) fn change_password(target: &Target, state: &ClusterState, user: &str)
         .next()
         .map_or_else(|| format!("{}-0", target.stateful_set), str::to_owned);
 
-    let detail = format!("changed through {pod}; open connections stay open");
-    let step = Step::changes(format!("password of {user}"), detail)
-        .done(format!("the brokers have the new password of {user}"));
+    let detail = format!("via {pod}; existing connections stay open");
+    let step = Step::changes(Verb::CHANGE, format!("the password for `{user}`"), detail);
     (rabbitmq::login::change_password(user, SecretKind::NextPassword).op(target, &pod), step)
 }
 
-/// Lets the broker in this pod take the new password before these steps first wait for a ready pod.
-/// If the probes log in with that password, no pod becomes ready without it.
+/// Sets the new password on this pod's broker before any of these steps waits for a ready pod. If
+/// the probes log in with that password, no pod can become ready until it's set.
 pub(crate) fn set_password_before_ready(steps: &mut [Step], release: &Release, pod: &str) {
     let user = &release.profile.credentials.username;
 
@@ -173,7 +169,9 @@ pub(crate) fn set_password_before_ready(steps: &mut [Step], release: &Release, p
             .op(&release.target, pod);
         step.actions.insert(position, Action::RepeatWhileBooting(change));
         step.impact = step.impact.max(Impact::Modifying);
-        let note = format!("first sets the new password of {user}, which the pods have already");
+        let note = format!(
+            "The new password for {user} will be set first, because the pods already use it"
+        );
         step.notes.push(note.into());
         return;
     }
@@ -185,18 +183,17 @@ pub(super) fn activate(input: &RotationInput<'_>) -> Step {
     let activate = LocalChange::ActivateNextSecret { name: kind, file: input.file.clone() };
 
     let Some(file) = &input.file else {
-        let title = format!("the {kind} of the profile");
-        return Step::reads(title, "its source already has the new one")
+        return Step::reads(Verb::SWITCH, format!("to the new {kind}"), "its source is up to date")
             .id(ACTIVATE_STEP)
             .action(activate);
     };
 
-    let title = secrets_file::title(file, &input.release.profile.path);
-    let mut step = Step::changes(&*title, format!("the new {kind} replaces the old one"));
+    let object = secrets_file::title(file, &input.release.profile.path);
+    let mut step = Step::changes(Verb::UPDATE, object, format!("replaces the old {kind}"));
     if let Some(copy) = input.backup.clone() {
         step = step.action(LocalChange::BackUpSecretsFile { file: file.clone(), copy });
     }
-    step.id(ACTIVATE_STEP).action(activate).done(format!("{title} rewritten"))
+    step.id(ACTIVATE_STEP).action(activate)
 }
 
 fn finish(input: &RotationInput<'_>) -> Step {
@@ -206,11 +203,8 @@ fn finish(input: &RotationInput<'_>) -> Step {
 
 pub(super) fn start(input: &RotationInput<'_>) -> Result<Step, Failure> {
     let step = Step {
-        title: "start all brokers".to_owned(),
         detail: format!("with the new cookie, up to {}", format_duration(input.timeout)),
         ..start::start(input.state)?
     };
-    Ok(step
-        .wait(Condition::AllReady)
-        .done(format!("{} ready", count(input.state.size(), "broker"))))
+    Ok(step.wait(Condition::AllReady).done(start::brokers_ready(input.state.size())))
 }

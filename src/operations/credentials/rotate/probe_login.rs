@@ -1,5 +1,5 @@
-//! Keeps a new password away from brokers whose probes log in with the old one. Every pod would
-//! become unready at the same time, and the kubelet would then kill all brokers.
+//! Refuses a new password if the brokers' probes log in with the old one. Every pod would become
+//! unready at the same time, and the kubelet would then kill all brokers.
 
 use super::rotation::NewSecretSource;
 use crate::error::{ErrorKind, Failure};
@@ -15,7 +15,7 @@ const WITHOUT_LOGIN: [&str; 4] = ["rabbitmq-diagnostics", "rabbitmqctl", "/dev/t
 pub(super) fn require_none(live: &Live, source: NewSecretSource) -> Result<(), Failure> {
     let Release { profile, names, .. } = live.release();
 
-    // During a rollout, the old pods have other probes than the template.
+    // During a rollout, the old pods' probes can differ from the template's.
     let pods = live.pods.iter().map(|pod| &pod.object.spec).chain(live.pod_spec());
     let mut probes = pods
         .filter_map(|pod| pod.container(&names.container))
@@ -37,10 +37,10 @@ pub(super) fn require_none(live: &Live, source: NewSecretSource) -> Result<(), F
         let upgrade = mqctl!["upgrade", profile.name];
         failure = failure.hint(if source == NewSecretSource::Profile {
             // An upgrade refuses a password that the brokers don't have.
-            let upgrade = text!["put the old password back for now, then: ", upgrade];
+            let upgrade = text!["put the old password back for now, then run: ", upgrade];
             upgrade.comment("replaces these probes; then change it and rotate again")
         } else {
-            upgrade.comment("replaces these probes; then the same command again")
+            upgrade.comment("replaces these probes; then run the same command again")
         });
     }
 
@@ -56,7 +56,7 @@ pub(super) fn require_none(live: &Live, source: NewSecretSource) -> Result<(), F
         " && ",
         mqctl!["install", profile.name]
     ];
-    Err(failure.hint(steps.comment("changes it during a downtime, and keeps the volumes")))
+    Err(failure.hint(steps.comment("changes it with downtime, keeping the volumes")))
 }
 
 /// mqctl can't see what a script does, so any command that it doesn't recognize may log in.

@@ -10,13 +10,13 @@ use crate::system::secret::{Secret, SecretKind, SecretStore};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NewSecretSource {
     Generated,
-    /// The profile's source or the secrets file has another secret than the cluster: that is the
-    /// new one.
+    /// The profile's source or the secrets file differs from the cluster, so its secret is the new
+    /// one.
     Profile,
     /// An unfinished rotation left the new secret in mqctl's Secret.
     Resumed,
-    /// An unfinished rotation left a new password in mqctl's Secret, but no broker runs that could
-    /// set it. The next installation sets it.
+    /// An unfinished rotation left a new password in mqctl's Secret, but no broker is running to
+    /// set it. The next install will.
     NotYetApplied,
 }
 
@@ -51,8 +51,7 @@ pub(crate) fn prepare(
     }
 
     if source == NewSecretSource::NotYetApplied {
-        // No broker has to be asked with the old password any more, so that the new one replaces it
-        // at once.
+        // Nothing needs to log in with the old password anymore, so replace it immediately.
         drop(local.secrets.remove(kind));
     }
     Ok(source)
@@ -65,7 +64,7 @@ pub(super) fn drop_finished_password(local: &ResolvedCredentials, cluster: &mut 
     let fingerprint = |store: &SecretStore, kind| store.get(kind).map(Secret::fingerprint);
     let pending = fingerprint(cluster, SecretKind::NextPassword);
 
-    // mqctl rewrites the secrets file last, but never writes to a source of the profile.
+    // mqctl rewrites the secrets file last, but never writes to a source named in the profile.
     let has_source = matches!(local.origin(SecretKind::Password), CredentialOrigin::Profile(_));
     let is_saved = has_source || fingerprint(&local.secrets, SecretKind::Password) == pending;
     if is_saved && fingerprint(cluster, SecretKind::Password) == pending {
@@ -90,7 +89,7 @@ fn find_source(
     let CredentialOrigin::Profile(source) = local.origin(kind) else {
         return Ok(NewSecretSource::Generated);
     };
-    let message = format!("the {kind} comes from {source}, which has no new one");
+    let message = format!("the {kind} comes from {source}, which still contains the current one");
     Err(Failure::before_changes(ErrorKind::Mismatch, message)
         .hint("change it there, then run the same command again")
         .into())

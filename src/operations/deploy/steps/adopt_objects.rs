@@ -1,7 +1,7 @@
 //! Adopts existing objects that the chart would create and that do not belong to the release yet.
 
 use crate::engine::operator::DisownClaims;
-use crate::engine::{Plan, Step};
+use crate::engine::{Plan, Step, Verb};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::helm::privileges;
@@ -36,9 +36,10 @@ pub(crate) fn refusal(
         Failure::before_changes(ErrorKind::Mismatch, message).code(ErrorCode::Ownership);
     if can_adopt(conflicts) {
         let adopt = mqctl![command_name, profile.name, "--adopt-objects"];
-        failure = failure.hint(adopt.comment("adopts it, with the content from the chart"));
+        failure =
+            failure.hint(adopt.comment("adopts it and overwrites it with the chart's version"));
     }
-    let rename = "set another `release` in the profile, or `fullnameOverride` under its `values`";
+    let rename = "set a different `release` in the profile, or `fullnameOverride` under `values`";
     Some(failure.hint(rename))
 }
 
@@ -48,7 +49,7 @@ pub(crate) fn can_adopt(conflicts: &Conflicts) -> bool {
     !conflicts.all.iter().any(is_in_use) && conflicts.rejection.is_none()
 }
 
-/// Plans to adopt the objects. The plan runs before the change, which Helm would refuse otherwise.
+/// Plans to adopt the objects. This runs before the change, which Helm would otherwise refuse.
 pub(crate) fn plan(
     release: &Release,
     state: &ClusterState,
@@ -60,26 +61,25 @@ pub(crate) fn plan(
     let notes =
         conflicts.all.iter().map(|conflict| format!("{} {}", conflict.object, ownership(conflict)));
     let mut step =
-        Step::changes(format!("adopt {objects}"), "replaces their content by that of the chart")
-            .notes(notes)
-            .done(format!("{objects} adopted"));
+        Step::changes(Verb::ADOPT, objects, "the chart will overwrite the contents").notes(notes);
 
     let mut warnings = Vec::new();
     if state.has_rabbitmq_cluster() && state.release.is_missing() {
         step = step.action(DisownClaims);
         warnings.push(text![
-            "the brokers restart, and lose the settings and plugins that the profile lacks: ",
+            "the brokers will restart and lose any settings and plugins that aren't in the \
+             profile; review them with ",
             target.kubectl(&["get", "rabbitmqcluster", &target.release, "--output", "yaml"]),
         ]);
     }
     step = step.run(kubectl::reclaim_fields(target, conflicts.desired.clone()));
 
-    // These objects change before Helm runs, so the review of the chart would come too late.
+    // These objects change before Helm runs, so the chart review would come too late.
     let desired = [serde_json::from_str(&conflicts.desired).unwrap_or_default()];
     step.privileges.extend(privileges::in_objects(&desired, &target.namespace));
 
     Plan {
-        summary: "adopt existing objects; the change itself is planned after that".to_owned(),
+        summary: "Adopt existing objects before planning the change".to_owned(),
         warnings,
         ..Plan::new(command_name, release, state, vec![step])
     }

@@ -1,5 +1,4 @@
-//! Finds what `install`, `plan` and `upgrade` must do so that the brokers have the definitions of
-//! the profile.
+//! Works out what `install`, `plan` and `upgrade` must do to apply the profile's definitions.
 
 use anyhow::{Result, anyhow};
 
@@ -11,13 +10,12 @@ use crate::operations::definitions::compare::{compare, fetch_pruning};
 use crate::operations::definitions::prune::Pruning;
 use crate::operations::definitions::tasks::VerifyDefinitions;
 use crate::operations::definitions::{backup, profile_file};
-use crate::operations::deploy::planner::note_boot;
+use crate::operations::deploy::planner::record_boot;
 use crate::operations::deploy::release_change::ReleaseChange;
 
 #[derive(Default)]
 pub(crate) struct PendingDefinitions {
-    /// All definitions before the first boot, and afterwards only those that are missing or
-    /// different.
+    /// All definitions before the first boot. After that, only the missing or changed ones.
     pub(crate) import: Option<Import>,
     pub(crate) pruning: Pruning,
     pub(crate) warnings: Vec<String>,
@@ -25,8 +23,8 @@ pub(crate) struct PendingDefinitions {
 
 impl PendingDefinitions {
     /// # Errors
-    /// The file has mistakes, or `--prune` is not possible. Without `--prune`, brokers that do not
-    /// answer cause only a warning, because the upgrade may repair them.
+    /// The file is invalid, or `--prune` isn't possible. Without `--prune`, unresponsive brokers
+    /// only cause a warning, because the upgrade may repair them.
     pub(crate) fn fetch(context: &Context, change: &ReleaseChange<'_>) -> Result<Self> {
         let profile = change.final_profile();
         let target = &change.release.target;
@@ -54,7 +52,8 @@ impl PendingDefinitions {
             Ok(export) => export,
             Err(error) if prunes || context.interrupted() => return Err(error),
             Err(error) => {
-                let warning = format!("`definitions` was not compared with the brokers: {error:#}");
+                let warning =
+                    format!("could not compare `definitions` with the brokers: {error:#}");
                 return Ok(Self { warnings: vec![warning], ..Self::default() });
             }
         };
@@ -66,8 +65,8 @@ impl PendingDefinitions {
         Ok(Self { import: checked.import_only(diff)?, pruning, warnings })
     }
 
-    /// Imports the whole file. The brokers may have messages and clients all the same: those of a
-    /// release that mqctl has taken over, or of volumes from an earlier installation.
+    /// Imports the whole file. The brokers may already have messages and clients, if mqctl took
+    /// over the release or the volumes come from an earlier installation.
     fn first_import(
         context: &Context,
         change: &ReleaseChange<'_>,
@@ -81,10 +80,10 @@ impl PendingDefinitions {
         let (import, warnings) = match exported {
             Some((pod, Ok(exported))) => {
                 let diff = compare(context, target, pod, &checked.content, &exported)?;
-                (Import { harm: diff.harm(), ..checked.import()? }, diff.harm_warnings())
+                (Import { harm: diff.harm(), ..checked.import()? }, diff.risk_warnings())
             }
-            // The volumes are new, or belong to a first installation that was interrupted before
-            // its boot.
+            // The volumes are new, or belong to a first install that was interrupted before it
+            // booted.
             None if !state.has_existing_data() || state.release.is_present() => {
                 (checked.import()?, Vec::new())
             }
@@ -94,14 +93,13 @@ impl PendingDefinitions {
     }
 }
 
-/// The step that imports the definitions. It runs when all brokers are ready, so that quorum queues
-/// get a member on each. The boot is recorded only afterwards: if the run is interrupted before
-/// that, the next one imports again, which is harmless.
+/// The import runs once all brokers are ready, so that quorum queues get a member on each. The boot
+/// is only recorded afterward, so an interrupted run imports again next time, which is harmless.
 pub(crate) fn import_step(change: &ReleaseChange<'_>, import: &Import, prunes: bool) -> Step {
     let target = &change.release.target;
     let pod = format!("{}-0", target.stateful_set);
 
-    let mut done = format!("definitions imported and verified: {}", import.summary);
+    let mut done = format!("Imported and verified definitions: {}", import.summary);
     if let Some(left_out) = import.left_out.summary() {
         done.push_str(&format!("; {left_out}"));
     }
@@ -111,5 +109,5 @@ pub(crate) fn import_step(change: &ReleaseChange<'_>, import: &Import, prunes: b
         .action(VerifyDefinitions { definitions: import.definitions.clone(), pod })
         .done(done);
     let is_first_import = import.diff.is_none();
-    if is_first_import { step.action(note_boot(change)) } else { step }
+    if is_first_import { step.action(record_boot(change)) } else { step }
 }

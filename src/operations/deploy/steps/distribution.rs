@@ -1,6 +1,6 @@
-//! Changes TLS between brokers with a full shutdown. A broker with TLS cannot connect to one
-//! without it, or to one with another certificate authority, so a rolling update would split the
-//! cluster.
+//! Changing TLS between brokers takes a full shutdown. A broker with TLS can't connect to one
+//! without it, or to one with a different certificate authority, so a rolling update would split
+//! the cluster.
 
 use super::recreate_statefulset;
 use crate::engine::Step;
@@ -11,7 +11,8 @@ use crate::operations::brokers::shutdown::{self, Shutdown};
 use crate::operations::deploy::release_change::ReleaseChange;
 use crate::text::Text;
 
-/// The variable that the built-in chart gives its start gate with `tls.betweenNodes`.
+/// The environment variable that the built-in chart sets on its start gate when `tls.betweenNodes`
+/// is on.
 const PEER_NAME: &str = "MQCTL_TLS_PEER_NAME";
 
 pub(crate) fn needs_shutdown(change: &ReleaseChange<'_>) -> bool {
@@ -31,14 +32,14 @@ pub(crate) fn needs_shutdown(change: &ReleaseChange<'_>) -> bool {
     }
 }
 
-/// Whether the shutdown may go on although brokers are missing.
+/// Whether the shutdown can proceed even though brokers are missing.
 pub(crate) fn tolerates_missing_brokers(change: &ReleaseChange<'_>) -> bool {
     let was_interrupted = change.state.pods.iter().any(|pod| pod.full_stop_announced);
     let serves_clients = change.state.ready().next().is_some();
     needs_shutdown(change) && (was_interrupted || !serves_clients)
 }
 
-/// Refuses a shutdown that comes with a change that needs running brokers.
+/// Refuses to combine the shutdown with a change that needs running brokers.
 pub(crate) fn refused(change: &ReleaseChange<'_>) -> Option<Failure> {
     if !needs_shutdown(change) {
         return None;
@@ -46,9 +47,9 @@ pub(crate) fn refused(change: &ReleaseChange<'_>) -> Option<Failure> {
 
     let changes_series = change.state.is_other_series(&change.final_profile().image.tag);
     if changes_series || recreate_statefulset::recreates(change) {
-        let message = "a change of TLS between brokers stops them all, \
-                       but a new version or size needs running brokers";
-        let hint = "change `tls` in an upgrade of its own";
+        let message = "changing TLS between brokers stops them all, but changing the version or size \
+             needs them running";
+        let hint = "change `tls` in a separate upgrade";
         return Some(refusal(ErrorCode::NotWhole, message).hint(hint));
     }
     None
@@ -65,8 +66,8 @@ pub(crate) fn shut_down(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failure
 
     let mut steps = shutdown::shut_down(change.state, &Shutdown::Redeploy)?;
     steps[0].warnings.push(Text::from(
-        "TLS between brokers changes: \
-         all brokers stop and start again, and clients cannot connect meanwhile",
+        "changing TLS between brokers restarts all of them together, so clients can't \
+         connect in the meantime",
     ));
     Ok(steps)
 }

@@ -1,4 +1,4 @@
-//! The steps that an installation or an upgrade may need, one subject in each file.
+//! The steps that an install or upgrade may need, one topic per file.
 
 pub(crate) mod adopt_objects;
 pub(crate) mod default_queue_type;

@@ -1,7 +1,7 @@
-//! Records `protected: true` on mqctl's Secret, which stays as long as the volumes. The protection
-//! then holds for every profile of the release, also for a copy without that line.
+//! Records `protected: true` on mqctl's Secret, which lives as long as the volumes. The protection
+//! then applies to every profile for the release, even a copy without that line.
 
-use crate::engine::{Impact, Step};
+use crate::engine::{Impact, Step, Verb};
 use crate::kube::annotations::PROTECTED;
 use crate::kube::kubectl;
 use crate::live::state::ClusterState;
@@ -14,19 +14,17 @@ pub(crate) fn record(release: &Release, state: &ClusterState) -> Option<Step> {
         return None;
     }
 
-    let step =
-        Step::new(Impact::Additive, "protect the release", "for every profile that names it")
-            .run(kubectl::annotate_secret(
-                &release.target,
-                &release.names.secret,
-                PROTECTED,
-                "true",
-            ))
-            .done("protection recorded");
+    let step = Step::new(
+        Impact::Additive,
+        Verb::PROTECT,
+        "the release",
+        "deleting data will require a terminal",
+    )
+    .run(kubectl::annotate_secret(&release.target, &release.names.secret, PROTECTED, "true"));
     Some(step)
 }
 
-/// No profile lifts the protection, or the first `upgrade --yes` with a copy of the profile would.
+/// A profile can't lift the protection. Otherwise a single `upgrade --yes` with a stray copy would.
 pub(crate) fn warning(release: &Release, state: &ClusterState) -> Option<Text> {
     if release.profile.protected || !state.secret_annotations.is_protected {
         return None;
@@ -34,7 +32,8 @@ pub(crate) fn warning(release: &Release, state: &ClusterState) -> Option<Text> {
 
     let lift = kubectl::remove_annotation(&release.target, &release.names.secret, PROTECTED);
     let warning = format!(
-        "`{}` is protected, although this profile does not say so; to lift that: {}",
+        "`{}` is protected, even though this profile doesn't say so; to lift the protection, \
+         run: {}",
         release.name(),
         lift.command()
     );

@@ -1,5 +1,5 @@
-//! The last step of an installation or an upgrade, which compares the release with its profile by
-//! the same rules as `plan` and `status`.
+//! The last step of an install or upgrade. It compares the release with its profile, using the same
+//! rules as `plan` and `status`.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use anyhow::Result;
 use crate::chart::ResourceNames;
 use crate::diagnosis::drift::{Difference, DriftInput};
 use crate::engine::execution::{Execution, timed_out};
-use crate::engine::{Step, Task, wait};
+use crate::engine::{Step, Task, Verb, wait};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::op::Op;
@@ -20,20 +20,20 @@ use crate::rabbitmq::{BrokerStatus, StatusQuery};
 use crate::system::secret::SecretStore;
 use crate::text::Text;
 
-/// The time limit for the answers of brokers that have just passed the health check.
-const ANSWER_LIMIT: Duration = Duration::from_secs(60);
+/// How long to wait for a response from brokers that just passed the health check.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) fn step(change: &ReleaseChange<'_>) -> Step {
     let release = change.later.last().unwrap_or(change.release).clone();
-    Step::reads("compare with profile", "version, settings, plugins, volume size and address")
+    Step::reads(Verb::VERIFY, "the release", "version, settings, plugins, volume size and address")
         .action(CompareWithProfile { release })
-        .done("the release matches the profile")
+        .done("The release matches the profile")
 }
 
-/// Checks that the brokers, volumes and Services have what the profile names.
+/// Checks that the brokers, volumes and Services match the profile.
 ///
-/// It fails with exit code 78 if the release differs from the profile. The code is 75 if a broker
-/// does not answer, or if a volume or an address is still pending at the time limit.
+/// Fails with exit code 78 if they don't, or with 75 if a broker doesn't respond or a volume or
+/// address is still pending when time runs out.
 #[derive(Debug)]
 struct CompareWithProfile {
     release: Release,
@@ -57,16 +57,15 @@ impl Task for CompareWithProfile {
 
         let has_settings = release.profile.broker_settings().has_settings();
         if has_settings && statuses.iter().any(|status| status.differing_settings.is_none()) {
-            run.done_message =
-                Some("compared with the profile, except for the settings".to_owned());
+            run.done_message = Some("Verified the release, except for its settings".to_owned());
             run.progress.message("warning: the brokers did not report their settings");
         }
         Ok(())
     }
 }
 
-/// Reads the objects until no controller has work left on them: volumes grow, and load balancers
-/// get their addresses, some time after the request.
+/// Polls the objects until their controllers are done. It takes a while for volumes to grow and for
+/// load balancers to get an address.
 fn wait_for_objects(run: &Execution<'_>, release: &Release) -> Result<ClusterState> {
     let names = &release.names;
     let services = names.services.iter().chain([&names.external_service]);
@@ -81,7 +80,7 @@ fn wait_for_objects(run: &Execution<'_>, release: &Release) -> Result<ClusterSta
     wait::poll(run, run.plan.timeout, || {
         let Some(objects) = wait::fetch_objects(run, &get)? else { return Ok(None) };
         let state = ClusterState::from_objects(&objects, names)?;
-        // An empty answer has no differences either.
+        // An empty response would show no differences, and pass for a match.
         if state.stateful_set.is_none() {
             return Ok(Some(false));
         }
@@ -93,7 +92,7 @@ fn wait_for_objects(run: &Execution<'_>, release: &Release) -> Result<ClusterSta
         if pending != last_pending
             && let Some(message) = &pending
         {
-            run.progress.message(&format!("waiting: {message}"));
+            run.progress.message(&format!("Waiting: {message}"));
         }
 
         last_state = Some(state);
@@ -101,28 +100,28 @@ fn wait_for_objects(run: &Execution<'_>, release: &Release) -> Result<ClusterSta
         Ok(Some(last_pending.is_none()))
     })?;
 
-    last_state.ok_or_else(|| timed_out("mqctl could not read the objects of the release").into())
+    last_state.ok_or_else(|| timed_out("could not read the release's objects").into())
 }
 
-/// Returns the status of each broker, in the order of the pods.
+/// Returns each broker's status, in pod order.
 fn ask_brokers(run: &Execution<'_>, release: &Release) -> Result<Vec<BrokerStatus>> {
     let Release { profile, target, names } = release;
 
-    // The login is tested already, so the query needs no password.
+    // The login has already been tested, so the query doesn't need a password.
     let no_secrets = SecretStore::default();
 
     let query = StatusQuery::default().comparing(profile.broker_settings());
     let call = query.call(&profile.credentials.username, &no_secrets);
 
     let mut statuses = Err(String::new());
-    wait::poll(run, ANSWER_LIMIT.min(run.plan.timeout), || {
+    wait::poll(run, RESPONSE_TIMEOUT.min(run.plan.timeout), || {
         statuses = call
             .ask_each(&run.context.tools, target, &names.pods, &no_secrets)?
             .into_iter()
             .map(|(pod, answer)| match answer {
                 Ok(status) if status.running == Some(true) => Ok(status),
                 Ok(_) => Err(format!("`{pod}` has not booted")),
-                Err(reason) => Err(format!("`{pod}` did not answer: {reason}")),
+                Err(reason) => Err(format!("`{pod}` did not respond: {reason}")),
             })
             .collect();
         Ok(Some(statuses.is_ok()))

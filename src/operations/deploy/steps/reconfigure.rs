@@ -1,7 +1,7 @@
-//! Restarts the brokers for a changed configuration, if the chart does not.
+//! Restarts the brokers after a configuration change, if the chart doesn't.
 //!
-//! Kubernetes replaces pods only if their template changes. Some charts put no checksum of their
-//! ConfigMaps and Secrets into it, and a broker reads its configuration only when it boots.
+//! Kubernetes only replaces pods when their template changes. Some charts don't put a checksum of
+//! their ConfigMaps and Secrets in the template, and a broker only reads its configuration at boot.
 
 use std::cmp::Reverse;
 
@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use super::distribution;
 use crate::chart::ChartRef;
 use crate::diagnosis::drift;
-use crate::engine::{Condition, Step};
+use crate::engine::{Condition, Step, Verb};
 use crate::error::Failure;
 use crate::helm::HelmRelease;
 use crate::helm::manifest_diff::{ChangeKind, ObjectChange};
@@ -21,7 +21,7 @@ use crate::operations::deploy::release_change::ReleaseChange;
 use crate::operations::deploy::rollout;
 use crate::profile::Release;
 
-/// The pods that mqctl restarts itself, the highest ordinal first.
+/// The pods that mqctl restarts itself, highest ordinal first.
 pub(crate) fn outdated_pods<'a>(change: &ReleaseChange<'a>, runs_helm: bool) -> Vec<&'a BrokerPod> {
     if change.opt_ins.without_chart || distribution::needs_shutdown(change) {
         return Vec::new();
@@ -51,7 +51,7 @@ pub(crate) fn outdated_pods<'a>(change: &ReleaseChange<'a>, runs_helm: bool) -> 
 
 /// The ConfigMaps and Secrets that the pods read and whose content the next revision changes.
 fn changed_objects<'a>(change: &'a ReleaseChange<'_>) -> Vec<&'a str> {
-    // The built-in chart has a checksum. It leaves out on purpose what scaling changes.
+    // The built-in chart has a checksum, which deliberately excludes anything that scaling changes.
     if change.release.profile.chart == ChartRef::Builtin {
         return Vec::new();
     }
@@ -73,8 +73,8 @@ fn changes_what_pod_reads(change: &ObjectChange, pod: &PodSpec) -> bool {
 
     uses.iter().filter(|used| used.secret == change.name).any(|used| match change.what {
         ChangeKind::Changed => changes_content(change, used.key),
-        // A pod cannot have started without a required object, and would not start again without
-        // it.
+        // Only optional objects matter here, because a pod can't start at all without a required
+        // one.
         ChangeKind::Created | ChangeKind::Removed => used.is_optional,
     })
 }
@@ -90,20 +90,20 @@ fn changes_content(change: &ObjectChange, used_key: Option<&str>) -> bool {
 
 fn lacks_settings(change: &ReleaseChange<'_>, pod: &BrokerPod) -> bool {
     let Some(status) = change.status_of(&pod.name) else { return false };
-    drift::is_lacking(status, &change.release.profile.broker_settings())
+    drift::is_missing_settings(status, &change.release.profile.broker_settings())
 }
 
-/// Whether the broker started before the last Helm revision. A broker that started later has read
-/// all of that revision. If it lacks a setting, every upgrade would restart it in vain.
+/// Whether the broker started before the last Helm revision. One that started later has already
+/// read that revision, so if it's missing a setting, restarting it on every upgrade wouldn't help.
 fn is_older_than_revision(change: &ReleaseChange<'_>, pod: &BrokerPod) -> bool {
     let started = pod.started.as_ref().and_then(|time| time.parse::<Timestamp>().ok());
     let deployed = change.state.release.get().and_then(HelmRelease::started_at);
     started.zip(deployed).is_some_and(|(started, deployed)| started < deployed)
 }
 
-/// Records the outdated pods before Helm runs. Afterwards the revisions no longer differ, and only
-/// this record tells the next run which restarts an interruption has left. It needs no removal: a
-/// new pod has another uid.
+/// Records the outdated pods before Helm runs. After that the revisions no longer differ, so this
+/// record is the only way to resume interrupted restarts. It never needs clearing, because a new
+/// pod has a different UID.
 pub(crate) fn record_outdated_pods(change: &ReleaseChange<'_>) -> Option<Step> {
     let pods = outdated_pods(change, true);
     let objects = changed_objects(change);
@@ -112,14 +112,14 @@ pub(crate) fn record_outdated_pods(change: &ReleaseChange<'_>) -> Option<Step> {
     }
 
     let uids: Vec<String> = pods.iter().map(|pod| pod.uid.clone()).collect();
-    let detail = format!("the chart restarts no pod for {}", objects.join(", "));
-    let step = Step::changes("record the restart", detail)
+    let detail = format!("the chart doesn't restart pods for changes to {}", objects.join(", "));
+    let step = Step::changes(Verb::RECORD, "the pending restart", detail)
         .record(&change.release.target, move |journal| journal.outdated_pods.clone_from(&uids))
-        .done("restart recorded");
+        .internal();
     Some(step)
 }
 
-/// One step for each pod. They follow the wait for all brokers.
+/// One step per pod, to run after the wait for all brokers.
 pub(crate) fn restart_pods(
     change: &ReleaseChange<'_>,
     pods: &[&BrokerPod],
@@ -130,9 +130,9 @@ pub(crate) fn restart_pods(
     let roll = Roll::new(change.state, reason, &pods)?;
 
     let effect = if profile.replicas == 1 {
-        "clients cannot connect meanwhile"
+        "clients can't connect in the meantime"
     } else {
-        "once all brokers and queue members run; queues with under 3 members pause"
+        "waits for all brokers and queue members first"
     };
     let detail = format!("loads the configuration; {effect}");
 

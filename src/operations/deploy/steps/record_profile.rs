@@ -2,14 +2,14 @@
 
 use serde_json::json;
 
-use crate::engine::{Impact, Step};
+use crate::engine::{Impact, Step, Verb};
 use crate::kube::annotations::PROFILE;
 use crate::kube::kubectl;
 use crate::live::state::ClusterState;
 use crate::profile::{Release, record};
 use crate::system::process::StdinPart;
 
-/// Returns the step that replaces another record. The first one is written with the Secret itself.
+/// Returns a step that updates an outdated copy. The first copy is written along with the Secret.
 pub(crate) fn update(release: &Release, state: &ClusterState) -> Option<Step> {
     let recorded = state.secret_annotations.profile.as_ref()?;
     let current = record::encode(&release.profile);
@@ -18,8 +18,13 @@ pub(crate) fn update(release: &Release, state: &ClusterState) -> Option<Step> {
     }
 
     let patch = json!({"metadata": {"annotations": {PROFILE: current}}}).to_string();
-    let step = Step::new(Impact::Additive, "record the profile", "a lost file can be restored")
-        .run(kubectl::patch_secret(&release.target, &release.names.secret, StdinPart::Text(patch)))
-        .done("profile recorded");
+    let step = Step::new(
+        Impact::Additive,
+        Verb::RECORD,
+        "the profile",
+        "so the file can be restored if it's lost",
+    )
+    .run(kubectl::patch_secret(&release.target, &release.names.secret, StdinPart::Text(patch)))
+    .internal();
     Some(step)
 }

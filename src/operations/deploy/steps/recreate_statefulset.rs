@@ -1,11 +1,11 @@
-//! Recreates a StatefulSet to change its immutable fields. mqctl deletes the StatefulSet without
-//! its pods, and Helm creates it again with the change. The new StatefulSet takes over the pods and
-//! volume claims, which stay.
+//! Recreates a StatefulSet to change its immutable fields. mqctl deletes the StatefulSet but
+//! orphans its pods, and Helm recreates it with the change. The new StatefulSet adopts the existing
+//! pods and volume claims.
 
 use zeroize::Zeroizing;
 
 use crate::diagnosis::drift;
-use crate::engine::Step;
+use crate::engine::{Step, Verb};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
@@ -23,17 +23,17 @@ use crate::system::process::{CommandOutput, CommandSpec};
 use crate::system::units;
 use crate::text::mqctl;
 
-/// What an immutable field of a StatefulSet is for.
+/// The kinds of immutable StatefulSet fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ImmutableField {
     Policy,
-    /// The size of the volumes.
+    /// The volume size.
     Size,
     Class,
     /// Any other field of the volume claim templates. Existing claims keep their values.
     Claims,
-    /// A field that ties the StatefulSet to its pods and volumes. With another value it could not
-    /// take them over.
+    /// A field that ties the StatefulSet to its pods and volumes. With a different value, it
+    /// couldn't adopt them.
     Identity,
 }
 
@@ -53,17 +53,19 @@ impl ImmutableField {
         }
     }
 
-    /// When a change of this field takes effect.
+    /// When a change to this field takes effect.
     fn effect(self) -> &'static str {
         match self {
-            Self::Policy => "no pod restarts; takes effect the next time all pods start",
-            Self::Size | Self::Class => "also for new volume claims",
-            Self::Claims => "only for new volume claims; existing ones keep their values",
+            Self::Policy => {
+                "takes effect the next time all pods start, and doesn't restart any now"
+            }
+            Self::Size | Self::Class => "also applies to new volume claims",
+            Self::Claims => "only applies to new volume claims; existing ones keep their values",
             Self::Identity => "",
         }
     }
 
-    /// The first change of a field of this kind.
+    /// The first change to a field of this kind.
     fn find_in(self, changes: &ManifestDiff) -> Option<&FieldChange> {
         immutable_changes(changes).find(|field| Self::from_path(&field.path) == self)
     }
@@ -86,7 +88,7 @@ pub(crate) fn recreates(change: &ReleaseChange<'_>) -> bool {
     })
 }
 
-/// A change of `storage` is an ordinary one, and needs no flag.
+/// Changing `storage` is routine, so it doesn't need a flag.
 fn is_only_storage(changes: &ManifestDiff) -> bool {
     let is_storage = |field: &FieldChange| {
         matches!(
@@ -115,7 +117,7 @@ pub(crate) fn before_helm(change: &ReleaseChange<'_>) -> Vec<Step> {
     steps
 }
 
-/// Lets the step that runs Helm delete the saved manifest, which is not needed any more then.
+/// Makes the Helm step also delete the saved manifest, which is no longer needed at that point.
 pub(crate) fn after_helm(change: &ReleaseChange<'_>, step: Step) -> Step {
     let state = change.state;
     let is_deployed = state.release.get().is_some_and(HelmRelease::deployed);
@@ -133,20 +135,20 @@ fn delete_set(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Step
     let Release { target, .. } = change.release;
     let set = change.state.stateful_set.as_ref()?;
 
-    let title = format!("StatefulSet {}", target.stateful_set);
+    let object = format!("StatefulSet {}", target.stateful_set);
     let notes = immutable_changes(changes).map(|field| {
         let key = field.path.rsplit('.').next().unwrap_or(&field.path);
         format!("{key}: {}", ImmutableField::from_path(&field.path).effect())
     });
     let step =
-        Step::changes(&title, "deleted without its pods, for Helm to recreate; volumes are kept")
+        Step::changes(Verb::DELETE, &object, "Helm will recreate it; pods and volumes are kept")
             .notes(notes)
-            .done(format!("{title} deleted without its pods; saved in the journal"));
+            .done(format!("Deleted {object}, but kept its pods"));
     Some(statefulset::save_and_remove(change.state, step, &set.manifest))
 }
 
-/// Enlarges claims which are smaller than the template of their StatefulSet. They are older than
-/// that template, for example the claims that scaling has kept.
+/// Expands claims that are smaller than their StatefulSet's template because they predate it, such
+/// as claims kept after a scale-down.
 pub(crate) fn enlarge_older_claims(change: &ReleaseChange<'_>) -> Option<Step> {
     let set = change.state.stateful_set.as_ref()?;
     if change.opt_ins.without_chart || !drift::requests_size(set, &change.release.profile) {
@@ -162,11 +164,11 @@ fn enlarge_claims(change: &ReleaseChange<'_>) -> Option<Step> {
     let names: Vec<&str> = claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
     let list = names.join(", ");
 
-    let title = format!("enlarge {}", units::count(claims.len(), "volume"));
+    let object = units::count(claims.len(), "volume");
     let detail = format!("{old_size} -> {size}: {list}; clients are not affected");
-    let step = Step::changes(title, detail)
+    let step = Step::changes(Verb::EXPAND, object, detail)
         .run(kubectl::resize_claims(&change.release.target, &names, size, false))
-        .done(format!("{size} requested for {list}"));
+        .done(format!("Requested {size} for {list}"));
     Some(step)
 }
 
@@ -215,7 +217,7 @@ fn other_identity(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<
     ))
 }
 
-/// The volumes must have moved before the template changes.
+/// The volumes have to be moved before the template changes.
 fn other_volumes(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Failure> {
     let input = drift_input(change);
     let set = change.state.stateful_set.as_ref();
@@ -238,7 +240,8 @@ fn cannot_grow(change: &ReleaseChange<'_>) -> Option<Failure> {
     if reason.contains("must support resize") {
         let claim = *too_small_claims(change).first()?;
         let message = format!(
-            "`storage.size`: cannot enlarge `{}`: its StorageClass `{}` lacks allowVolumeExpansion",
+            "`storage.size`: cannot expand `{}`: its StorageClass `{}` does not set \
+             `allowVolumeExpansion`",
             claim.metadata.name, claim.spec.storage_class_name
         );
         let failure =
@@ -247,7 +250,9 @@ fn cannot_grow(change: &ReleaseChange<'_>) -> Option<Failure> {
             return Some(failure);
         }
         return Some(
-            failure.hint("or also set another `storage.class`; the upgrade then copies the data"),
+            failure.hint(
+                "or also set a different `storage.class`, and the upgrade will copy the data",
+            ),
         );
     }
 
@@ -270,7 +275,7 @@ fn not_allowed(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Failure {
 
     let Some(first_path) = changes.immutable.first() else {
         let message = format!(
-            "StatefulSet `{}`: Helm cannot remove a field that another program manages too",
+            "StatefulSet `{}`: Helm cannot remove a field that is also managed by another tool",
             target.stateful_set
         );
         return refusal(ErrorCode::Immutable, &message).hint(recreate);

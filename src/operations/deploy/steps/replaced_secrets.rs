@@ -1,15 +1,17 @@
-//! Keeps the chart's own Secret until no pod needs it any more.
+//! Keeps the chart's own Secret until no pod needs it anymore.
 //!
-//! The upgrade that switches the chart to mqctl's Secret deletes the chart's own one. Pods that are
-//! not replaced yet still refer to it, and a container that restarts meanwhile could not start.
-//! Helm does not delete an object with the annotation `helm.sh/resource-policy: keep`, even if only
-//! the object in the cluster has it. mqctl deletes the Secret itself when every pod is replaced.
-//! Source: Helm 3 and 4, `pkg/kube/client.go`, which deletes objects that the new manifest does not
-//! have.
+//! The upgrade that switches the chart to mqctl's Secret deletes the chart's own. Pods that haven't
+//! been replaced yet still refer to it, so a container that restarted in the meantime would fail to
+//! start. Helm doesn't delete an object annotated with `helm.sh/resource-policy: keep`, even if
+//! only the live object has the annotation. mqctl deletes the Secret itself once every pod has been
+//! replaced.
+//!
+//! Source: Helm 3 and 4, `pkg/kube/client.go`, which deletes objects that aren't in the new
+//! manifest.
 
 use serde_json::Value;
 
-use crate::engine::Step;
+use crate::engine::{Step, Verb};
 use crate::helm::manifest_diff::{ChangeKind, ObjectChange, RESOURCE_POLICY};
 use crate::kube::kubectl;
 use crate::kube::objects::stateful_set::StatefulSet;
@@ -20,7 +22,8 @@ use crate::operations::deploy::release_change::ReleaseChange;
 use crate::profile::Release;
 use crate::text::Text;
 
-/// The Secrets that the next revision deletes although the present pods cannot start without them.
+/// The Secrets that the next revision deletes even though the current pods can't start without
+/// them.
 pub(crate) fn deleted_while_in_use(changes: &[ObjectChange], state: &ClusterState) -> Vec<String> {
     let Some(pod) = state.pod_spec() else { return Vec::new() };
 
@@ -54,14 +57,19 @@ fn read_by_others<'a>(change: &ReleaseChange<'a>) -> impl Iterator<Item = &'a (S
     change.next.into_iter().flat_map(|next| &next.read_by_others)
 }
 
-/// Names the Secrets that leave the release with this revision, but stay for an application.
+/// Warns about Secrets that this revision drops from the release, but that are kept for an
+/// application.
 pub(crate) fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
     let leaving = replaced_by(change);
 
     read_by_others(change)
         .filter(|(secret, _)| leaving.contains(secret))
         .map(|(secret, reader)| {
-            format!("Secret {secret} leaves the release, but is kept: {reader} reads it").into()
+            format!(
+                "Secret `{secret}` is no longer part of the release, but will be kept \
+                 because {reader} reads it"
+            )
+            .into()
         })
         .collect()
 }
@@ -74,7 +82,7 @@ pub(crate) fn restart_reason(change: &ReleaseChange<'_>) -> Option<Text> {
     }
 
     let reason = format!(
-        "the pods restart to read cookie and password from Secret {} instead of {}",
+        "The pods will restart to read the cookie and password from Secret {} instead of {}",
         change.release.names.secret,
         old.join(", ")
     );
@@ -91,25 +99,24 @@ pub(crate) fn keep_these(secrets: &[String], release: &Release) -> Option<Step> 
         return None;
     }
 
-    let title = format!("Secret {}", secrets.join(", "));
-    let mut step =
-        Step::changes(format!("keep {title}"), "for pods that restart before the rollout");
+    let object = format!("Secret {}", secrets.join(", "));
+    let mut step = Step::changes(Verb::KEEP, object, "until all pods have been replaced");
     for secret in secrets {
         let keep = kubectl::annotate_secret(&release.target, secret, RESOURCE_POLICY, "keep");
         step = step.run(keep.or_of_chart());
     }
 
-    // The run that finishes an interrupted upgrade has to delete them.
+    // Record them, so that the run that finishes an interrupted upgrade knows to delete them.
     let secrets = secrets.to_vec();
     let step = step.record(&release.target, move |journal| {
         journal.replaced_secrets.retain(|secret| !secrets.contains(secret));
         journal.replaced_secrets.extend(secrets.iter().cloned());
     });
-    Some(step.done(format!("{title} kept")))
+    Some(step)
 }
 
-/// Deletes the replaced Secrets of this run and of an interrupted one, except those that the pods
-/// or applications still refer to.
+/// Deletes the Secrets replaced by this run or an interrupted one, unless pods or applications
+/// still refer to them.
 pub(crate) fn delete(change: &ReleaseChange<'_>) -> Option<Step> {
     // If the StatefulSet is unreadable, its pods may need any Secret.
     let next = next_stateful_set(change);
@@ -130,15 +137,14 @@ pub(crate) fn delete_secrets(mut secrets: Vec<String>, release: &Release) -> Opt
     secrets.dedup();
 
     let objects: Vec<_> = secrets.iter().map(|secret| Kind::Secret.named(secret)).collect();
-    let title = format!("Secret {}", secrets.join(", "));
-    let step = Step::changes(format!("delete {title}"), "the chart's own; no pod uses it any more")
+    let object = format!("Secret {}", secrets.join(", "));
+    let step = Step::changes(Verb::DELETE, object, "created by the chart and no longer used")
         .run(kubectl::delete(target, &objects).or_of_chart())
-        .record(target, |journal| journal.replaced_secrets.clear())
-        .done(format!("{title} deleted"));
+        .record(target, |journal| journal.replaced_secrets.clear());
     Some(step)
 }
 
-/// The manifest of the StatefulSet after the change. Without a preview it stays as it is.
+/// The StatefulSet's manifest after the change. Without a preview, that's the current one.
 pub(crate) fn next_stateful_set<'a>(change: &'a ReleaseChange<'_>) -> &'a Value {
     let name = &change.release.target.stateful_set;
     let mut rendered = change.preview().into_iter().flat_map(|preview| &preview.rendered);

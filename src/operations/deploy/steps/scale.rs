@@ -1,17 +1,17 @@
-//! The steps that an installation or an upgrade needs if the number of brokers changes. RabbitMQ
-//! gives existing queues no member on a new broker, and a broker whose pod is scaled away stays a
-//! member of the cluster.
+//! The steps that an install or upgrade needs when the broker count changes. RabbitMQ doesn't
+//! extend existing queues to a new broker, and a broker remains a cluster member after a scale-down
+//! removes its pod.
 
 use std::path::PathBuf;
 
 use super::distribution;
 use crate::diagnosis::drift::DriftKind;
 use crate::diagnosis::health::queue_faults::{self, QueueFault};
-use crate::engine::{Loss, Plan, Step};
+use crate::engine::{Loss, Plan, Step, Verb};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::live::Live;
-use crate::live::refusals::{refusal, unread_queues};
+use crate::live::refusals::{refusal, unreadable_queues};
 use crate::live::state::BrokerPod;
 use crate::operations::brokers::shutdown;
 use crate::operations::definitions::backup;
@@ -25,34 +25,35 @@ use crate::rabbitmq::versions::{LAST_WITH_MNESIA, Series};
 use crate::system::units::{count, named};
 use crate::text::{Style, Text, mqctl, text};
 
-/// What mqctl reads in addition if the StatefulSet has another number of brokers than the profile.
+/// The extra state that mqctl reads when the StatefulSet's replica count differs from the
+/// profile's.
 pub(crate) struct ScaleInput<'a> {
     /// The release with the desired number of brokers.
     pub(crate) release: &'a Release,
-    /// The number of replicas that the StatefulSet has now.
+    /// The StatefulSet's current replica count.
     pub(crate) live: u32,
     pub(crate) state: &'a Live,
-    /// The answer of the first broker, or why it gave none.
+    /// The first broker's response, or the reason there was none.
     pub(crate) queues: Result<ClusterQueues, String>,
-    /// The messages of each queue. They are counted only if brokers leave.
+    /// The message count for each queue. Only fetched when scaling down.
     pub(crate) inventory: Option<ClusterInventory>,
-    /// The file for the definitions, if queues are lost.
+    /// Where to save the definitions if queues will be lost.
     pub(crate) backup: PathBuf,
 }
 
-/// The replicas of the StatefulSet, if the change needs a `ScaleInput`. Brokers that are all
-/// stopped have no queues to read.
+/// The StatefulSet's replica count, if the change needs a `ScaleInput`. A stopped cluster has no
+/// queues to read.
 pub(crate) fn live_replicas(change: &ReleaseChange<'_>) -> Option<u32> {
     let live = change.state.stateful_set.as_ref()?.replicas;
     let is_scaling = change.changes_replicas() || change.opt_ins.scale;
     (is_scaling && live > 0 && !change.opt_ins.without_chart).then_some(live)
 }
 
-/// Refuses a change that the cluster is not ready for.
+/// Refuses a change that the cluster isn't ready for.
 ///
 /// # Errors
-/// The version changes too, a broker that has to leave cannot be reached, or brokers leave and the
-/// queues are unknown or do not run.
+/// The version is changing too, a broker that has to leave is unreachable, or the queues are
+/// unknown or down during a scale-down.
 pub(crate) fn check(change: &ReleaseChange<'_>, input: &ScaleInput<'_>) -> Result<(), Failure> {
     require_only_scaling(change, input)?;
     if let Some(failure) = input.unreachable_member() {
@@ -64,13 +65,12 @@ pub(crate) fn check(change: &ReleaseChange<'_>, input: &ScaleInput<'_>) -> Resul
     input.require_movable_queues()
 }
 
-/// Refuses to add or remove brokers together with a change that needs all of them, or stops all of
-/// them.
+/// Refuses to combine scaling with a change that needs all brokers, or that stops all of them.
 fn require_only_scaling(change: &ReleaseChange<'_>, input: &ScaleInput<'_>) -> Result<(), Failure> {
     let Release { profile, names, .. } = change.release;
 
-    // An interrupted shutdown leaves fewer replicas too. Its brokers are members already, and the
-    // change must go on.
+    // An interrupted shutdown also leaves fewer replicas. But those brokers are already members,
+    // and the change has to continue.
     let has_fewer_members =
         input.queues.as_ref().is_ok_and(|cluster| cluster.brokers.len() < names.pods.len());
     let adds_brokers = input.live < profile.replicas
@@ -82,19 +82,18 @@ fn require_only_scaling(change: &ReleaseChange<'_>, input: &ScaleInput<'_>) -> R
         return Ok(());
     }
 
-    let message = "besides the number of brokers, \
-                   the profile also changes the version of RabbitMQ, or TLS between brokers";
+    let message = "cannot change the number of brokers together with the RabbitMQ version or TLS \
+         between brokers";
     let hint = if change.opt_ins.scale {
-        mqctl!["upgrade", profile.name]
-            .comment("with the current `replicas`; then the same command again")
+        mqctl!["upgrade", profile.name].comment("with the current `replicas`; then try again")
     } else {
         Text::setting(format!("replicas: {}", input.live))
-            .comment("in the profile; change the number in an upgrade of its own")
+            .comment("in the profile; scale in a separate upgrade")
     };
     Err(refusal(ErrorCode::NotWhole, message).hint(hint))
 }
 
-/// The step that gives queues a member on each broker, if they may lack one.
+/// The step that gives queues a member on each broker, if any might be missing.
 pub(crate) fn add_members(
     change: &ReleaseChange<'_>,
     input: Option<&ScaleInput<'_>>,
@@ -105,7 +104,7 @@ pub(crate) fn add_members(
 
     let misplaced = input.and_then(ScaleInput::count_misplaced);
     if has_joining_brokers(change) || (change.opt_ins.scale && misplaced != Some(0)) {
-        Some(place_members(change.release, "add queue members", misplaced))
+        Some(place_members(change.release, Verb::ADD, misplaced))
     } else if may_lack_members(change) {
         Some(add_missing_members(change.release))
     } else {
@@ -113,8 +112,8 @@ pub(crate) fn add_members(
     }
 }
 
-/// Whether the profile has brokers that are no members of the running cluster yet. After an
-/// interruption, the StatefulSet may have their pods already.
+/// Whether the profile includes brokers that haven't joined the running cluster yet. After an
+/// interruption, their pods may already exist.
 fn has_joining_brokers(change: &ReleaseChange<'_>) -> bool {
     let running = change.statuses().filter(|status| status.running == Some(true));
     let members = running.filter_map(|status| status.members.as_ref()).map(Vec::len).max();
@@ -128,8 +127,8 @@ fn may_lack_members(change: &ReleaseChange<'_>) -> bool {
         return false;
     }
 
-    // If brokers start on existing volumes, the queues are unknown until then, and may come from a
-    // smaller cluster.
+    // When brokers start on existing volumes, the queues aren't known in advance, and may come from
+    // a smaller cluster.
     let starts_brokers = match &change.state.stateful_set {
         Some(set) => set.replicas < profile.replicas,
         None => change.state.pods.is_empty() && !change.state.claims.is_empty(),
@@ -143,28 +142,33 @@ fn may_lack_members(change: &ReleaseChange<'_>) -> bool {
     )
 }
 
-/// `misplaced` is the number of queues that need other members, if it is known.
-fn place_members(release: &Release, title: &str, misplaced: Option<usize>) -> Step {
+/// `misplaced` is the number of queues whose members have to change, if known.
+fn place_members(release: &Release, verb: Verb, misplaced: Option<usize>) -> Step {
     let Release { profile, target, names } = release;
     let to_change = match misplaced {
-        Some(queues) => format!("{} to change; ", count(queues, "queue")),
+        Some(queues) => format!(" ({} to change)", count(queues, "queue")),
         None => String::new(),
     };
     let placement = Placement::AllQueues;
 
-    Step::changes(title, format!("{to_change}quorum queues and streams get one on each broker"))
-        .repeat(membership::place_members(profile.replicas, placement).op(target, &names.pods[0]))
-        .done(format!("queue members are on {}", count(profile.replicas, "broker")))
+    Step::changes(
+        verb,
+        "queue members",
+        format!("one per broker for quorum queues and streams{to_change}"),
+    )
+    .repeat(membership::place_members(profile.replicas, placement).op(target, &names.pods[0]))
+    .done(format!("Placed queue members on {}", count(profile.replicas, "broker")))
 }
 
-/// Without a new broker, a queue that was declared with few members stays as it is.
+/// Unless a broker is joining, a queue that was deliberately declared with few members is left
+/// alone.
 fn add_missing_members(release: &Release) -> Step {
     let Release { profile, target, names } = release;
     let placement = Placement::QueuesWithTooFewMembers;
 
-    Step::changes("add queue members", "to quorum queues and streams that have too few")
+    Step::changes(Verb::ADD, "queue members", "to quorum queues and streams that have too few")
         .repeat(membership::place_members(profile.replicas, placement).op(target, &names.pods[0]))
-        .done("no queue has too few members")
+        .done("All queues have enough members")
 }
 
 impl ScaleInput<'_> {
@@ -172,7 +176,7 @@ impl ScaleInput<'_> {
         self.live > self.release.profile.replicas
     }
 
-    /// The ordinals and pods of the brokers that leave, the highest first.
+    /// The ordinals and pods of the brokers being removed, highest first.
     fn leaving(&self) -> impl Iterator<Item = (u32, String)> {
         let ordinals = (self.release.profile.replicas..self.live).rev();
         ordinals.map(|ordinal| (ordinal, format!("{}-{ordinal}", self.release.names.stateful_set)))
@@ -182,35 +186,36 @@ impl ScaleInput<'_> {
         self.queues.iter().flat_map(|cluster| &cluster.queues)
     }
 
-    fn runs(&self, pod: &str) -> bool {
+    fn is_running(&self, pod: &str) -> bool {
         self.state.running().any(|running| running == pod)
     }
 
-    /// Refuses to remove a member whose container does not run. Only its own broker can hand over
-    /// its queues and prepare its volume.
+    /// Refuses to remove a member whose container isn't running. Only the broker itself can hand
+    /// over its queues and prepare its volume.
     fn unreachable_member(&self) -> Option<Failure> {
         let Release { profile, names, .. } = self.release;
         let members = self.queues.as_ref().ok()?.brokers.iter().map(|broker| pod_of(broker));
         let pod = members
             .filter(|pod| names.is_broker_pod(pod) && !names.pods.contains(pod))
-            .filter(|pod| !self.runs(pod) || self.leaving().all(|(_, leaving)| leaving != *pod))
+            .filter(|pod| {
+                !self.is_running(pod) || self.leaving().all(|(_, leaving)| leaving != *pod)
+            })
             .max()?;
 
-        let message = format!("`{pod}` is a member of the cluster and must run to leave it");
+        let message = format!("`{pod}` is a member of the cluster and must be running to leave it");
         let needed_replicas = BrokerPod::missing(&pod).ordinal()? + 1;
         let hint = if needed_replicas > self.live as usize {
-            mqctl!["scale", profile.name, needed_replicas]
-                .comment("starts it; then the same command again")
+            mqctl!["scale", profile.name, needed_replicas].comment("starts it; then try again")
         } else {
             mqctl!["doctor", profile.name].into()
         };
         Some(refusal(ErrorCode::FewerNodes, &message).hint(hint))
     }
 
-    /// Members can move only if all remaining brokers run, and each queue has a leader.
+    /// Members can only move if all remaining brokers are running and every queue has a leader.
     fn require_movable_queues(&self) -> Result<(), Failure> {
         let Release { profile, names, .. } = self.release;
-        let cluster = self.queues.as_ref().map_err(|reason| unread_queues(profile, reason))?;
+        let cluster = self.queues.as_ref().map_err(|reason| unreadable_queues(profile, reason))?;
         let stopped = names.pods.iter().find(|pod| !includes_pod(&cluster.running, pod));
         let leaderless: Vec<String> = self
             .all_queues()
@@ -220,11 +225,11 @@ impl ScaleInput<'_> {
 
         let message = match stopped {
             Some(pod) => {
-                format!("`{pod}` does not run in the cluster, so it cannot take over queues")
+                format!("`{pod}` is not running in the cluster, so it cannot take over queues")
             }
             None if leaderless.is_empty() => return Ok(()),
             None => format!(
-                "the members of {} without a leader cannot move: {}",
+                "cannot move the members of {} without a leader: {}",
                 count(leaderless.len(), "queue"),
                 named(&leaderless)
             ),
@@ -232,7 +237,7 @@ impl ScaleInput<'_> {
         Err(refusal(ErrorCode::NotWhole, &message).hint(mqctl!["doctor", profile.name]))
     }
 
-    /// Counts the quorum queues and streams that need other members. `None` if the queues are
+    /// Counts the quorum queues and streams whose members have to change. `None` if the queues are
     /// unknown.
     fn count_misplaced(&self) -> Option<usize> {
         let pods = &self.release.names.pods;
@@ -246,7 +251,7 @@ impl ScaleInput<'_> {
         Some(misplaced.count())
     }
 
-    /// Saves the definitions, if queues are lost with the brokers that leave.
+    /// Saves the definitions if removing the brokers will lose queues.
     pub(crate) fn backup_step(&self) -> Option<Step> {
         let Release { target, names, .. } = self.release;
         self.loses_queues()
@@ -256,14 +261,13 @@ impl ScaleInput<'_> {
     /// The steps that take brokers out of the cluster before Helm removes their pods.
     ///
     /// # Errors
-    /// Kubernetes would delete the volumes of the brokers that leave.
+    /// Kubernetes would delete the removed brokers' volumes.
     pub(crate) fn remove_brokers(&self) -> Result<Vec<Step>, Failure> {
         if !self.removes_brokers() {
             return Ok(Vec::new());
         }
 
-        let mut steps =
-            vec![place_members(self.release, "move queue members", self.count_misplaced())];
+        let mut steps = vec![place_members(self.release, Verb::MOVE, self.count_misplaced())];
         for (ordinal, pod) in self.leaving() {
             steps.extend(self.forget(&pod));
             steps.push(shutdown::stop_removed(self.state, ordinal)?);
@@ -275,39 +279,40 @@ impl ScaleInput<'_> {
     pub(crate) fn describe(&self, outline: &mut Plan) {
         let desired = self.release.profile.replicas;
         if self.live != desired {
-            outline.summary = format!("from {} to {}", self.live, count(desired, "broker"));
+            outline.summary = format!("Scale from {} to {}", self.live, count(desired, "broker"));
         }
         outline.warnings.extend(self.leaving().filter_map(|(_, pod)| self.loss_warning(&pod)));
         outline.notes.drift.retain(|difference| difference.kind != DriftKind::Replicas);
-        outline.next_steps.extend(self.next_steps());
+        outline.next_steps.splice(0..0, self.next_steps());
     }
 
-    /// Takes a broker out of the cluster. A pod that has never joined and does not run needs no
-    /// such step.
+    /// Takes a broker out of the cluster. A pod that never joined and isn't running doesn't need
+    /// this.
     fn forget(&self, pod: &str) -> Option<Step> {
         let Release { target, names, .. } = self.release;
-        if !self.runs(pod) {
+        if !self.is_running(pod) {
             return None;
         }
         let brokers = &self.queues.as_ref().ok()?.brokers;
         let peer = brokers.iter().find(|broker| pod_of(broker) == names.pods[0])?;
 
-        let title = format!("forget {pod}");
+        let object = format!("{pod} from the cluster");
         let lost = self.classic_queues(pod);
         let step = if lost.is_empty() {
-            Step::changes(title, "stops the broker, which then has no queues")
+            Step::changes(Verb::REMOVE, object, "stops the broker; no queues will be lost")
         } else {
             let notes = lost.iter().map(|queue| {
                 text![Style::Removed.text(format!("- `{queue}`")), self.messages_in(queue)]
             });
-            Step::destroys(title, format!("with {}", count(lost.len(), "classic queue")))
-                .notes(notes)
-                .loses(lost.iter().map(|queue| Loss::Queue(queue.id())))
+            Step::destroys(
+                Verb::REMOVE,
+                object,
+                format!("deletes {}", count(lost.len(), "classic queue")),
+            )
+            .notes(notes)
+            .loses(lost.iter().map(|queue| Loss::Queue(queue.id())))
         };
-        Some(
-            step.run(membership::leave(peer, &lost).op(target, pod))
-                .done(format!("{pod} forgotten")),
-        )
+        Some(step.run(membership::leave(peer, &lost).op(target, pod)))
     }
 
     fn classic_queues(&self, pod: &str) -> Vec<&Queue> {
@@ -325,7 +330,7 @@ impl ScaleInput<'_> {
         let mut counted = self.inventory.iter().flat_map(|inventory| &inventory.queues);
         match counted.find(|other| other.names() == queue.names()).and_then(Queue::messages) {
             Some(messages) => text![" (", Text::volatile(count(messages, "message")), ")"],
-            None => " (messages unknown)".into(),
+            None => " (message count unknown)".into(),
         }
     }
 
@@ -340,11 +345,13 @@ impl ScaleInput<'_> {
         }
 
         let lost = named(&lost);
-        Some(format!("classic queues cannot move, and are lost with {pod}: {lost}").into())
+        Some(
+            format!("classic queues cannot be moved, and will be lost with `{pod}`: {lost}").into(),
+        )
     }
 
-    /// The lines about kept volumes, lost queues, and settings that brokers read only at their
-    /// start.
+    /// Closing notes about kept volumes, lost queues, and settings that brokers only read at
+    /// startup.
     fn next_steps(&self) -> Vec<Text> {
         let Release { profile, names, .. } = self.release;
         let mut lines = Vec::new();
@@ -353,12 +360,12 @@ impl ScaleInput<'_> {
         let kept: Vec<&str> =
             claims.filter(|claim| !names.pods.iter().any(|pod| claim.ends_with(pod))).collect();
         if !kept.is_empty() {
-            lines.push(text!["kept volumes: ", kept.join(", ")]);
+            lines.push(text!["Kept volumes: ", kept.join(", ")]);
         }
 
         if self.loses_queues() {
             lines.push(text![
-                "declare the lost queues again, empty: ",
+                "To recreate the lost queues (empty): ",
                 mqctl!["definitions", "import", profile.name, "--file", self.backup.display()],
             ]);
         }
@@ -368,7 +375,8 @@ impl ScaleInput<'_> {
         let crosses_three_brokers = (self.live < 3) != (profile.replicas < 3);
         if profile.uses_embedded_chart() && may_use_mnesia && crosses_three_brokers {
             lines.push(Text::from(
-                "running brokers use the new `cluster_partition_handling` after their next restart",
+                "Running brokers will pick up the new `cluster_partition_handling` on their \
+                 next restart.",
             ));
         }
         lines

@@ -1,5 +1,5 @@
-//! Stores the secret values that a profile refers to. Their Secret is not part of the release, so
-//! they survive `mqctl delete`, and a checkout without the secrets file finds them there.
+//! Stores the secret values that a profile refers to. Their Secret isn't part of the release, so
+//! they survive `mqctl delete` and are available to a checkout that has no secrets file.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
 
-use crate::engine::{LocalChange, Step};
+use crate::engine::{LocalChange, Step, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;
@@ -34,11 +34,11 @@ pub(crate) fn require_all(change: &ReleaseChange<'_>) -> Result<(), Failure> {
         change.release.names.secret_values,
         Vec::from_iter(missing).join(", ")
     );
-    let hint = format!("write them under `values:` in {} (chmod 600)", credentials.file.display());
+    let hint = format!("add them under `values:` in {} (chmod 600)", credentials.file.display());
     Err(Failure::before_changes(ErrorKind::InvalidProfile, message).hint(hint))
 }
 
-/// Writes the Secret, unless it has all these values.
+/// Writes the Secret, unless it already contains all of these values.
 pub(crate) fn write_secret(
     release: &Release,
     state: &ClusterState,
@@ -49,16 +49,20 @@ pub(crate) fn write_secret(
         return None;
     }
 
-    // A value that the step replaces may be the only copy, and the secrets file may be the outdated
-    // one of the two.
-    let title = format!("Secret {}", names.secret_values);
+    // Overwriting is destructive, because the Secret may hold the only copy of a value, and the
+    // secrets file may be the stale one.
+    let object = format!("Secret {}", names.secret_values);
     let replaced = values.conflicts_with(&state.secret_values);
     let step = if replaced.is_empty() {
-        let detail = format!("secret values of the chart; `{}` keeps them", mqctl!["delete"]);
-        Step::changes(&title, detail)
+        let detail = format!("the chart's secret values; `{}` keeps them", mqctl!["delete"]);
+        Step::changes(Verb::WRITE, &object, detail)
     } else {
-        Step::destroys(&title, format!("replaces the secret values {}", replaced.join(", ")))
-            .because("this overwrites secret values")
+        Step::destroys(
+            Verb::WRITE,
+            &object,
+            format!("replaces the secret values {}", replaced.join(", ")),
+        )
+        .because("this overwrites secret values")
     };
 
     let mut merged = values.clone();
@@ -75,23 +79,23 @@ pub(crate) fn write_secret(
         "data": data,
     });
 
-    let stdin = vec![StdinPart::hidden(&title, manifest.to_string())];
+    let stdin = vec![StdinPart::hidden(&object, manifest.to_string())];
     let apply = kubectl::apply(target, &[Kind::Secret.named(&names.secret_values)], stdin);
-    Some(step.run(apply).done(format!("{title} written")))
+    Some(step.run(apply))
 }
 
-/// Writes the secret values of an imported release to the secrets file.
+/// Writes an imported release's secret values to the secrets file.
 pub(crate) fn write_file(file: &Path, backup: Option<&Path>, values: &SecretValues) -> Step {
-    let title = file.file_name().unwrap_or_default().to_string_lossy();
+    let object = file.file_name().unwrap_or_default().to_string_lossy();
     let names: Vec<&str> = values.reveal_all().map(|(name, _)| name).collect();
-    let detail = format!("{} of the chart", units::count(names.len(), "secret value"));
+    let detail = format!("{} from the chart", units::count(names.len(), "secret value"));
 
-    let mut step = Step::changes(&*title, detail).notes(names);
+    let mut step = Step::changes(Verb::WRITE, &*object, detail).notes(names);
     if let Some(copy) = backup {
         let keep_copy =
             LocalChange::BackUpSecretsFile { file: file.to_owned(), copy: copy.to_owned() };
         step = step.action(keep_copy);
     }
     step.action(LocalChange::WriteSecretValues(file.to_owned()))
-        .done(format!("secret values moved to {title}"))
+        .done(format!("Moved the secret values to {object}"))
 }

@@ -1,7 +1,7 @@
 //! Stores the secrets in mqctl's Secret and in the secrets file, before any other step needs them.
 
-use crate::engine::Step;
 use crate::engine::create_secret::{self, CreateSecret};
+use crate::engine::{Step, Verb};
 use crate::live::state::Existence;
 use crate::operations::credentials::credentials_secret::CredentialsSecret;
 use crate::operations::credentials::store::{list, write_secrets_file};
@@ -15,7 +15,7 @@ pub(crate) fn store(change: &ReleaseChange<'_>) -> Vec<Step> {
         return Vec::from_iter(write_secrets_file(credentials, Vec::new()));
     }
 
-    // The fresh checkout of a pipeline gets no secret of a running release.
+    // Don't write a running release's secrets into a pipeline's fresh checkout.
     let mut steps = Vec::new();
     if change.state.stateful_set.is_none() {
         steps.extend(write_secrets_file(credentials, credentials.to_generate()));
@@ -37,25 +37,24 @@ pub(crate) fn create_secret(change: &ReleaseChange<'_>) -> Option<Step> {
     let with_namespace = change.state.namespace == Existence::Missing;
     let generate = change.credentials.to_generate();
 
-    let title = format!("Secret {}", change.release.names.secret);
+    let object = format!("Secret {}", change.release.names.secret);
     let mut detail = match generate.as_slice() {
         [] => change.credentials.describe_sources(&SecretKind::BOTH),
-        new => format!("{}: generated, 32 characters", list(new)),
+        new => format!("generated {} (32 characters)", list(new)),
     };
     if with_namespace {
         detail += &format!("; also creates namespace {}", change.release.target.namespace);
     }
 
     let secret = secret_of(change, None).manifest();
-    let step = Step::changes(&title, detail)
+    let step = Step::changes(Verb::CREATE, object, detail)
         .id(create_secret::STEP)
-        .action(CreateSecret { with_namespace, secret, generate })
-        .done(format!("{title} written"));
+        .action(CreateSecret { with_namespace, secret, generate });
     Some(step)
 }
 
-/// What changes in an existing Secret. If the credentials stay the same, the text says so: their
-/// source alone would read as if they were new.
+/// Describes what changes in an existing Secret. Says so if the credentials stay the same, because
+/// giving only their source would suggest that they're new.
 fn describe_secret_change(change: &ReleaseChange<'_>) -> String {
     let annotations = &change.state.secret_annotations;
     let missing: Vec<SecretKind> = SecretKind::BOTH

@@ -1,8 +1,8 @@
-//! The additional steps for a change of a running release: a backup of the definitions, fields that
-//! Helm takes back from others, and feature flags.
+//! Extra steps for changing a running release: backing up the definitions, reclaiming fields for
+//! Helm, and enabling feature flags.
 
 use super::{distribution, reconfigure};
-use crate::engine::Step;
+use crate::engine::{Step, Verb};
 use crate::error::Failure;
 use crate::kube::kubectl;
 use crate::operations::definitions::backup::backup_step;
@@ -31,24 +31,23 @@ pub(crate) fn back_up_before_restart(change: &ReleaseChange<'_>) -> Option<Step>
     Some(backup_step(&change.release.target, pod, change.next?.backup.clone()))
 }
 
-/// Makes Helm the manager of fields that others have changed. Otherwise Helm 4 stops at these
-/// fields, and marks the release as failed.
+/// Makes Helm the manager of fields that others have changed. Otherwise Helm 4 reports a conflict
+/// and marks the release as failed.
 fn reset_fields(change: &ReleaseChange<'_>) -> Option<Step> {
     let preview = change.preview()?;
     if preview.foreign.is_empty() {
         return None;
     }
 
-    let title = format!("reset {}", units::count(preview.foreign.len(), "field"));
-    let step = Step::changes(title, "changed outside Helm; the profile's values are restored")
+    let fields = units::count(preview.foreign.len(), "field");
+    let step = Step::changes(Verb::RESET, fields, "reverts changes made outside Helm")
         .notes(preview.foreign.iter().map(object_changes::conflict_line))
-        .run(kubectl::reclaim_fields(&change.release.target, preview.objects.clone()))
-        .done("fields reset");
+        .run(kubectl::reclaim_fields(&change.release.target, preview.objects.clone()));
     Some(step)
 }
 
-/// Enables all stable feature flags. The step follows a change, which may bring flags of a new
-/// version. Without a change, it is needed if a broker reports flags that are not enabled.
+/// Enables all stable feature flags. This always follows a change, since a new version may bring
+/// new flags. Otherwise it's only needed if a broker reports disabled flags.
 pub(crate) fn enable_feature_flags(change: &ReleaseChange<'_>, is_changed: bool) -> Option<Step> {
     let has_disabled_flags = change
         .statuses()
@@ -57,8 +56,8 @@ pub(crate) fn enable_feature_flags(change: &ReleaseChange<'_>, is_changed: bool)
         return None;
     }
 
-    let step = Step::changes("enable feature flags", "all stable ones; prevents a later downgrade")
-        .run(kubectl::enable_feature_flag(&change.release.target, "all", change.timeout))
-        .done("stable feature flags enabled");
+    let step =
+        Step::changes(Verb::ENABLE, "all stable feature flags", "prevents a later downgrade")
+            .run(kubectl::enable_feature_flag(&change.release.target, "all", change.timeout));
     Some(step)
 }

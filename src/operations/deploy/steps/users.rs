@@ -1,4 +1,5 @@
-//! Creates, changes and deletes the users of applications. No step involves Helm or restarts a pod.
+//! Creates, updates and deletes application users. None of these steps involves Helm or restarts a
+//! pod.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,7 +9,7 @@ use anyhow::Result;
 use crate::chart::ResourceNames;
 use crate::diagnosis::drift::DriftKind;
 use crate::engine::execution::{CONTINUE, Execution};
-use crate::engine::{Impact, Step, Task};
+use crate::engine::{Impact, Step, Task, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::op::Op;
@@ -39,11 +40,10 @@ pub(crate) fn write(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failure> {
     Ok(steps)
 }
 
-/// The step for the users that are missing or different. It covers all users if no broker has
-/// answered.
+/// The step for users that are missing or out of date. It covers all users if no broker responded.
 ///
 /// # Errors
-/// The broker reports that it cannot have one of the users.
+/// The broker reports a problem with one of the users.
 pub(crate) fn write_changed(
     desired: &[ApplicationUser],
     passwords: &Arc<Passwords>,
@@ -74,20 +74,23 @@ pub(crate) fn write_changed(
         Some(report) => changed.iter().flat_map(|user| restrictions_in_use(user, report)).collect(),
         None => Vec::new(),
     };
-    let impact = if restrictions.is_empty() { Impact::Modifying } else { Impact::Destructive };
+    let (impact, detail) = if restrictions.is_empty() {
+        (Impact::Modifying, "no restart needed")
+    } else {
+        (Impact::Destructive, "may lock clients out")
+    };
     effects.extend(restrictions);
 
     let names: Vec<&str> = changed.iter().map(|user| user.name.as_str()).collect();
-    let title = format!("write {}", count(names.len(), "user"));
-    let step = Step::new(impact, title, "needs no restart")
+    let step = Step::new(impact, Verb::CONFIGURE, count(names.len(), "user"), detail)
         .because("this can lock clients out")
         .effects(effects)
         .action(WriteUsers(users::write(&changed, passwords, administrator)))
-        .done(format!("users written: {}", names.join(", ")));
+        .done(format!("Configured {}: {}", count(names.len(), "user"), names.join(", ")));
     Ok(Some(step))
 }
 
-/// Writes the users of applications, and fails with the problem that the broker reports.
+/// Writes the application users, and fails if the broker reports a problem.
 #[derive(Debug)]
 struct WriteUsers(Call<UserReport>);
 
@@ -112,13 +115,13 @@ impl Task for WriteUsers {
     }
 }
 
-/// The step for the users that mqctl has created and that the profile no longer lists.
+/// The step for users that mqctl created but the profile no longer lists.
 pub(crate) fn delete(change: &ReleaseChange<'_>) -> Option<Step> {
     let names: Vec<&str> = change
         .drift
         .iter()
         .filter(|difference| difference.kind == DriftKind::RemovedUser)
-        .filter_map(|difference| difference.found.as_deref())
+        .filter_map(|difference| difference.actual.as_deref())
         .collect();
     if names.is_empty() {
         return None;
@@ -126,12 +129,12 @@ pub(crate) fn delete(change: &ReleaseChange<'_>) -> Option<Step> {
 
     let list = names.join(", ");
     let detail =
-        format!("{list}: no longer in `users`; closes their connections, keeps durable queues");
+        format!("{list}: no longer in `users`; closes their connections but keeps durable queues");
     let target = &change.release.target;
-    let step = Step::destroys(format!("delete {}", count(names.len(), "user")), detail)
+    let step = Step::destroys(Verb::DELETE, count(names.len(), "user"), detail)
         .because("this deletes users")
         .run(users::delete(target, &names).op(target, &target.first_pod()))
-        .done(format!("users deleted: {list}"));
+        .done(format!("Deleted {}: {list}", count(names.len(), "user")));
     Some(step)
 }
 
@@ -140,26 +143,26 @@ pub(crate) fn warning(change: &ReleaseChange<'_>) -> Option<Text> {
         None if change.statuses().next().is_some() => return None,
         None => {
             let reason = change.answers().find_map(|(_, answer)| answer.as_ref().err())?;
-            format!("no broker answered, so the plan may lack changes of users: {reason}")
+            format!("no broker responded, so the plan may be missing user changes: {reason}")
         }
         Some(UserState { report: Err(reason), passwords: None, .. }) => {
-            format!("{reason}; the plan repairs the brokers and leaves all users as they are")
+            format!("{reason}; the plan will repair the brokers and leave all users unchanged")
         }
         Some(UserState { report: Err(reason), .. }) => {
-            format!("`users` was not compared with the brokers: {reason}")
+            format!("could not compare `users` with the brokers: {reason}")
         }
         Some(UserState { report: Ok(_), .. }) => {
             let backends = change.statuses().find_map(BrokerStatus::external_login)?;
             format!(
-                "`users` cannot log in: \
-                 the brokers use only other authentication backends ({backends})"
+                "`users` cannot log in: the brokers only use other authentication backends \
+                 ({backends})"
             )
         }
     };
     Some(warning.into())
 }
 
-/// Whether the brokers have the user with the tags and the permissions of the profile.
+/// Whether the user exists with the tags and permissions that the profile specifies.
 pub(crate) fn has_desired_access(
     user: &ApplicationUser,
     report: &UserReport,
@@ -187,7 +190,7 @@ fn new_vhosts(
     lines.into_iter().collect()
 }
 
-/// A line for each virtual host in which connected clients of the user may lose access.
+/// One line per virtual host in which the user's connected clients may lose access.
 fn restrictions_in_use(user: &ApplicationUser, report: &UserReport) -> Vec<String> {
     let name = &user.name;
     let existing = report.existing.iter().filter(|other| other.name == *name);
@@ -209,7 +212,7 @@ fn restrictions_in_use(user: &ApplicationUser, report: &UserReport) -> Vec<Strin
     lines
 }
 
-/// The lines of the plan for one user. There are none if the brokers have it as desired.
+/// The plan's lines for one user. Empty if the user is up to date.
 fn describe_user(user: &ApplicationUser, report: Option<&UserReport>, owner: &str) -> Vec<String> {
     let Some(report) = report else { return describe_new_user(user, '?') };
 
@@ -241,7 +244,7 @@ fn describe_changed_user(
 
     let mut lines = Vec::new();
     if !existing.login {
-        lines.push(format!("~ user `{name}`: {}; the old one stops working", user.password));
+        lines.push(format!("~ user `{name}`: {}; the old one will stop working", user.password));
     }
     lines.extend(tag_change);
     lines.extend(describe_permissions(user, &existing.permissions));
@@ -249,7 +252,8 @@ fn describe_changed_user(
         return lines;
     }
 
-    // A new password hands over all that the user may do, so the plan shows the unchanged rest too.
+    // A new password grants everything that the user can do, so also show the access that isn't
+    // changing.
     if keeps_tags {
         lines.push(format!("= user `{name}`: tags [{}]", user.tags.join(", ")));
     }
@@ -259,7 +263,7 @@ fn describe_changed_user(
     lines
 }
 
-/// `owner` is the tag by which mqctl marks its users. The profile does not list it.
+/// `owner` is the tag that mqctl marks its users with. The profile doesn't list it.
 fn describe_tags(user: &ApplicationUser, existing: &ExistingUser, owner: &str) -> Option<String> {
     let old: BTreeSet<&str> =
         existing.tags.iter().map(String::as_str).filter(|tag| *tag != owner).collect();

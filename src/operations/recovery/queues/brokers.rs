@@ -1,11 +1,11 @@
-//! The repairs of brokers that run, but do not serve clients.
+//! Repairs for brokers that are running but not serving clients.
 
 use crate::diagnosis::health::fetch::HealthReport;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queue_repair::Repair;
 
-/// Returns the repair for each problem that has one, with the name of its broker.
+/// Returns the repair and the broker name for each problem that can be repaired.
 pub(super) fn repairs(health: &HealthReport) -> Vec<(Repair, &str)> {
     let mut repairs = Vec::new();
     for problem in &health.problems {

@@ -18,15 +18,15 @@ use crate::rabbitmq::queues::{self, QueueOverview};
 use crate::system::units::{count, format_number, named};
 use crate::text::{Text, mqctl};
 
-/// The time limit for leader elections. An election takes seconds, but asking many queues takes
+/// How long to wait for leader elections. An election takes seconds, but querying many queues takes
 /// longer.
 const LIMIT: Duration = Duration::from_secs(120);
 
-/// Counts queues and messages before the plan changes anything. If the broker does not answer, the
-/// recovery continues without the numbers.
+/// Counts queues and messages before the plan changes anything. If the broker doesn't respond, the
+/// recovery continues without the counts.
 #[derive(Debug)]
 pub(crate) struct CountQueueMessages {
-    /// The pod of a broker that serves clients.
+    /// A pod that is serving clients.
     pub(crate) pod: String,
 }
 
@@ -43,17 +43,17 @@ impl Task for CountQueueMessages {
             Some(QueueOverview { queues, messages, .. }) => {
                 format!("{}, {}", count(queues.len(), "queue"), count(*messages, "message"))
             }
-            None => format!("{} did not report its queues", self.pod),
+            None => format!("could not list the queues on {}", self.pod),
         };
         run.progress.message(&message);
 
-        run.report.output::<MessageCounts>().before = before;
+        run.report.output::<CountCheck>().before = before;
         Ok(())
     }
 }
 
-/// Asks one broker until every queue has a leader. At the time limit, the error names the queues
-/// that have none.
+/// Polls one broker until every queue has a leader. On timeout, the error lists the queues that
+/// don't.
 #[derive(Debug)]
 pub(crate) struct WaitForQueueLeaders {
     pub(crate) pod: String,
@@ -77,14 +77,14 @@ impl Task for WaitForQueueLeaders {
             return Err(leaderless_error(&self.pod, &overview).into());
         }
 
-        let counts = run.report.output::<MessageCounts>();
+        let counts = run.report.output::<CountCheck>();
         let mut message = format!(
             "{}, each with a leader, {}",
             count(overview.queues.len(), "queue"),
             count(overview.messages, "message")
         );
         if let Some(before) = &counts.before {
-            message.push_str(&format!("; before: {}", count(before.messages, "message")));
+            message.push_str(&format!(" ({} before)", count(before.messages, "message")));
         }
         run.progress.message(&message);
 
@@ -97,25 +97,25 @@ impl Task for WaitForQueueLeaders {
 fn leaderless_error(pod: &str, overview: &QueueOverview) -> Failure {
     let leaderless = &overview.leaderless;
     let message = if leaderless.is_empty() {
-        format!("`{pod}` did not report its queues")
+        format!("could not list the queues on `{pod}`")
     } else {
         format!("{} without a leader: {}", count(leaderless.len(), "queue"), quoted(leaderless))
     };
     Failure::new(ErrorKind::Failed, message)
-        .hint("run the same command again: it repairs queues that still do not run")
+        .hint("run the same command again to repair the queues that are still down")
 }
 
-/// The queues and messages before and after a recovery. `before` is only known if a broker served
-/// clients at the beginning.
+/// The queues and messages before and after a recovery. `before` is only known if a broker was
+/// serving clients at the start.
 #[derive(Default)]
-pub(crate) struct MessageCounts {
+pub(crate) struct CountCheck {
     pub(crate) before: Option<QueueOverview>,
     pub(crate) after: Option<QueueOverview>,
-    /// The user confirmed a plan that deletes data, so queues with one copy may be missing.
+    /// The user confirmed a plan that deletes data, so unreplicated queues may be missing.
     pub(crate) is_loss_confirmed: bool,
 }
 
-impl MessageCounts {
+impl CountCheck {
     /// Returns the queues that existed before the recovery and do not exist now.
     fn missing(&self) -> Vec<&String> {
         let (Some(before), Some(after)) = (&self.before, &self.after) else { return Vec::new() };
@@ -126,7 +126,7 @@ impl MessageCounts {
 /// The queues and messages before and after a recovery.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Recovered<'a> {
-    /// `None` if no broker served clients at the beginning.
+    /// Null if no broker was serving clients at the start.
     before: Option<QueueTotals>,
     after: QueueTotals,
     /// The queues that no longer exist.
@@ -144,7 +144,7 @@ impl ReportSection for Recovered<'_> {
     const KEY: &'static str = "counted";
 }
 
-impl TaskOutput for MessageCounts {
+impl TaskOutput for CountCheck {
     fn section(&self) -> Option<Section> {
         let totals = |overview: &QueueOverview| QueueTotals {
             queues: overview.queues.len(),
@@ -169,8 +169,8 @@ impl TaskOutput for MessageCounts {
         self.has_losses().then(|| show_evidence.comment("shows the evidence from each broker"))
     }
 
-    /// Returns warnings about missing queues and messages. Fewer messages are not necessarily lost:
-    /// a broker served clients at the beginning, and they may have consumed messages.
+    /// Warns about missing queues and messages. A lower count doesn't necessarily mean a loss,
+    /// because clients may have consumed messages during the recovery.
     fn warnings(&self) -> Vec<String> {
         let (Some(before), Some(after)) = (&self.before, &self.after) else { return Vec::new() };
         let mut warnings = Vec::new();
@@ -188,9 +188,9 @@ impl TaskOutput for MessageCounts {
 
         if after.messages < before.messages {
             let reason = if self.is_loss_confirmed {
-                "the others were in the data that was given up, or clients have consumed them"
+                "the rest were in the discarded data or were consumed by clients"
             } else {
-                "clients may have consumed the others"
+                "clients may have consumed the rest"
             };
             warnings.push(format!(
                 "{} before, {} now: {reason}",
@@ -220,16 +220,16 @@ mod tests {
                 messages,
             })
         };
-        let counted = |before, after| MessageCounts { before, after, is_loss_confirmed: false };
+        let counted = |before, after| CountCheck { before, after, is_loss_confirmed: false };
         let all = || queues(&["/ a", "/ b"], 9);
 
         let lacks = counted(all(), queues(&["/ a", "/ new"], 9));
         assert!(lacks.has_losses(), "a new queue does not replace it");
         assert_eq!(lacks.warnings(), ["1 of 2 queues missing: `/ b`"]);
-        assert!(!MessageCounts { is_loss_confirmed: true, ..lacks }.has_losses());
+        assert!(!CountCheck { is_loss_confirmed: true, ..lacks }.has_losses());
 
         let lacks_replicated = counted(all(), queues(&["/ b"], 9));
-        assert!(MessageCounts { is_loss_confirmed: true, ..lacks_replicated }.has_losses());
+        assert!(CountCheck { is_loss_confirmed: true, ..lacks_replicated }.has_losses());
 
         let taken = counted(all(), queues(&["/ a", "/ b"], 2));
         assert!(!taken.has_losses() && taken.warnings().len() == 1);

@@ -1,4 +1,4 @@
-//! Repairs queues and brokers that run but don't serve clients.
+//! Repairs stopped queues, and brokers that are running but not serving clients.
 
 mod brokers;
 pub(crate) mod check;

@@ -1,5 +1,5 @@
-//! Plans the repair of queues that do not run although all brokers do. A step loses messages only
-//! if a file is damaged and has no copy, or if the user asks to empty what does not start.
+//! Plans repairs for queues that are down even though all brokers are up. A step only loses
+//! messages if a damaged file has no replica, or if the user asks to empty whatever won't start.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,7 +10,7 @@ use super::repair::{RepairQueues, VerifyQueues};
 use crate::diagnosis::health::fetch::HealthReport;
 use crate::diagnosis::health::queue_faults::{self, FaultCause, QueueFault};
 use crate::engine::health::VerifyHealth;
-use crate::engine::{Condition, ExpectedHealth, Impact, Loss, Plan, Step};
+use crate::engine::{Condition, ExpectedHealth, Impact, Loss, Plan, Step, Verb};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
@@ -22,10 +22,10 @@ use crate::rabbitmq::queues::{ClusterQueues, QueueName, QueueState, QueueType};
 use crate::system::units::named;
 use crate::text::{Text, mqctl, text};
 
-/// What is needed to tell whether the queues of a release run, and what to do if they do not.
+/// Checks whether a release's queues are running, and decides what to do if they aren't.
 #[derive(Clone, Debug, PartialEq)]
 pub struct QueueCheck {
-    /// The profile's name, for hints.
+    /// The profile name, for hints.
     pub profile: String,
     /// The pods that the release has or should have.
     pub pods: Vec<String>,
@@ -39,11 +39,11 @@ type Repairs<'a> = BTreeMap<(Repair, &'a str), Subjects>;
 /// Queues or virtual hosts.
 #[derive(Default)]
 pub(super) struct Subjects {
-    /// Their names for people, in backticks.
+    /// Display names, in backticks.
     names: Vec<String>,
-    /// Their names for the broker.
+    /// How the broker identifies them.
     keys: Vec<RepairSubject>,
-    /// What the repair of their damaged files loses.
+    /// What will be lost by repairing their damaged files.
     pub(super) losses: BTreeSet<String>,
 }
 
@@ -63,16 +63,18 @@ impl Subjects {
         target: &Target,
         limit: Duration,
     ) -> RepairQueues {
-        // A lost broker has no pod that could run the command.
+        // A lost broker has no pod to run the command in.
         let pod = if repair == Repair::Delete { target.first_pod() } else { pod_of(broker) };
-        RepairQueues { call: repair.call(broker, &self.keys).within(limit), pod }
+        let result = describe_repair(repair, &pod_of(broker)).result();
+        let call = repair.call(broker, &self.keys).within(limit);
+        RepairQueues { repair, call, pod, result }
     }
 }
 
-/// Plans the repairs. Returns `None` if every queue runs with all its members.
+/// Plans the repairs. Returns `None` if every queue is running with all its members.
 ///
 /// # Errors
-/// Queues do not run, and no repair can help them.
+/// Some queues are down and can't be repaired.
 pub(crate) fn repair_queues(
     release: &Release,
     state: &ClusterState,
@@ -84,7 +86,7 @@ pub(crate) fn repair_queues(
     let check = QueueCheck { may_empty, ..QueueCheck::new(release, state) };
     let repairs = check.repairs(cluster, health);
     if repairs.is_empty() {
-        let headline = "mqctl cannot repair these queues without a loss";
+        let headline = "cannot repair these queues without losing data";
         return match check.failure(cluster, ErrorKind::Mismatch, headline) {
             Some(failure) => Err(Failure { unchanged: true, ..failure }),
             None => Ok(None),
@@ -121,18 +123,17 @@ pub(crate) fn repair_queues(
         steps.push(step);
     }
     steps.push(
-        Step::reads("every queue runs", "asks all brokers for leaders and members")
+        Step::reads(Verb::CHECK, "all queues", "queries every broker for leaders and members")
             .action(VerifyQueues(check))
             .action(VerifyHealth(ExpectedHealth::of(release)))
-            .action(WaitForQueueLeaders { pod: first_pod.clone() })
-            .done("all queues checked"),
+            .action(WaitForQueueLeaders { pod: first_pod.clone() }),
     );
 
     let name = &release.profile.name;
     Ok(Some(Plan {
-        summary: "recover (queues)".to_owned(),
+        summary: "Recovery: repair the queues".to_owned(),
         warnings,
-        next_steps: vec![text![format!("all queues of {name} run.   "), mqctl!["status", name]]],
+        next_steps: vec![format!("All queues on {name} are running.").into()],
         timeout,
         ..Plan::new("recover", release, state, steps)
     }))
@@ -201,8 +202,8 @@ impl QueueCheck {
         repairs
     }
 
-    /// Returns the error that names what is still wrong, or `None` if everything runs. Only a queue
-    /// that clients cannot use justifies a rebuild.
+    /// Returns an error that lists the remaining problems, or `None` if everything is running. It
+    /// only suggests a rebuild if a queue is unusable.
     pub fn failure(
         &self,
         cluster: &ClusterQueues,
@@ -227,11 +228,12 @@ impl QueueCheck {
             faults.iter().any(|fault| !fault.can_run() && fault.has(FaultCause::BrokerLost));
         let hint = if needs_lost_broker {
             text![
-                "if the volume of a lost broker exists, raise `replicas` in the profile, then: ",
+                "if a lost broker's volume still exists, raise `replicas` in the profile, \
+                 then run: ",
                 mqctl!["upgrade", self.profile]
             ]
         } else {
-            mqctl!["logs", self.profile].comment("shows the errors of the brokers")
+            mqctl!["logs", self.profile].comment("shows the brokers' errors")
         };
 
         let message = format!("{headline}\n  {}", lines.join("\n  "));
@@ -239,14 +241,14 @@ impl QueueCheck {
         let no_problems = HealthReport::default();
         let with_loss = Self { may_empty: true, ..self.clone() }.repairs(cluster, &no_problems);
         if !self.may_empty && with_loss.keys().any(|(repair, _)| repair.empties()) {
-            let cost = "starts them without their messages, and keeps their files";
+            let cost = "starts them empty and keeps a copy of their files";
             let empty = mqctl!["recover", self.profile, "--empty-damaged"].comment(cost);
             return Some(failure.hint(empty).hint(hint));
         }
 
         let mut failure = failure.hint(hint);
         if unusable.is_some() {
-            let cost = "the last resort: keeps the definitions, loses all messages";
+            let cost = "last resort: keeps the definitions but loses all messages";
             failure = failure.hint(mqctl!["rebuild", self.profile].comment(cost));
         }
         Some(failure)
@@ -301,50 +303,58 @@ fn loss_of_emptying(
     };
 
     if queues.is_empty() {
-        return format!("{} has no classic queue there", pod_of(broker));
+        return format!("No classic queues on {} are affected", pod_of(broker));
     }
-    format!("queues that lose all messages unless they start ({}): {}", queues.len(), named(queues))
+    format!(
+        "Queues that will lose all messages unless they start ({}): {}",
+        queues.len(),
+        named(queues)
+    )
 }
 
-/// The step of a repair, still without its action.
+/// The step for a repair, without its action.
 fn describe_repair(repair: Repair, pod: &str) -> Step {
-    const KEEPS_FILES: &str = "if they did not start; files stay in mqctl-copy-of-damaged-files";
+    const KEEPS_FILES: &str = "if they didn't start; files are kept in mqctl-copy-of-damaged-files";
 
-    let (title, detail) = match repair {
-        Repair::EndMaintenance => ("end the maintenance of", "opens its listeners"),
+    let (verb, object, detail) = match repair {
+        Repair::EndMaintenance => (Verb::END, "maintenance mode on", "reopens its listeners"),
         Repair::OpenListeners => {
-            ("open the listeners of", "restarts the broker if one was stopped")
+            (Verb::OPEN, "the listeners on", "restarts the broker if a listener was stopped")
         }
-        Repair::StartKhepri => ("start Khepri on", "restarts the broker; disconnects its clients"),
+        Repair::StartKhepri => {
+            (Verb::START, "Khepri on", "restarts the broker, disconnecting its clients")
+        }
         Repair::ReloadMnesia => {
-            ("reload Mnesia on", "restarts the broker; disconnects its clients")
+            (Verb::RELOAD, "Mnesia on", "restarts the broker, disconnecting its clients")
         }
         Repair::StartCoordinator => {
-            ("start the stream coordinator on", "from its data, or as a new member")
+            (Verb::START, "the stream coordinator on", "from its data, or as a new member")
         }
-        Repair::RepairStores => {
-            ("repair message stores on", "keeps a copy; disconnects the virtual host's clients")
-        }
+        Repair::RepairStores => (
+            Verb::REPAIR,
+            "message stores on",
+            "keeps a copy; disconnects the virtual host's clients",
+        ),
         Repair::RepairStreams => {
-            ("repair streams on", "keeps a copy; replaces a member that has peers")
+            (Verb::REPAIR, "streams on", "keeps a copy; replaces the member if it has peers")
         }
-        Repair::StartVhosts => ("start virtual hosts on", "with their classic queues"),
-        Repair::Start => ("start queues on", "from their data on its volume"),
-        Repair::EmptyVhosts => ("empty virtual hosts on", KEEPS_FILES),
-        Repair::Empty => ("empty queues on", KEEPS_FILES),
+        Repair::StartVhosts => (Verb::START, "virtual hosts on", "including their classic queues"),
+        Repair::Start => (Verb::START, "queues on", "from the data on its volume"),
+        Repair::EmptyVhosts => (Verb::EMPTY, "virtual hosts on", KEEPS_FILES),
+        Repair::Empty => (Verb::EMPTY, "queues on", KEEPS_FILES),
         Repair::RestartBroker => {
-            ("restart the broker in", "moves its leaders first; disconnects its clients")
+            (Verb::RESTART, "the broker in", "moves its leaders first; disconnects its clients")
         }
         Repair::Elect => {
-            ("start an election on", "only a member with all confirmed messages can win")
+            (Verb::START, "an election on", "only a member with all confirmed messages can win")
         }
         Repair::Replace => {
-            ("replace dead members on", "if they did not start, and their queue has a leader")
+            (Verb::REPLACE, "dead members on", "if they didn't start and their queue has a leader")
         }
         Repair::Delete => {
-            ("delete members on", "its broker is lost; the leaders have all messages")
+            (Verb::DELETE, "members on", "the broker is lost, but the leaders have all messages")
         }
-        Repair::Add => ("add members on", "they copy the messages of their leaders"),
+        Repair::Add => (Verb::ADD, "members on", "they'll sync messages from their leaders"),
     };
-    Step::changes(format!("{title} {pod}"), detail)
+    Step::changes(verb, format!("{object} {pod}"), detail)
 }

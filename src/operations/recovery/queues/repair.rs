@@ -1,4 +1,4 @@
-//! Repairs queues, and reads afterwards whether they run. A failed repair does not stop the others.
+//! Repairs queues, then checks that they're running. A failed repair doesn't stop the others.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use super::planner::QueueCheck;
 use crate::chart::ResourceNames;
 use crate::diagnosis::health::fetch::HealthQuery;
 use crate::engine::execution::{CONTINUE, Execution};
-use crate::engine::{ExpectedHealth, Plan, Step, Task, wait};
+use crate::engine::{ExpectedHealth, Plan, Step, Task, Verb, wait};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -20,39 +20,46 @@ use crate::rabbitmq::queue_repair::{FailedRepair, Repair};
 use crate::rabbitmq::queues;
 use crate::system::units::named;
 
-/// The time limit for elections, and for the stream coordinator, which tries to start a member
+/// How long to wait for elections and for the stream coordinator, which tries to start a member
 /// every ten seconds.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Runs a repair of queues, and prints the queues for which it fails.
+/// Runs a queue repair and prints the queues it failed on.
 #[derive(Debug)]
 pub(crate) struct RepairQueues {
+    pub(crate) repair: Repair,
     pub(crate) call: Call<Vec<FailedRepair>>,
     pub(crate) pod: String,
+    /// The step's result line, to which the number of failures is added.
+    pub(crate) result: String,
 }
 
 impl Task for RepairQueues {
     fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
-        vec![self.call.op(target, &self.pod)]
+        let op = self.call.op(target, &self.pod);
+        vec![if self.repair.restarts_broker() { op.restarting(&[&self.pod]) } else { op }]
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let reply = run.require(&self.call.on(&run.plan.target, &self.pod))?;
         let failures = self.call.read(&reply).map_err(unknown_state)?;
+        if !failures.is_empty() {
+            run.done_message = Some(format!("{} ({} failed)", self.result, failures.len()));
+        }
 
         let mut by_reason: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for failed in failures {
             by_reason.entry(failed.reason).or_default().push(format!("`{}`", failed.name));
         }
         for (reason, names) in by_reason {
-            run.progress.message(&format!("failed for {}: {reason}", named(&names)));
+            run.progress.message(&format!("Failed for {}: {reason}", named(&names)));
         }
         Ok(())
     }
 }
 
-/// Asks a broker until no queue is left that a repair could help. Fails if queues or members still
-/// do not run, or if their state is unknown.
+/// Polls a broker until there's nothing left to repair. Fails if queues or members are still down,
+/// or if their state is unknown.
 #[derive(Debug)]
 pub(crate) struct VerifyQueues(pub(crate) QueueCheck);
 
@@ -69,12 +76,12 @@ impl Task for VerifyQueues {
         let mut answer = Err(String::new());
         wait::poll(run, LIMIT.min(run.plan.timeout), || {
             let reply = run.run(&list_queues)?;
-            answer = queues::read(&reply).and_then(|cluster| cluster.require_answers_of(pods));
+            answer = queues::read(&reply).and_then(|cluster| cluster.require_responses_from(pods));
             Ok(Some(answer.as_ref().is_ok_and(|cluster| !check.has_repairs(cluster))))
         })?;
         let cluster = answer.map_err(unknown_state)?;
 
-        let headline = "the repairs did not cure everything";
+        let headline = "some problems remain after the repairs";
         match check.failure(&cluster, ErrorKind::PartialFailure, headline) {
             Some(failure) => Err(failure.into()),
             None => Ok(()),
@@ -82,14 +89,14 @@ impl Task for VerifyQueues {
     }
 }
 
-/// Gives brokers that have joined without data their members of the stream coordinator, the quorum
-/// queues and the streams. Which repairs that takes is known only after they have joined.
+/// Adds brokers that joined without data back to the stream coordinator, quorum queues and streams.
+/// The necessary repairs aren't known until they've joined.
 #[derive(Debug)]
 pub(crate) struct RestoreMembers {
     check: QueueCheck,
     expected: ExpectedHealth,
-    /// The number of members that queues had before, by virtual host and name. All other queues
-    /// get as many as they were declared with.
+    /// The queues' previous member counts, by virtual host and name. All other queues get as many
+    /// members as they were declared with.
     sizes: BTreeMap<[String; 2], usize>,
 }
 
@@ -100,9 +107,12 @@ impl RestoreMembers {
         sizes: BTreeMap<[String; 2], usize>,
     ) -> Step {
         let check = QueueCheck::new(release, state);
-        Step::changes("restore the members", "of quorum queues, streams and their coordinator")
-            .action(Self { check, expected: ExpectedHealth::of(release), sizes })
-            .done("members restored")
+        Step::changes(
+            Verb::RESTORE,
+            "queue members",
+            "for quorum queues, streams and the stream coordinator",
+        )
+        .action(Self { check, expected: ExpectedHealth::of(release), sizes })
     }
 }
 
@@ -111,7 +121,7 @@ impl Task for RestoreMembers {
         vec![Repair::Add.call("", &[]).within(LIMIT).op(target, &target.first_pod())]
     }
 
-    /// Does not fail for what it cannot repair, because the check of the health follows.
+    /// Ignores anything it can't repair, because a health check follows.
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let Plan { target, names, timeout, .. } = run.plan;
         let query = HealthQuery { expected: &self.expected, target, names, secrets: run.secrets };
@@ -128,7 +138,8 @@ impl Task for RestoreMembers {
             let mut repairs = self.check.repairs(&cluster, &health);
             repairs.retain(|_, subjects| subjects.losses.is_empty());
             for ((repair, broker), subjects) in &repairs {
-                let RepairQueues { call, pod } = subjects.task(*repair, broker, target, *timeout);
+                let RepairQueues { call, pod, .. } =
+                    subjects.task(*repair, broker, target, *timeout);
                 run.run(&call.on(target, &pod))?;
             }
             Ok(Some(repairs.is_empty()))

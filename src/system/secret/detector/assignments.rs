@@ -1,9 +1,9 @@
-//! Finds keys that name a secret and have a value, in settings, Erlang terms, JSON, YAML, XML and
-//! shell commands.
+//! Finds assignments to secret-looking keys in settings, Erlang terms, JSON, YAML, XML and shell
+//! commands.
 
-use super::{is_harmless, names_secret};
+use super::{is_harmless, is_secret_name};
 
-/// Quotes, which may be escaped once more, as in JSON inside JSON.
+/// Includes the backslash because quotes may be escaped, as in JSON nested inside JSON.
 const QUOTES: [char; 3] = ['"', '\'', '\\'];
 
 pub(super) fn have_secret(text: &str) -> bool {
@@ -15,7 +15,7 @@ pub(super) fn have_secret(text: &str) -> bool {
 
         // The LDAP plugin takes `{USER, PASSWORD}` under these keys, or an atom such as `anon`.
         let is_bind = key.ends_with("other_bind") || key.ends_with("dn_lookup_bind");
-        if (is_bind || names_secret(key))
+        if (is_bind || is_secret_name(key))
             && let Some(value) = value_of(&text[..start], key, &text[end..])
             && (!is_bind || value.starts_with('{'))
             && !is_harmless(value)
@@ -34,9 +34,9 @@ fn first_key(text: &str) -> &str {
     text.split(|c| !is_in_key(c)).next().unwrap_or_default()
 }
 
-/// Returns the text from the first character of a key's value, or `None` if the key has no value.
+/// Returns the text starting at the key's value, or `None` if it has no value.
 fn value_of<'t>(before: &str, key: &str, after: &'t str) -> Option<&'t str> {
-    // An element of XML.
+    // An XML element.
     if before.ends_with('<')
         && let Some(value) = after.strip_prefix('>')
     {
@@ -46,7 +46,7 @@ fn value_of<'t>(before: &str, key: &str, after: &'t str) -> Option<&'t str> {
 
     let closed = after.trim_start_matches(['"', '\'', '\\', '`', ']', '>']);
     let rest = closed.trim_start();
-    if let Some(value) = value_beside(rest) {
+    if let Some(value) = adjacent_value(rest) {
         return Some(value);
     }
 
@@ -55,12 +55,12 @@ fn value_of<'t>(before: &str, key: &str, after: &'t str) -> Option<&'t str> {
         .trim_end_matches(['"', '\'', '\\', '<', ' ', '\n', '\r', '\t'])
         .ends_with(['{', '(']);
     let value = match rest.chars().next()? {
-        // The value of a setting is on the same line. The next line must not count as the value.
+        // A setting's value is on the same line, so don't mistake the next line for it.
         '=' if !rest.starts_with("=>") => rest.trim_start_matches('=').lines().next()?,
         '=' | ':' => rest.trim_start_matches(['=', ':', '>']),
         ',' if begins_tuple || is_flag => &rest[1..],
         _ if is_flag && closed.len() > rest.len() => rest,
-        // A line of `.netrc`.
+        // A `.netrc` entry.
         _ if key == "password" && before.contains("login ") => rest,
         _ => return None,
     };
@@ -72,15 +72,15 @@ fn value_of<'t>(before: &str, key: &str, after: &'t str) -> Option<&'t str> {
 
 /// Returns the value of a variable whose name and value have separate keys:
 /// `{"name": "PASSWORD", "value": "…"}`.
-fn value_beside(rest: &str) -> Option<&str> {
+fn adjacent_value(rest: &str) -> Option<&str> {
     let rest =
         rest.trim_start_matches(|c: char| c.is_whitespace() || c == ',' || QUOTES.contains(&c));
     let value = rest.strip_prefix("value")?.trim_start_matches(QUOTES);
     Some(value.trim_start().strip_prefix([':', '='])?.trim_start())
 }
 
-/// Returns whether the value is a mapping. The keys inside it are checked separately. In YAML, a
-/// mapping begins on its own line.
+/// Whether the value is a mapping, whose keys are checked separately. A YAML block mapping starts
+/// on its own line.
 fn is_mapping(value: &str) -> bool {
     let inside = value.trim_start();
     let in_braces = inside.starts_with(['{', '[']);

@@ -1,6 +1,6 @@
-//! Decides by its name whether a key holds a secret.
+//! Decides whether a key holds a secret, based on its name.
 
-/// Parts of a word that name a secret, as in `bindPassword`.
+/// These indicate a secret anywhere in a word, as in `bindPassword`.
 const PARTS: [&str; 13] = [
     "password",
     "passwd",
@@ -17,10 +17,10 @@ const PARTS: [&str; 13] = [
     "bearer",
 ];
 
-/// These count only at the end of a word, except in `NOT_ENDS`.
-const ENDS: [&str; 9] =
+/// These count only at the end of a word, except in `SUFFIX_EXCEPTIONS`.
+const SUFFIXES: [&str; 9] =
     ["pass", "pwd", "token", "tokens", "cookie", "cookies", "jwt", "bindpw", "netrc"];
-const NOT_ENDS: [&str; 3] = ["bypass", "compass", "encompass"];
+const SUFFIX_EXCEPTIONS: [&str; 3] = ["bypass", "compass", "encompass"];
 
 /// These count only as a whole word.
 const WHOLE_WORDS: [&str; 4] = ["pw", "sig", "psk", "pin"];
@@ -32,8 +32,7 @@ pub(super) const KEY_PREFIXES: &[&str] = &[
     "master", "storage", "license", "client", "session", "ssh",
 ];
 
-/// Words that follow the name of a secret if the value is not the secret itself, as in
-/// `password_file`.
+/// Trailing words that mean the value isn't the secret itself, as in `password_file`.
 #[rustfmt::skip]
 const ABOUT_A_SECRET: &[&str] = &[
     "algorithm", "algorithms", "audience", "backend", "claim", "claims", "class", "count", "dir",
@@ -44,7 +43,7 @@ const ABOUT_A_SECRET: &[&str] = &[
     "seconds", "store", "timeout", "ttl", "type", "validator", "version",
 ];
 
-/// Values of the public charts that contain the name of a Secret.
+/// Values in public charts that hold the name of a Secret.
 const SECRET_NAMES: &[&str] = &[
     "advancedConfigurationExistingSecret",
     "certificatesSecret",
@@ -59,7 +58,7 @@ const SECRET_NAMES: &[&str] = &[
 
 /// Returns whether the value of this key is a secret: `default_pass`, `bindPassword`,
 /// `LDAP_PASSWORD`, `--api-key`.
-pub(crate) fn names_secret(key: &str) -> bool {
+pub(crate) fn is_secret_name(key: &str) -> bool {
     let key = key.rsplit('/').next().unwrap_or(key);
     if refers(key) {
         return false;
@@ -76,7 +75,7 @@ pub(crate) fn names_secret(key: &str) -> bool {
             && KEY_PREFIXES.contains(&previous)
             && !(is_camel && previous == "secret");
 
-        // The last word that says anything decides.
+        // The last meaningful word wins.
         if is_secret_key || is_secret_word(word) {
             is_secret = true;
         } else if ABOUT_A_SECRET.contains(&word) || (is_camel && word.starts_with("key")) {
@@ -89,12 +88,12 @@ pub(crate) fn names_secret(key: &str) -> bool {
 
 fn is_secret_word(word: &str) -> bool {
     PARTS.iter().any(|part| word.contains(part))
-        || (ENDS.iter().any(|end| word.ends_with(end)) && !NOT_ENDS.contains(&word))
+        || (SUFFIXES.iter().any(|end| word.ends_with(end)) && !SUFFIX_EXCEPTIONS.contains(&word))
         || WHOLE_WORDS.contains(&word)
 }
 
-/// Returns whether the value of this key only says where a secret is. This also applies to keys
-/// inside a mapping of secrets.
+/// Whether this key's value merely points to a secret. Also applies to keys nested under a secret
+/// key.
 pub(crate) fn refers(key: &str) -> bool {
     const PLAIN: [&str; 9] = [
         "name",
@@ -133,14 +132,14 @@ fn is_camel(key: &str) -> bool {
     !key.contains(['_', '-', '.']) && key.contains(|c: char| c.is_lowercase())
 }
 
-/// Splits a key into words in lower case. `bindPassword`, `bind_password` and `BIND-PASSWORD` have
-/// the same words.
+/// Splits a key into lowercase words, so that `bindPassword`, `bind_password` and `BIND-PASSWORD`
+/// are equivalent.
 pub(super) fn words(key: &str) -> Vec<String> {
     let mut words = vec![String::new()];
     let mut letters = key.chars().peekable();
     let mut previous = ' ';
     while let Some(c) = letters.next() {
-        // `apiKey` and `APIKey` have the same words.
+        // `apiKey` and `APIKey` split the same way.
         let is_hump =
             !previous.is_uppercase() || letters.peek().is_some_and(|next| next.is_lowercase());
         if !c.is_alphanumeric() || (c.is_uppercase() && is_hump) {

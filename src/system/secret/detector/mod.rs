@@ -1,6 +1,5 @@
-//! Decides whether a key names a secret and whether a text contains one. `plan`, `inspect`,
-//! `check --offline` and `init --from-release` all use these rules. In case of doubt, the text counts
-//! as secret.
+//! Detects secrets in keys and strings. `plan`, `inspect`, `check --offline` and `init
+//! --from-release` all use these rules. When in doubt, they treat the text as secret.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
@@ -8,7 +7,7 @@ use base64::engine::general_purpose::STANDARD_NO_PAD;
 use super::placeholder;
 use crate::system::erlang::without_comments;
 
-pub(crate) use keys::{names_secret, refers};
+pub(crate) use keys::{is_secret_name, refers};
 
 mod assignments;
 mod keys;
@@ -20,7 +19,7 @@ mod urls;
 /// setting such as `default_pass = …`, `{default_pass, <<"…">>}`, `"password": "…"` or `--pass …`.
 /// Also searches inside base64.
 pub(crate) fn contains_secret(text: &str) -> bool {
-    // JSON may escape each slash, and the `&` of a URL.
+    // JSON may escape slashes and the `&` in a URL.
     let text = placeholder::without_expressions(text).replace("\\/", "/").replace("\\u0026", "&");
     has_plain_secret(&text) || base64_words(&text).any(is_encoded_secret)
 }
@@ -34,7 +33,7 @@ fn has_plain_secret(text: &str) -> bool {
         || base64_words(text).any(is_token)
 }
 
-/// Every block of PEM counts, unless its kind is known to be public.
+/// Any PEM block counts, unless its type is known to be public.
 fn has_private_key(text: &str) -> bool {
     const PUBLIC: [&str; 4] = ["CERTIFICATE", "PUBLIC KEY", "X509 CRL", "DH PARAMETERS"];
 
@@ -48,7 +47,7 @@ fn base64_words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| !c.is_ascii_alphanumeric() && !matches!(c, '+' | '/' | '_' | '-' | '.'))
 }
 
-/// Returns whether the word begins like a token of a well-known service.
+/// Whether the word has a well-known service's token prefix.
 fn is_token(word: &str) -> bool {
     const PREFIXES: [&str; 10] = [
         "ghp_",
@@ -66,8 +65,7 @@ fn is_token(word: &str) -> bool {
     word.len() >= 16 && PREFIXES.iter().any(|prefix| word.starts_with(prefix))
 }
 
-/// Returns whether the word is the base64 form of `USER:PASSWORD` or of a text that contains a
-/// secret.
+/// Whether the word is base64 for `USER:PASSWORD` or for text that contains a secret.
 fn is_encoded_secret(word: &str) -> bool {
     if word.len() < 12 {
         return false;
@@ -82,8 +80,8 @@ fn is_encoded_secret(word: &str) -> bool {
     is_login || has_plain_secret(&text)
 }
 
-/// Returns whether the text is a command in which the position of an argument makes it a secret, as
-/// in `add_user USER PASSWORD`.
+/// Whether the text is a command with a secret as a positional argument, as in `add_user USER
+/// PASSWORD`.
 fn has_secret_argument(text: &str) -> bool {
     let words: Vec<&str> = text
         .split(|c: char| c.is_whitespace() || "\"',[]".contains(c))
@@ -111,8 +109,7 @@ fn has_password(login: &str) -> bool {
     login.split_once(':').is_some_and(|(_, password)| !is_harmless(password))
 }
 
-/// Returns whether the value of a secret key is not secret: it is empty, a variable, a template or
-/// the path of a file.
+/// Whether a secret key's value is harmless: empty, a variable, a template or a file path.
 pub(crate) fn is_harmless(value: &str) -> bool {
     let value = value.trim_start();
     let bare = without_opening(value);
@@ -121,7 +118,7 @@ pub(crate) fn is_harmless(value: &str) -> bool {
     is_empty_literal(value) || is_placeholder(bare) || is_path(first_word) || is_variable(bare)
 }
 
-/// Skips what precedes a value: quotes, the scheme of an HTTP header, and the `<<` of a binary.
+/// Skips leading quotes, an HTTP authorization scheme, and the `<<` that opens a binary.
 fn without_opening(value: &str) -> &str {
     let value = value.trim_start_matches(['"', '\'', '\\']);
     let value =
@@ -144,7 +141,7 @@ fn is_empty_literal(value: &str) -> bool {
     value.is_empty() || rests.any(|rest| rest.is_empty() || rest.starts_with(ends_word))
 }
 
-/// Returns whether the whole value is a word that stands for no value, or for a masked one.
+/// Whether the whole value is a placeholder for an unset or masked value.
 fn is_placeholder(value: &str) -> bool {
     const PLACEHOLDERS: [&str; 12] = [
         "(password)",
@@ -178,10 +175,10 @@ fn is_variable(value: &str) -> bool {
 }
 
 fn is_path(word: &str) -> bool {
-    const TOP_FOLDERS: [&str; 11] =
+    const TOP_LEVEL_DIRS: [&str; 11] =
         ["run", "etc", "var", "opt", "tmp", "home", "usr", "mnt", "secrets", "certs", "bitnami"];
 
     let first = word.strip_prefix('/').and_then(|path| path.split_once('/'));
-    first.is_some_and(|(first, _)| TOP_FOLDERS.contains(&first))
+    first.is_some_and(|(first, _)| TOP_LEVEL_DIRS.contains(&first))
         || (word.contains('/') && [".pem", ".crt"].iter().any(|end| word.ends_with(end)))
 }

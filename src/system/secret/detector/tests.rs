@@ -79,7 +79,7 @@ fn finds_unusual_forms_of_secrets() {
     }
 }
 
-/// Erlang permits a comment between any two words of a term.
+/// Erlang allows a comment between any two tokens.
 #[test]
 fn finds_secrets_after_erlang_comments() {
     for text in [
@@ -191,13 +191,13 @@ fn distinguishes_secret_keys_from_other_keys() {
         AWS_SECRET_ACCESS_KEY rabbitmq-password erlangCookie clientSecret \
         client_secret passphrase tlsPrivateKey acl_token";
     for key in keys.split(' ') {
-        assert!(names_secret(key), "{key}");
+        assert!(is_secret_name(key), "{key}");
     }
     let keys = "existingSecret existingPasswordSecret secretName secretKeyRef passwordKey \
         secretKey pullSecrets imagePullSecrets token_path PASSWORD_FILE \
         passwordUpdateJob serviceAccountToken bypass publicKey secretProviderClass \
         reloader.example/secret-name key keyfile tokenExpirationSeconds";
     for key in keys.split(' ') {
-        assert!(!names_secret(key), "{key}");
+        assert!(!is_secret_name(key), "{key}");
     }
 }

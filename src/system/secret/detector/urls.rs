@@ -1,12 +1,12 @@
 //! Finds secrets in URLs and connection strings: in the login, the query and the path.
 
-use super::keys::{KEY_PREFIXES, names_secret, words};
+use super::keys::{KEY_PREFIXES, is_secret_name, words};
 use super::{has_password, is_harmless};
 
-/// Words in the host or the path of a URL after which a token follows.
+/// Words in a URL's host or path that suggest a token follows.
 const WEBHOOKS: [&str; 5] = ["hook", "hooks", "webhook", "webhooks", "telegram"];
 
-/// Words that make a `key` secret in the query of a URL, but not elsewhere.
+/// Words that make a `key` secret in a query string, but not elsewhere.
 const URL_KEY_PREFIXES: [&str; 7] =
     ["app", "application", "function", "functions", "integration", "subscription", "webhook"];
 
@@ -20,7 +20,7 @@ pub(super) fn have_secret(text: &str) -> bool {
 /// Returns whether a URL contains `USER:PASSWORD@HOST` or, for HTTP, a long `TOKEN@HOST`. `rest` is
 /// the text after `://`. A password may contain a `/`, but a number before the first `/` is a port.
 fn has_login(scheme: &str, rest: &str) -> bool {
-    // A password may contain an apostrophe. Before a comma, it ends a quoted URL.
+    // A password may contain an apostrophe, but one followed by a comma closes a quoted URL.
     let address = rest.split(|c| c != '\'' && ends_url(c)).next().unwrap_or_default();
     let address = address.split("',").next().unwrap_or_default();
 
@@ -67,7 +67,9 @@ fn has_token_in_path(url: &str) -> bool {
     let mut is_webhook = false;
     for (previous, segment) in segments.iter().zip(&segments[1..]) {
         is_webhook |= previous.split('.').any(|word| WEBHOOKS.contains(&word));
-        if (is_webhook || names_secret(previous)) && looks_random(segment) && !is_harmless(segment)
+        if (is_webhook || is_secret_name(previous))
+            && looks_random(segment)
+            && !is_harmless(segment)
         {
             return true;
         }
@@ -75,13 +77,13 @@ fn has_token_in_path(url: &str) -> bool {
     false
 }
 
-/// Returns whether a segment of a path looks generated, unlike `restart-after-upgrade-v2`.
+/// Whether a path segment looks generated, unlike `restart-after-upgrade-v2`.
 fn looks_random(segment: &str) -> bool {
     segment.len() >= 16
         && segment.chars().filter(|c| c.is_ascii_digit() || c.is_ascii_uppercase()).count() >= 4
 }
 
-/// Returns whether the query of a URL contains a secret, as in `https://host/hook?code=…` or
+/// Whether a query string contains a secret, as in `https://host/hook?code=…` or
 /// `…?sv=2024-11-04&sig=…`.
 fn has_secret_parameter(text: &str) -> bool {
     let addresses = text.split(ends_url);
@@ -90,15 +92,15 @@ fn has_secret_parameter(text: &str) -> bool {
         .flat_map(|query| query.split(['&', ';', '?', '#']))
         .filter_map(|parameter| parameter.split_once('='));
     parameters.any(|(name, value)| {
-        (names_secret(name) || is_credential(name, value)) && !is_harmless(value)
+        (is_secret_name(name) || is_credential(name, value)) && !is_harmless(value)
     })
 }
 
-/// Returns whether a URL parameter is a secret although its name is too general to mean one
-/// elsewhere, such as the `code` of a webhook or the `key` of an API.
+/// Whether a URL parameter is a secret even though its name is too generic to imply one elsewhere,
+/// such as a webhook `code` or an API `key`.
 fn is_credential(name: &str, value: &str) -> bool {
-    // Harmless parameters have the same names, such as the key of a page or the code of an error,
-    // so short values and tickets such as `RUNBOOK-7` do not count.
+    // Harmless parameters such as page keys and error codes use the same names, so skip short
+    // values and ticket IDs like `RUNBOOK-7`.
     let is_ticket = value.split_once('-').is_some_and(|(project, number)| {
         project.chars().all(|c| c.is_ascii_uppercase())
             && number.len() <= 5

@@ -3,16 +3,16 @@
 pub(super) struct Incident {
     pub(super) cause: Cause,
     pub(super) code: &'static str,
-    /// Texts that the finding must contain, besides the pod, the Deployment and the user.
+    /// Strings that the finding must contain, in addition to the pod, the Deployment and the user.
     pub(super) evidence: &'static [&'static str],
-    /// A text that the printed fix must print.
+    /// A string that must appear in the fix's output.
     pub(super) says: &'static str,
 }
 
 pub(super) enum Cause {
-    /// A function of `clients.py`, which runs as a Deployment of that name.
+    /// A function in `clients.py`, run as a Deployment with the same name.
     Application(&'static str),
-    /// A runtime parameter with the name `remote`: its component and its value.
+    /// The component and value of a runtime parameter named `remote`.
     Parameter(&'static str, &'static str),
 }
 
@@ -31,15 +31,25 @@ pub(super) const HUNG_CONSUMER: Incident = Incident::of(
     "mailer",
     "UNACKED",
     &["`emails`", "2,000 unacknowledged messages", "prefetch 2000", "the consumer timeout is"],
-    "gives 2,000 messages back to `emails`",
+    "Will return 2,000 messages to `emails`",
 );
 
-/// Refusals come last, because the log keeps them.
+/// Refusals come last because they stay in the log.
 pub(super) const MISBEHAVIOR: &[Incident] = &[
-    Incident::of("checkout", "NO-CONSUMER", &["`invoices`", "it grows by"], "empty in: never"),
-    Incident::of("thumbnailer", "BACKLOG", &["`thumbs`", "consumed by"], "fetches single messages"),
+    Incident::of("checkout", "NO-CONSUMER", &["`invoices`", "it's growing by"], "not draining"),
+    Incident::of(
+        "thumbnailer",
+        "BACKLOG",
+        &["`thumbs`", "consumed by"],
+        "polls for single messages",
+    ),
     Incident::of("parser", "REDELIVERY", &["`poison`"], "no prefetch limit"),
-    Incident::of("billing", "DROPPED", &["delivery limit of `payments`"], "delivery-limit: 2"),
+    Incident::of(
+        "billing",
+        "DROPPED",
+        &["`payments` are being dropped at the delivery limit"],
+        "delivery-limit: 2",
+    ),
     Incident::of("sensor", "DROPPED", &["`readings` is full"], "max-length: 10"),
     Incident::of(
         "shipping",
@@ -49,7 +59,7 @@ pub(super) const MISBEHAVIOR: &[Incident] = &[
     ),
     Incident::of("newsletter", "NO-CONSUMER", &["`letters`"], "message-ttl: 3600000"),
     Incident::of("tracker", "UNROUTABLE", &["`amq.topic`"], "queue"),
-    Incident::of("reports", "LEAK", &["300 connections and 1,500 channels"], "connections closed"),
+    Incident::of("reports", "LEAK", &["300 connections and 1,500 channels"], "Closed connections"),
     Incident::of("webshop", "CHURN", &["connections in 4 s"], "short connection"),
     Incident::of("gateway", "CHURN", &["channels in 4 s"], "gateway"),
     Incident {
@@ -76,14 +86,14 @@ pub(super) const MISBEHAVIOR: &[Incident] = &[
 ];
 
 pub(super) const OPEN_TRANSACTION: Incident =
-    Incident::of("importer", "MEM", &["an open transaction takes"], "in open transactions");
+    Incident::of("importer", "MEM", &["an open transaction uses"], "in open transactions");
 
 pub(super) const LARGE_MESSAGES: Incident =
-    Incident::of("archiver", "DISK-ALARM", &["`archive` takes 60Mi"], "set_disk_free_limit");
+    Incident::of("archiver", "DISK-ALARM", &["`archive` uses 60Mi"], "set_disk_free_limit");
 
 pub(super) const PINNED_LOG: Incident = Incident::of(
     "auditor",
     "DISK-ALARM",
     &["`audit` can't delete", "that message has been held for"],
-    "gives 1 message back to `audit`",
+    "Will return 1 message to `audit`",
 );

@@ -1,5 +1,5 @@
-//! The drill for applications. Each misbehaves in a pod of another namespace. `doctor` must name
-//! its pod, its Deployment and its user, and the printed fix must run.
+//! The application drill. Each application misbehaves in a pod in another namespace. `doctor` must
+//! identify its pod, Deployment and user, and the printed fix must run.
 
 mod incidents;
 
@@ -20,7 +20,7 @@ use incidents::{
     Cause, HUNG_CONSUMER, Incident, LARGE_MESSAGES, MISBEHAVIOR, OPEN_TRANSACTION, PINNED_LOG,
 };
 
-const PATIENCE: Duration = Duration::from_secs(150);
+const TIMEOUT: Duration = Duration::from_secs(150);
 /// Without the management plugin.
 const PLUGINS: [&str; 3] = ["rabbitmq_prometheus", "rabbitmq_shovel", "rabbitmq_federation"];
 
@@ -56,7 +56,7 @@ fn each_alone(world: &mut World) {
         let report = drill.follow(incident);
         assert_eq!(report["healthy"], true, "{report:#}");
 
-        // The delivery limit ends a loop, and the log keeps refusals.
+        // The delivery limit breaks a loop, and refusals stay in the log.
         let mut others = warnings(&report);
         others.retain(|code| ![incident.code, "CLIENT-REFUSED"].contains(code));
         others.retain(|code| (*code, incident.code) != ("REDELIVERY", "DROPPED"));
@@ -79,11 +79,11 @@ fn alarms(world: &mut World) {
 
     eval(drill.world, "mq-0", "vm_memory_monitor:set_vm_memory_high_watermark(0.8).");
     drill.cause(&LARGE_MESSAGES.cause);
-    assert!(becomes(PATIENCE, || drill.listed("archive")["ready"] == 60));
+    assert!(becomes(TIMEOUT, || drill.listed("archive")["ready"] == 60));
 
     // Messages reach the queue's own directory only when the write-ahead log rolls over.
     drill.cause(&PINNED_LOG.cause);
-    assert!(becomes(PATIENCE, || {
+    assert!(becomes(TIMEOUT, || {
         eval(drill.world, "mq-0", "rabbit_quorum_queue:wal_force_roll_over(node()).");
         let audit = drill.listed("audit");
         audit["ready"] == 0 && audit["unacked"] == 1 && audit["diskBytes"].as_u64() > Some(75 << 20)
@@ -93,12 +93,12 @@ fn alarms(world: &mut World) {
     drill.until(|report| drill.find(&LARGE_MESSAGES, report).is_some());
     drill.follow(&PINNED_LOG);
     drill.until(|report| report["healthy"] == true);
-    assert!(becomes(PATIENCE, || {
+    assert!(becomes(TIMEOUT, || {
         drill.listed("audit")["diskBytes"].as_u64().is_some_and(|bytes| bytes < 20 << 20)
     }));
 }
 
-/// RabbitMQ then collects no statistics.
+/// Without them, RabbitMQ collects no statistics.
 fn without_plugins(world: &mut World) {
     let mut drill = Drill::new(world, &[]);
     drill.cause(&Cause::Application("checkout"));
@@ -117,7 +117,7 @@ fn without_plugins(world: &mut World) {
 
 fn warnings(report: &Value) -> Vec<&str> {
     let findings = report["findings"].as_array().expect("findings").iter();
-    let warnings = findings.filter(|it| it["severity"] != "information" && it["forecast"] != true);
+    let warnings = findings.filter(|it| it["severity"] != "info" && it["forecast"] != true);
     warnings.map(|finding| finding["code"].as_str().expect("a code")).collect()
 }
 
@@ -145,7 +145,7 @@ impl<'a> Drill<'a> {
         Self { world, shop }
     }
 
-    /// Names the release with its namespace, so that mqctl works without the profile.
+    /// Passes the namespace along with the release name, so that mqctl works without the profile.
     fn read(&self, command: &[&str], more: &[&str]) -> Value {
         let release = format!("{}/{NAME}", self.world.namespace.0);
         self.world.mqctl(&[command, &[&release, "-o", "json"], more].concat()).json()
@@ -157,24 +157,24 @@ impl<'a> Drill<'a> {
         queues.find(|listed| listed["name"] == queue).cloned().unwrap_or_default()
     }
 
-    /// Shortens the consumer timeout instead of waiting 24 minutes. Consumers that exist already
-    /// keep the old one, so it is still up to the fix to free their messages.
+    /// Shortens the consumer timeout instead of waiting 24 minutes. Existing consumers keep the old
+    /// timeout, so it's still up to the fix to free their messages.
     fn hang_a_consumer(&self) {
         self.cause(&HUNG_CONSUMER.cause);
-        assert!(becomes(PATIENCE, || self.listed("emails")["unacked"] == 2000));
+        assert!(becomes(TIMEOUT, || self.listed("emails")["unacked"] == 2000));
         eval(self.world, "mq-0", "application:set_env(rabbit, consumer_timeout, 5000).");
     }
 
     fn assert_sound_load(&self) {
         self.cause(&Cause::Application("sound"));
-        assert!(becomes(PATIENCE, || self.listed("safe")["outPerSecond"].as_f64() > Some(20.0)));
+        assert!(becomes(TIMEOUT, || self.listed("safe")["outPerSecond"].as_f64() > Some(20.0)));
 
         for _ in 0..3 {
             let report = self.read(&["doctor"], &[]);
 
             let findings = report["findings"].as_array().expect("findings").iter();
             for finding in findings.filter(|finding| finding["layer"] == "applications") {
-                assert_eq!(finding["severity"], "information", "{report:#}");
+                assert_eq!(finding["severity"], "info", "{report:#}");
                 assert!(!finding.to_string().contains("clients close"), "{report:#}");
 
                 // Retries and streams are recognized for what they are.
@@ -189,7 +189,7 @@ impl<'a> Drill<'a> {
         let sound = &clients["clients"][0];
         assert_eq!(sound["application"], format!("Deployment {}/sound", self.shop.0), "{clients}");
         assert_eq!(sound["consumers"], 4, "{clients}");
-        assert!(becomes(PATIENCE, || {
+        assert!(becomes(TIMEOUT, || {
             let clients = &self.read(&["status"], &[])["clients"];
             clients["connections"].as_u64() > Some(20)
                 && clients["inPerSecond"].as_f64() > Some(0.0)
@@ -228,7 +228,7 @@ impl<'a> Drill<'a> {
     #[track_caller]
     fn until(&self, is_expected: impl Fn(&Value) -> bool) -> Value {
         let mut report = Value::Null;
-        let has_come = becomes(PATIENCE, || {
+        let has_come = becomes(TIMEOUT, || {
             report = self.read(&["doctor"], &[]);
             is_expected(&report)
         });
@@ -250,7 +250,7 @@ impl<'a> Drill<'a> {
         })
     }
 
-    /// Waits for the finding, executes its fix, and returns the report from before.
+    /// Waits for the finding, runs its fix, and returns the report from before the fix.
     fn follow(&mut self, incident: &Incident) -> Value {
         let report = self.until(|report| self.find(incident, report).is_some());
         let finding = self.find(incident, &report).expect("the finding");

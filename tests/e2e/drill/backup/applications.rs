@@ -14,7 +14,7 @@ use crate::harness::world::{NAME, World};
 
 const SECRET: &str = "orders-mq";
 
-/// Returns the namespace of the application.
+/// Returns the application's namespace.
 fn add_user(world: &mut World) -> Namespace {
     let shop = Namespace::new("shop");
     shop.kubectl(&["create", "namespace", &shop.0]);
@@ -36,7 +36,7 @@ fn assert_login(brokers: &Namespace, shop: &Namespace) {
     Broker::of(brokers, "mq-0", &password).with_user("orders").session(async |_| Ok(()));
 }
 
-/// Production keeps running beside the copy, which uses the same profile.
+/// Production keeps running alongside the copy, which uses the same profile.
 pub(super) fn rehearsal(release: &mut Release) {
     let world = &mut release.world;
     let shop = add_user(world);

@@ -1,4 +1,4 @@
-//! A release that has lost its data, and a schedule that lacks its Secret.
+//! A release that lost its data, and a schedule whose Secret is missing.
 
 use serde_json::json;
 
@@ -19,7 +19,7 @@ fn count_backups(world: &World) -> usize {
     list["backups"].as_array().expect("backups").len()
 }
 
-/// The empty backup doesn't replace the good one, although Kubernetes knows nothing of the loss.
+/// The empty backup doesn't replace the good one, even though Kubernetes is unaware of the loss.
 pub(super) fn wiped_volume(release: &mut Release) {
     let Release { world, ledger, advised, .. } = release;
     ledger.write_through("mq-0");
@@ -44,7 +44,7 @@ pub(super) fn wiped_volume(release: &mut Release) {
     assert_eq!(count_backups(world), 1, "the restore has ended the protection");
 }
 
-/// The plan says how to create the Secret, and how to add a key that it lacks.
+/// The plan explains how to create the Secret and how to add a missing key.
 pub(super) fn secret_of_schedule(release: &mut Release) {
     let world = &mut release.world;
     let settings = json!({

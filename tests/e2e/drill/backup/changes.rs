@@ -10,10 +10,10 @@ use crate::harness::world::World;
 
 const TYPES: [&str; 3] = ["classic", "quorum", "stream"];
 
-/// Changes queues when only the last copy is missing, so that all others disagree with it. Returns
-/// false if the backup is cold, and has no such moment.
+/// Changes queues just before the last copy is taken, so that it disagrees with all the others.
+/// Returns false for a cold backup, which has no such window.
 pub(super) fn back_up_meanwhile(world: &World) -> bool {
-    if mqctl(world, &CREATE, &["--dry-run"]).expect(0).stdout.contains("all stop together") {
+    if mqctl(world, &CREATE, &["--dry-run"]).expect(0).stdout.contains("stopping all brokers") {
         world.mqctl(&CREATE).expect(0);
         return false;
     }
@@ -23,7 +23,7 @@ pub(super) fn back_up_meanwhile(world: &World) -> bool {
     fill(&client, "again", 20);
 
     let mut run = world.start(&CREATE);
-    run.wait_for_stderr(&format!("{} started", world.pod(1)), STEP);
+    run.wait_for_stderr(&format!("Started {}", world.pod(1)), STEP);
     run.signal("STOP");
     delete(&client, "deleted");
     delete(&client, "again");
@@ -32,12 +32,12 @@ pub(super) fn back_up_meanwhile(world: &World) -> bool {
     run.signal("CONT");
 
     // mqctl can't tell these deletions from a loss, so it reports them. The backup is complete.
-    run.wait(STEP).expect(3).assert_stderr(&["Z written", "`deleted.quorum` is gone"]);
+    run.wait(STEP).expect(3).assert_stderr(&["Wrote backup", "`deleted.quorum` is gone"]);
     true
 }
 
-/// A backup need not have the messages that came after its beginning. But each queue must work, and
-/// must not have those of its predecessor.
+/// A backup doesn't have to include messages published after it started. But every queue must work,
+/// and must not contain its predecessor's messages.
 pub(super) fn assert_restored(world: &World) {
     let client = client(world);
     for kind in TYPES {

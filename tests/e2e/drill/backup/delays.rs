@@ -1,5 +1,5 @@
-//! Messages that move by themselves, with RabbitMQ's default of dead-lettering at most once: a delay
-//! queue, a retry loop and a chain. Their delays run out between the backup and its restore.
+//! Messages that move on their own, using RabbitMQ's default at-most-once dead-lettering: a delay
+//! queue, a retry loop and a chain. Their delays expire between the backup and the restore.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -23,44 +23,44 @@ use crate::harness::world::World;
 const MESSAGES: usize = 200;
 const ENDS: [&str; 3] = ["late.due", "late.work", "late.last"];
 
-/// The queues, each with the ordinal of its broker if it is a classic one.
+/// The queues, with the broker's ordinal for each classic queue.
 struct Layout {
     delay: Option<u32>,
     retry: Option<u32>,
     chain: [Option<u32>; 3],
-    /// When the first message of the delay queue falls due, and when all others have.
+    /// When the delay queue's first and last messages expire.
     due: [Duration; 2],
 }
 
-/// Messages keep falling due while the broker stops, is copied, and starts.
+/// Messages keep expiring while the broker is stopped, copied and started.
 pub(super) fn one_broker(release: &mut Release) {
     let due = while_stopped(&release.world);
     let layout = Layout { delay: Some(0), retry: None, chain: [Some(0), None, None], due };
-    round_trip(release, &layout, "the release has one broker");
+    round_trip(release, &layout, "the release has only one broker");
     reports_lost_delays(&release.world);
 }
 
 pub(super) fn across_brokers(release: &mut Release) {
     let due = while_stopped(&release.world);
     let layout = Layout { delay: Some(1), retry: Some(2), chain: [Some(0), None, Some(2)], due };
-    round_trip(release, &layout, "which a rolling backup copies at different moments");
+    round_trip(release, &layout, "a rolling backup copies those queues at different times");
 }
 
-/// The first broker has the newest copy of every queue. Nothing falls due during the backup, whose
+/// The first broker has the newest copy of every queue. Nothing expires during the backup, whose
 /// restarts would drop such messages from the live cluster.
 pub(super) fn rolling(release: &mut Release) {
     let due = [Duration::from_secs(120) + 16 * pace(&release.world); 2];
     let layout = Layout { delay: Some(0), retry: None, chain: [Some(0), None, None], due };
-    round_trip(release, &layout, "one stops at a time");
+    round_trip(release, &layout, "one broker at a time");
 }
 
-/// From before the backup has counted the messages until well after that.
+/// From before the backup counts the messages until well after.
 fn while_stopped(world: &World) -> [Duration; 2] {
     [Duration::from_secs(5), Duration::from_secs(45) + 5 * pace(world)]
 }
 
-/// How long it takes to plan a backup. The delays grow with that, so that a busy machine tests the
-/// same as an idle one.
+/// How long it takes to plan a backup. The delays scale with this, so that a busy machine tests the
+/// same thing as an idle one.
 fn pace(world: &World) -> Duration {
     let begun = Instant::now();
     mqctl(world, &CREATE, &["--dry-run"]).expect(0);
@@ -87,33 +87,33 @@ fn round_trip(release: &Release, layout: &Layout, plan_says: &str) {
     assert_eq!(ledger.audit(&Loss::default()), [""; 0]);
 }
 
-/// The restore leaves out the files of the classic queues. Their messages were due, but that is no
-/// excuse, because they never arrive in their targets.
+/// The restore omits the classic queues' files. Their messages were due to expire, but still count
+/// as lost because they never reach their targets.
 fn reports_lost_delays(world: &World) {
-    let folder = world.work().join("backups").join(&world.namespace.0).join("mq");
-    let file = folder.read_dir().unwrap().next().unwrap().unwrap().path().join("manifest.json");
+    let dir = world.work().join("backups").join(&world.namespace.0).join("mq");
+    let file = dir.read_dir().unwrap().next().unwrap().unwrap().path().join("manifest.json");
     let mut manifest: Value = serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
     let copy = &mut manifest["copies"][0];
-    copy["staleFolders"] = json!([format!("{}/msg_stores", copy["folder"].as_str().unwrap())]);
+    copy["staleDirs"] = json!([format!("{}/msg_stores", copy["dir"].as_str().unwrap())]);
     std::fs::write(file, manifest.to_string()).unwrap();
 
     world.mqctl(&VERIFY).expect(3).assert_stderr(&["are missing from", "late.first"]);
     let report = mqctl(world, &RESTORE, &["-o", "json"]).expect(3).json();
     let lost = 3 * MESSAGES - take_arrivals(world).iter().sum::<usize>();
 
-    // The backup doesn't count a message that is on its way at that very moment.
+    // The backup doesn't count a message that's in flight at that moment.
     let missing = total(&report, "missing");
     assert!(missing == lost || missing + 1 == lost, "{lost} are lost: {report:#}");
 }
 
-/// The sum of a column of the balance, without the queues of the ledger.
+/// Sums a column of the balance, excluding the ledger's queues.
 fn total(report: &Value, column: &str) -> usize {
     let queues = report["queues"].as_array().expect("the balance").iter();
     let late = queues.filter(|queue| queue["name"].as_str().unwrap().starts_with("late."));
     usize::try_from(late.filter_map(|queue| queue[column].as_u64()).sum::<u64>()).unwrap()
 }
 
-/// Empties the last queue of each route, and returns how many different messages it had.
+/// Drains the last queue of each route, and returns how many distinct messages it held.
 fn take_arrivals(world: &World) -> [usize; 3] {
     let client = client(world, 0);
     ENDS.map(|queue| {
@@ -209,7 +209,7 @@ async fn publish(
     }
 
     for confirm in confirms {
-        assert!(confirm.await?.is_ack(), "`{queue}` has refused a message");
+        assert!(confirm.await?.is_ack(), "`{queue}` rejected a message");
     }
     Ok(())
 }

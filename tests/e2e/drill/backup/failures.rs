@@ -35,8 +35,8 @@ pub(super) fn bad_input(release: &mut Release) {
     let mut bytes = fs::read(&archive).unwrap();
     *bytes.last_mut().unwrap() ^= 1;
     fs::write(&archive, &bytes).unwrap();
-    world.mqctl(&RESTORE).expect(1).assert_stderr(&["checksum"]);
-    world.mqctl(&VERIFY).expect(1).assert_stderr(&["checksum", "deleted"]);
+    world.mqctl(&RESTORE).expect(1).assert_stderr(&["checksum does not match"]);
+    world.mqctl(&VERIFY).expect(1).assert_stderr(&["checksum does not match", "Deleted namespace"]);
 
     world.set_field("/image/tag", json!(MNESIA));
     world.mqctl(&RESTORE).expect(78).assert_stderr(&["the backup is from RabbitMQ 4.3"]);
@@ -44,11 +44,11 @@ pub(super) fn bad_input(release: &mut Release) {
 
     refuses_what_exceeds_a_quota(world);
 
-    // The limit for the size of a file acts like a disk that fills up during the copy.
+    // The file size limit simulates a disk that fills up during the copy.
     let limited = "trap '' XFSZ; ulimit -f 100; mqctl backup create mq";
     World::run(&mut shell(world, limited))
         .expect(1)
-        .assert_stderr(&["too large", "all brokers run"]);
+        .assert_stderr(&["too large", "All brokers are running"]);
     assert_eq!(ids(world)[0], *newest);
     follow_fix(world, "BACKUP");
 
@@ -60,8 +60,11 @@ fn refuses_what_exceeds_a_quota(world: &mut World) {
     world.namespace.limit("requests.storage=2Gi");
     world.set_field("/storage/size", json!("3Gi"));
     let rebuild = world.mqctl(&["rebuild", NAME, "--confirm", NAME]);
-    rebuild.expect(78).assert_stderr(&["`requests.storage` of 3", "storage.size"]);
-    world.mqctl(&RESTORE).expect(78).assert_stderr(&["`requests.storage` of 7", "--purge"]);
+    rebuild.expect(78).assert_stderr(&["`requests.storage` must be at least 3", "storage.size"]);
+    world
+        .mqctl(&RESTORE)
+        .expect(78)
+        .assert_stderr(&["`requests.storage` must be at least 7", "--purge"]);
 
     world.namespace.limit("persistentvolumeclaims=2");
     world.set_field("/storage/size", json!("900Mi"));
@@ -86,29 +89,34 @@ pub(super) fn kills(release: &mut Release) {
     let Release { world, ledger, .. } = &*release;
     ledger.write_through("mq-0");
 
-    kill_after(world, &CREATE, "broker stopped");
+    kill_after(world, &CREATE, "Stopped 1 broker");
     follow_fix(world, "UNFINISHED");
 
     let mut run = world.start(&CREATE);
-    run.wait_for_stderr("broker stopped", STEP);
+    run.wait_for_stderr("Stopped 1 broker", STEP);
     run.signal("INT");
-    run.wait(STEP).expect(130).assert_stderr(&["all brokers run"]);
+    run.wait(STEP).expect(130).assert_stderr(&["All brokers are running"]);
     assert_eq!(ids(world), [""; 0]);
 
-    kill_after(world, &CREATE, "copied");
+    kill_after(world, &CREATE, "Copied");
     world.mqctl(&CREATE).expect(0);
 
-    kill_after(world, &VERIFY, "created");
-    world.mqctl(&ABANDON).expect(0).assert_stderr(&["-verify-", "deleted"]);
+    kill_after(world, &VERIFY, "Created namespace");
+    world.mqctl(&ABANDON).expect(0).assert_stderr(&["-verify-", "Deleted namespace"]);
 
     world.purge();
-    kill_after(world, &RESTORE, "helper pods created");
+    kill_after(world, &RESTORE, "Started the helper pods");
     world.mqctl(&["install", NAME, "--yes"]).expect(78).assert_stderr(&["a restore"]);
     world.mqctl(&ABANDON).expect(0);
     assert_eq!(world.namespace.names("persistentvolumeclaims,pods"), [""; 0]);
 
-    for step in ["restore noted", "volumes created", "brokers deleted", "helper pods deleted"] {
-        kill_after(world, &RESTORE, step);
+    for step in [
+        "Recorded the restore",
+        "Created the volumes",
+        "Deleted all brokers",
+        "Deleted the helper pods",
+    ] {
+        kill_after(world, &[&RESTORE[..], &["-v"]].concat(), step);
     }
     follow_fix(world, "UNFINISHED");
     assert_eq!(ledger.audit(&Loss::default()), [""; 0]);

@@ -1,5 +1,5 @@
-//! A copy must neither join the live cluster nor consume from it. The test cluster enforces no
-//! NetworkPolicy.
+//! A copy must not join the live cluster or consume from it. The test cluster doesn't enforce
+//! network policies.
 
 use serde_json::json;
 
@@ -19,7 +19,7 @@ pub(super) fn traps(release: &mut Release) {
         client().fill(queue, Kind::Quorum, 1, None);
     }
 
-    // With an address, the shovel needs no DNS.
+    // With an IP address, the shovel doesn't need DNS.
     let service = world.namespace.object("service", NAME);
     let live =
         format!("amqp://clerk:clerk-password@{}", service["spec"]["clusterIP"].as_str().unwrap());
@@ -33,11 +33,11 @@ pub(super) fn traps(release: &mut Release) {
     assert_eq!(client().empty("loot").len(), 2, "the shovel works");
     client().send("bait", Kind::Quorum, 200);
 
-    // The place of this broker is free for its copy.
+    // Leave this broker's place open for its copy to take.
     hold(world);
     cut(world, &[2]);
     let mut verify = world.start(&VERIFY);
-    verify.wait_for_stderr("copies booted", STEP);
+    verify.wait_for_stderr("Started the copies", STEP);
     verify.signal("STOP");
     let peers = eval(world, "mq-0", "timer:sleep(10000), nodes().");
     verify.signal("CONT");

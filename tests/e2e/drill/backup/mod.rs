@@ -1,4 +1,4 @@
-//! Backups, restores and moves of volumes, each checked with the ledger.
+//! Backups, restores and volume moves, each checked against the ledger.
 
 mod applications;
 mod bad_days;
@@ -114,21 +114,21 @@ pub(super) fn round_trip(release: &mut Release) -> Vec<String> {
     ledger.audit(&Loss { later_messages: true, ..Loss::default() })
 }
 
-/// The second round declares queues under the names of those that were deleted during the first
-/// backup. RabbitMQ 3.10 starts no member on a broker that still has such a name registered.
+/// The second round reuses the names of queues that were deleted during the first backup. RabbitMQ
+/// 3.10 won't start a member on a broker that still has the name registered.
 fn two_rounds(release: &mut Release) {
     for _ in 0..2 {
         assert_eq!(round_trip(release), [""; 0]);
     }
 }
 
-/// In the soak, a fault may have lost data, and `restore` then needs to be told the backup.
+/// In the soak test, a fault may have lost data, in which case `restore` needs an explicit backup.
 fn last_backup(world: &World) -> String {
     let list = world.mqctl(&["backup", "list", NAME, "-o", "json"]).expect(0).json();
     list["backups"][0]["id"].as_str().expect("a backup").to_owned()
 }
 
-/// The node names are those of an earlier mqctl, whose profiles do not mention them.
+/// Uses the node names from an earlier mqctl version, whose profiles don't mention them.
 fn page(release: &mut Release) {
     let Release { world, ledger, .. } = release;
     world.profile["values"].as_object_mut().unwrap().remove("nodeNames");
@@ -141,7 +141,9 @@ fn page(release: &mut Release) {
     for command in Page::read("docs/backup-restore.md").blocks("sh").flat_map(str::lines) {
         World::run(&mut shell(world, &command.replace("prodmq", NAME))).expect(0);
     }
-    mqctl(world, &RESTORE, &["-n", "elsewhere"]).expect(78).assert_stderr(&["only in namespace"]);
+    mqctl(world, &RESTORE, &["-n", "elsewhere"])
+        .expect(78)
+        .assert_stderr(&["only run in namespace"]);
     assert_eq!(ledger.audit(&Loss::default()), [""; 0]);
 }
 

@@ -1,4 +1,4 @@
-//! A job in the cluster makes a backup in S3. After a disaster, a new computer restores it into a
+//! An in-cluster job backs up to S3. After a disaster, a new machine restores the backup into a
 //! second cluster with nothing but the repository and its password.
 
 use std::fs;
@@ -98,7 +98,7 @@ fn assert_application_connects(bare: &World, namespace: &str, old_binding: &Valu
     assert!(becomes(Duration::from_secs(180), has_published), "{}", log());
 }
 
-/// The first job has a wrong password.
+/// The first job has the wrong password.
 fn run_schedule(world: &World, repository: &str) {
     World::run(world.command("restic").args(["--repo", repository, "init"])).expect(0);
     write_secret(world, "wrong");
@@ -138,7 +138,8 @@ fn write_secret(world: &World, password: &str) {
     world.namespace.apply(&[secret]);
 }
 
-/// Starts garage on this computer's end of the link to the cluster. Returns it with the repository.
+/// Starts Garage on this machine's end of the link to the cluster. Returns the process and the
+/// repository.
 fn serve(world: &World) -> (Running, String) {
     let pod = world.namespace.object("pod", "mq-0");
     let socket = UdpSocket::bind("0.0.0.0:0").unwrap();

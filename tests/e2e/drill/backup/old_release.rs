@@ -28,8 +28,8 @@ pub(super) fn pods_that_cannot_start(release: &mut Release) {
 
     let huge = json!({"requests": {"memory": "900Gi"}, "limits": {"memory": "900Gi"}});
     for (field, value, words) in [
-        ("/image/tag", json!("4.3.99"), "can't pull an image"),
-        ("/values/nodeSelector", json!({"pool": "misspelled"}), "fits on no node"),
+        ("/image/tag", json!("4.3.99"), "cannot pull an image"),
+        ("/values/nodeSelector", json!({"pool": "misspelled"}), "cannot be scheduled"),
         ("/values/resources", huge, "Insufficient memory"),
     ] {
         let before = world.profile.pointer(field).cloned().unwrap_or_else(|| json!({}));
@@ -43,7 +43,7 @@ pub(super) fn pods_that_cannot_start(release: &mut Release) {
     // Without a StatefulSet there is no trial pod, so the brokers' own pods end the wait.
     world.delete();
     world.set_field("/image/tag", json!("4.3.99"));
-    let failed = fails_at_once(world).assert_stderr(&["can't pull an image"]);
+    let failed = fails_at_once(world).assert_stderr(&["cannot pull an image"]);
 
     world.set_field("/image/tag", json!(KHEPRI));
     let abandoned = follow(world, &failed.stderr, "hint: mqctl abandon");
@@ -59,7 +59,7 @@ fn fails_at_once(world: &World) -> RunResult {
     failed
 }
 
-/// Runs the printed command that begins in `start`, after its colon.
+/// Finds `start` in the output and runs the command that follows the colon.
 #[track_caller]
 fn follow(world: &World, output: &str, start: &str) -> RunResult {
     let found = output.find(start).unwrap_or_else(|| panic!("no `{start}` in:\n{output}"));
@@ -74,7 +74,7 @@ pub(super) fn abandon_after_kills(release: &mut Release) {
     ledger.write_through("mq-0");
     let (pods, volumes) = (world.namespace.pods(), volumes(world));
 
-    kill_after(world, &RESTORE, "and placement has started");
+    kill_after(world, &RESTORE, "Started a trial pod");
     world.mqctl(&ABANDON).expect(0);
     assert_eq!(world.namespace.pods(), pods);
 
@@ -86,15 +86,16 @@ pub(super) fn abandon_after_kills(release: &mut Release) {
     };
 
     // The restore and its reversal may both be interrupted, and may take turns.
-    kill_after(world, &RESTORE, "set aside");
+    // The plan says "Set aside" too, so match the end of the timestamp on the result line.
+    kill_after(world, &RESTORE, "s Set aside 1 volume");
     interrupt_rename();
-    kill_after(world, &RESTORE, "helper pods created");
+    kill_after(world, &RESTORE, "Started the helper pods");
     let new_claim = world.namespace.object("pvc", &world.claim(0));
     assert_ne!(new_claim["spec"]["volumeName"], *volumes[0], "the old volume would be overwritten");
 
-    kill_after(world, &ABANDON, "brought back");
-    kill_after(world, &RESTORE, "volumes created");
-    kill_after(world, &ABANDON, "1 volume (1Gi) deleted");
+    kill_after(world, &ABANDON, "Restored 1 old volume");
+    kill_after(world, &RESTORE, "Created the volumes");
+    kill_after(world, &ABANDON, "Deleted 1 volume (1Gi)");
     interrupt_rename();
     world.mqctl(&ABANDON).expect(0);
 
@@ -115,11 +116,11 @@ pub(super) fn abandon_after_missing_messages(release: &mut Release) {
     queues.find(|queue| queue["name"] == "quorum").unwrap()["messages"] = 1000.into();
     fs::write(&file, manifest.to_string()).unwrap();
 
-    // A restore also keeps the volume of a claim that someone has deleted while it's in use.
+    // A restore also keeps the volume of a claim that someone deleted while it was in use.
     world.namespace.kubectl(&["delete", "pvc", &world.claim(0), "--wait=false"]);
-    world.mqctl(&["restart", NAME, "--yes"]).expect(78).assert_stderr(&["deleted claim"]);
+    world.mqctl(&["restart", NAME, "--yes"]).expect(78).assert_stderr(&["deleted PVC"]);
 
-    let restored = world.mqctl(&RESTORE).expect(3).assert_stderr(&["old volumes kept"]);
+    let restored = world.mqctl(&RESTORE).expect(3).assert_stderr(&["Kept the old volumes"]);
     world.mqctl(&["abandon", NAME, "--yes"]).expect(64);
     let abandoned = follow(world, &restored.stderr, "hint: mqctl abandon");
 

@@ -17,16 +17,19 @@ pub(super) fn smaller(release: &mut Release) {
         let before = world.profile.pointer(field).unwrap().clone();
         world.set_field(field, refused);
         world.mqctl(&UPGRADE).expect(78);
-        assert_eq!(world.namespace.list("pvc").len(), 3, "volumes have moved despite {field}");
+        assert_eq!(world.namespace.list("pvc").len(), 3, "volumes moved despite {field}");
         world.set_field(field, before);
     }
 
-    // The old and the new claims would fit, but not the one that a change of name needs.
+    // The old and new claims would fit, but not the extra one that a rename needs.
     world.namespace.limit("persistentvolumeclaims=6");
-    world.mqctl(&UPGRADE).expect(78).assert_stderr(&["`persistentvolumeclaims` of 7"]);
+    world
+        .mqctl(&UPGRADE)
+        .expect(78)
+        .assert_stderr(&["`persistentvolumeclaims` must be at least 7"]);
     world.namespace.limit("persistentvolumeclaims=7");
 
-    move_to(release, &json!({"size": "512Mi"}), &["copied and compared"]);
+    move_to(release, &json!({"size": "512Mi"}), &["Copied and verified"]);
 }
 
 pub(super) fn other_class(release: &mut Release) {
@@ -45,11 +48,11 @@ fn move_to(release: &mut Release, storage: &Value, kills: &[&str]) {
         let before = world.namespace.object("pvc", &world.claim(0));
         world.set_field("/storage", storage.clone());
         let plan = world.mqctl(&["plan", NAME]).expect(0).stdout;
-        assert!(plan.contains("~ storage.size"), "{plan}");
+        assert!(plan.contains("~  storage.size"), "{plan}");
         for step in kills {
             kill_after(world, &UPGRADE, step);
             let plan = world.mqctl(&["abandon", NAME, "--dry-run"]).expect(0).stdout;
-            assert!(plan.contains("each on the volume that has its data"), "{plan}");
+            assert!(plan.contains("each on the volume that holds its data"), "{plan}");
         }
         let upgrade = world.mqctl(&UPGRADE).expect(0);
 

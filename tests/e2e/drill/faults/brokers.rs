@@ -1,4 +1,4 @@
-//! Something goes wrong in a broker that runs: an alarm, a credential, a switch that was left on.
+//! Something goes wrong in a running broker: an alarm, a credential, or a setting that was left on.
 
 use serde_json::json;
 
@@ -36,7 +36,7 @@ pub(super) fn rows() -> Vec<Fault> {
     ]
 }
 
-/// The broker keeps a binary that takes it a little above its watermark.
+/// The broker holds on to a binary that puts it just above its watermark.
 fn fill_memory(release: &mut Release) {
     let fill = "Free = vm_memory_monitor:get_memory_limit() - vm_memory_monitor:get_process_memory(), \
                 persistent_term:put(ballast, binary:copy(<<1>>, Free + 50000000)).";
@@ -49,7 +49,7 @@ fn low_watermarks(release: &mut Release) {
     }
 }
 
-/// One pod starts while the Secret has another cookie than the running brokers.
+/// One pod starts while the Secret's cookie differs from the running brokers'.
 fn other_cookie(release: &mut Release) {
     let namespace = &release.world.namespace;
     namespace.patch(
@@ -80,7 +80,7 @@ fn hanging_command(release: &mut Release) {
         .shell("mq-0", "rabbitmqctl -q eval 'timer:sleep(600000).' >/dev/null 2>&1 </dev/null &");
 }
 
-/// Somebody has turned the value on with Helm, as the runbook says, and not off again.
+/// Someone turned the value on with Helm, as the runbook says, and never turned it off.
 fn force_boot_value(release: &mut Release) {
     let world = &release.world;
     let chart = world.profile["chart"]["ref"].as_str().expect("a chart");

@@ -1,4 +1,4 @@
-//! A power failure has damaged one file of a broker.
+//! A power failure damaged one of a broker's files.
 
 use lapin::BasicProperties;
 use lapin::options::{BasicPublishOptions, ConfirmSelectOptions};
@@ -56,7 +56,7 @@ pub(super) fn rows() -> Vec<Fault> {
             )
         },
         Fault {
-            evidence: &["may not read a file below msg_stores/"],
+            evidence: &["no permission to read a file under msg_stores/"],
             ..Fault::new("the message store is unreadable", ONE_BROKER, forbid_store, "STOPPED-Q")
         },
         Fault {
@@ -80,7 +80,7 @@ pub(super) fn rows() -> Vec<Fault> {
             )
         },
         Fault {
-            evidence: &[".idx, is damaged"],
+            evidence: &[".idx) is damaged"],
             emptied: &["classic.mq-0"],
             ..repaired("the index of a classic queue is garbled, 3.10", ONE_ON_3_10, garble_index)
         },
@@ -100,7 +100,7 @@ pub(super) fn rows() -> Vec<Fault> {
             "QQ-LEADERLESS",
         ),
         Fault {
-            evidence: &[".segment may not be read"],
+            evidence: &[".segment is unreadable"],
             ..Fault::new(
                 "the only copy of a stream is unreadable",
                 ONE_BROKER,
@@ -116,14 +116,17 @@ pub(super) fn rows() -> Vec<Fault> {
             "DAMAGED-DATA",
         ),
         Fault {
-            says: &["lock file removed on mq-2"],
+            says: &["Removed the lock file on mq-2"],
             ..Fault::new("a schema upgrade has left its lock, 3.10", ON_3_10, lock, "UPGRADE-LOCK")
         },
     ]
 }
 
 fn repaired(name: &'static str, setup: Setup, cause: fn(&mut Release)) -> Fault {
-    Fault { says: &[" repaired; copy in "], ..Fault::new(name, setup, cause, "DAMAGED-DATA") }
+    Fault {
+        says: &["Repaired the file on ", " (backup in "],
+        ..Fault::new(name, setup, cause, "DAMAGED-DATA")
+    }
 }
 
 fn zeroed_stream(name: &'static str, setup: Setup) -> Fault {
@@ -139,14 +142,14 @@ fn last_pod(release: &Release) -> &'static str {
     release.world.brokers().pop().expect("a broker")
 }
 
-/// Runs a script in the folder of the last broker, and ends that broker at once.
+/// Runs a script in the last broker's directory, then immediately kills that broker.
 fn damage(release: &Release, script: &str) {
     let pod = last_pod(release);
     release.world.namespace.shell(pod, &format!("set -e; cd {DATA}; {script}"));
     halt(&release.world, &[pod]);
 }
 
-/// The broker goes on writing to the old file, so it cannot undo the damage before it ends.
+/// The broker keeps writing to the old file, so it can't undo the damage before it exits.
 pub(super) fn zero(release: &Release, pattern: &str) {
     let replace = r#"head -c "$(stat -c %s "$file")" /dev/zero >zeros; mv zeros "$file""#;
     damage(release, &format!("for file in {pattern}; do {replace}; done"));
@@ -156,8 +159,8 @@ fn zero_flags(release: &mut Release) {
     zero(release, "rabbit@*-feature_flags");
 }
 
-/// Damages a message from after the beginning of the fault. RabbitMQ forgives a damaged last
-/// record, so others follow.
+/// Damages a message published after the fault began. RabbitMQ tolerates a damaged last record, so
+/// more messages follow it.
 fn overwrite_a_message(release: &mut Release) {
     for _ in 0..4 {
         release.ledger.write_through(last_pod(release));
@@ -188,7 +191,7 @@ fn forbid_stream(release: &mut Release) {
     damage(release, &format!("chmod 000 {STREAM_SEGMENT}"));
 }
 
-/// At its next start the member would take the messages from its leader by itself.
+/// On its next start, the member would fetch the messages from its leader automatically.
 fn zero_running_member(release: &mut Release) {
     let script =
         format!("dd if=/dev/zero of=$(echo {DATA}/{STREAM_SEGMENT}) bs=100 count=1 conv=notrunc");
@@ -199,8 +202,8 @@ fn zero_coordinator(release: &mut Release) {
     zero(release, "$(grep -l stream_coordinator rabbit@*/coordination/*/*/config)");
 }
 
-/// At the first command for a damaged coordinator, which any client can cause, RabbitMQ 4.3 starts
-/// a new one that knows no stream.
+/// On the first command sent to a damaged coordinator, which any client can trigger, RabbitMQ 4.3
+/// starts a new one that doesn't know about any streams.
 fn replace_coordinator(release: &mut Release) {
     zero_coordinator(release);
 
@@ -213,7 +216,7 @@ fn replace_coordinator(release: &mut Release) {
     eval(world, "mq-0", &format!("rabbit_stream_coordinator:process_command({command})."));
 }
 
-/// The start then neither fails nor goes on.
+/// This makes startup hang rather than fail.
 fn garble_index(release: &mut Release) {
     damage(release, r"cd rabbit@*/msg_stores/vhosts/*/queues/*/; printf '\001\002\003' >9.idx");
 }
@@ -222,8 +225,8 @@ fn administrator(release: &Release) -> Broker {
     Broker::of(&release.world.namespace, "mq-0", release.world.credentials().password())
 }
 
-/// Only messages above 4 KiB are in these files. After a crash RabbitMQ would notice the damage, so
-/// the broker stops in order.
+/// These files only hold messages over 4 KiB. RabbitMQ would notice the damage after a crash, so
+/// the broker is stopped cleanly.
 fn zero_large_messages(release: &mut Release) {
     let broker = administrator(release);
     broker.publish(Kind::Classic, 0);
@@ -244,7 +247,7 @@ fn zero_large_messages(release: &mut Release) {
     release.world.namespace.kubectl(&["delete", "pod", "mq-0"]);
 }
 
-/// The ledger does not know the queue of the large message, whose consumers were refused before.
+/// The ledger doesn't track the large message's queue, whose consumers were being refused.
 fn repair_store(release: &mut Release) {
     let is_done = release.advised.execute(&mut release.world, "mqctl recover mq");
     assert!(is_done, "{}", release.transcript());
@@ -254,7 +257,7 @@ fn repair_store(release: &mut Release) {
     release.world.namespace.shell("mq-0", &delete);
 }
 
-/// The lock matters only while a step of the upgrade is missing. This one changes no data.
+/// The lock only matters while an upgrade step is pending. This step doesn't change any data.
 fn lock(release: &mut Release) {
     let script = r"cd rabbit@*-headless; touch schema_upgrade_lock
         sed -z -i -E 's/persistent_bytes,|,\s*persistent_bytes//' schema_version";

@@ -1,4 +1,4 @@
-//! Kubernetes or Helm keeps a sound broker from running.
+//! Kubernetes or Helm keeps a healthy broker from running.
 
 use serde_json::{Value, json};
 
@@ -14,7 +14,7 @@ pub(super) fn rows() -> Vec<Fault> {
             repair: Some(|release| {
                 change_all_pods(release, &json!({"dnsPolicy": "ClusterFirst", "dnsConfig": null}));
             }),
-            evidence: &[" finds no address for mq-"],
+            evidence: &[" cannot resolve mq-", ", whose pod IP is "],
             ..Fault::new("the name server is down, Khepri", ON_KHEPRI, no_name_server, "DNS")
         },
         Fault {
@@ -27,11 +27,11 @@ pub(super) fn rows() -> Vec<Fault> {
             )
         },
         Fault {
-            evidence: &["the rotation of the password", "mqctl abandon"],
+            evidence: &["the password rotation", "mqctl abandon"],
             ..Fault::new("mqctl is killed in a rotation", ONE_BROKER, killed_rotation, "UNFINISHED")
         },
         Fault {
-            evidence: &["names end with corp.test"],
+            evidence: &["names end in corp.test"],
             ..Fault::new(
                 "the profile has another cluster domain",
                 ONE_BROKER.with_full_names(),
@@ -51,8 +51,8 @@ pub(super) fn rows() -> Vec<Fault> {
     ]
 }
 
-/// Changes the template of the pods, and replaces the last one. A StatefulSet never replaces a pod
-/// that is not ready.
+/// Changes the pod template and replaces the last pod. A StatefulSet never replaces a pod that
+/// isn't ready.
 fn change_pod(release: &mut Release, spec: &Value) {
     let world = &release.world;
     let patch = json!({"spec": {"template": {"spec": spec}}}).to_string();
@@ -65,7 +65,7 @@ fn change_pod(release: &mut Release, spec: &Value) {
     ]);
 }
 
-/// Ends all brokers within a second, without their preStop hooks.
+/// Kills all brokers within a second, skipping their preStop hooks.
 fn change_all_pods(release: &Release, spec: &Value) {
     let namespace = &release.world.namespace;
     let patch = json!({"spec": {"template": {"spec": spec}}}).to_string();
@@ -73,7 +73,7 @@ fn change_all_pods(release: &Release, spec: &Value) {
     namespace.kubectl(&["delete", "pods", "--all", "--grace-period", "1"]);
 }
 
-/// One broker alone would become ready, because the others connect to it.
+/// If only one broker were affected, it would still become ready, because the others connect to it.
 fn no_name_server(release: &mut Release) {
     let spec = json!({"dnsPolicy": "None", "dnsConfig": {"nameservers": ["127.0.0.1"]}});
     change_all_pods(release, &spec);
@@ -84,7 +84,7 @@ fn other_domain(release: &mut Release) {
     release.world.set_field("/values/clusterDomain", json!("corp.test"));
     let ran = release.world.mqctl(&["upgrade", NAME, "--yes", "--timeout", "20s"]);
     assert!(
-        ran.code != Some(0) && ran.stderr.contains("helm release upgraded"),
+        ran.code != Some(0) && ran.stderr.contains("Upgraded the Helm release"),
         "{}",
         ran.summary()
     );
@@ -111,10 +111,10 @@ fn impatient_probe(release: &mut Release) {
 }
 
 fn killed_rotation(release: &mut Release) {
-    kill_after(&release.world, &["credentials", "rotate", NAME, "--yes"], "stored in the Secret");
+    kill_after(&release.world, &["credentials", "rotate", NAME, "--yes"], "Stored the new");
 }
 
-/// Rewrites the last record of Helm, so that it tells of an upgrade that began years ago.
+/// Rewrites Helm's latest record to show an upgrade that started years ago.
 fn pending_release(release: &mut Release) {
     release.world.set_field("/values/service", json!({"annotations": {"drill": "upgraded"}}));
     release.world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);

@@ -1,4 +1,5 @@
-//! The table of faults. Each file has the rows of one kind, and the functions that cause them.
+//! The fault table. Each file contains the rows for one kind of fault, and the functions that
+//! inject them.
 
 mod brokers;
 mod damaged_files;
@@ -27,40 +28,41 @@ const TWO_ON_STABLE: Setup = Setup::family(Family::Stable, Helm::Three, 2);
 const CLOUDPIRATES: Setup = Setup::family(Family::CloudPirates, Helm::Four, 3);
 const GROUNDHOG2K: Setup = Setup::family(Family::Groundhog2k, Helm::Three, 3);
 
-/// The setups that the soak runs side by side.
+/// The setups that the soak test runs in parallel.
 pub(super) const SOAKED: [(&str, Setup); 3] =
     [("3.10", ON_3_10), ("4.0", ON_MNESIA), ("4.3", ON_KHEPRI)];
 
 /// One row of the drill.
 #[derive(Clone, Copy)]
-#[expect(clippy::struct_excessive_bools, reason = "the columns of a table")]
+#[expect(clippy::struct_excessive_bools, reason = "each is a column in the fault table")]
 pub(super) struct Fault {
     pub(super) name: &'static str,
     pub(super) setup: Setup,
     pub(super) cause: fn(&mut Release),
-    /// The code of the first finding of `doctor`. If a race decides it, the codes with `|` between.
+    /// The code of `doctor`'s first finding. If that depends on a race, the alternatives separated
+    /// by `|`.
     pub(super) finding: &'static str,
-    /// Texts that the findings must contain.
+    /// Strings that the findings must contain.
     pub(super) evidence: &'static [&'static str],
-    /// The part of the fix that lies outside mqctl, such as repairing the network. It comes before
-    /// the printed commands.
+    /// The part of the fix that happens outside mqctl, such as repairing the network. It runs
+    /// before the printed commands.
     pub(super) repair: Option<fn(&mut Release)>,
-    /// Another way out than the printed fix.
+    /// An alternative to the printed fix.
     pub(super) remedy: Option<fn(&mut Release)>,
-    /// Texts that the commands of the way out must print.
+    /// Strings that the fix's commands must print.
     pub(super) says: &'static [&'static str],
     /// The ordinals of the brokers whose volumes are gone. mqctl must announce the loss of their
     /// classic queues.
     pub(super) lost_volumes: &'static [u32],
     /// The queues that must be emptied.
     pub(super) emptied: &'static [&'static str],
-    /// Whether messages from after the beginning of the fault may be lost, although no volume is.
+    /// Whether messages published after the fault began may be lost even though no volume is.
     pub(super) loses_newest: bool,
     /// Whether the only way out is a rebuild, which loses all messages.
     pub(super) needs_rebuild: bool,
     /// Whether the next row can use the release.
     pub(super) leaves_whole: bool,
-    /// Whether the fault hits the pods of other tests too.
+    /// Whether the fault also affects other tests' pods.
     pub(super) needs_whole_cluster: bool,
     /// Whether `tests/run` runs the row without `--all`.
     pub(super) is_core: bool,
@@ -103,7 +105,7 @@ impl Fault {
     }
 }
 
-/// Returns all rows. Neighbours are of different kinds, so that they rarely need the same release.
+/// Returns all rows, interleaved by kind so that neighbors rarely need the same release.
 pub(super) fn all() -> Vec<Fault> {
     let kinds = [
         shutdowns::rows(),

@@ -1,4 +1,4 @@
-//! Queues do not run, although all pods are ready.
+//! Queues are down even though all pods are ready.
 
 use serde_json::json;
 
@@ -16,7 +16,7 @@ pub(super) fn rows() -> Vec<Fault> {
                 "`quorum`: 1 of 3 members online; crashed or failed to recover on mq-1, mq-2",
                 "`classic.mq-0`: crashed or failed to recover on mq-0",
             ],
-            says: &["start queues on mq-0", "start queues on mq-1"],
+            says: &["Started queues on mq-0", "Started queues on mq-1"],
             ..Fault::new(
                 "queues of each type crash, 3.10",
                 ON_3_10,
@@ -26,7 +26,7 @@ pub(super) fn rows() -> Vec<Fault> {
         },
         Fault {
             evidence: &["`quorum`: 2 of 3 members online; crashed or failed to recover on mq-1"],
-            says: &["replace dead members on mq-1"],
+            says: &["Replaced dead members on mq-1"],
             is_core: true,
             ..Fault::new(
                 "a member loses its data, Khepri",
@@ -38,9 +38,9 @@ pub(super) fn rows() -> Vec<Fault> {
         Fault {
             evidence: &[
                 "virtual host `/` is stopped on mq-0",
-                "the Raft system has stopped on mq-1",
+                "the Raft system is stopped on mq-1",
             ],
-            says: &["start virtual hosts on mq-0", "restart the broker in mq-1"],
+            says: &["Started virtual hosts on mq-0", "Restarted the broker in mq-1"],
             ..Fault::new(
                 "a virtual host and a Raft system stop",
                 ON_MNESIA,
@@ -90,7 +90,7 @@ fn majority_without_data(release: &mut Release) {
 
 /// `recover` must not change the members of such a queue. Its last hint is the rebuild.
 fn last_resort(release: &mut Release) {
-    let refusal = "failed for `quorum`: the queue has no leader with a majority";
+    let refusal = "Failed for `quorum`: the queue has no leader with a majority";
     let ran = release.world.mqctl(&["recover", NAME, "--yes"]).expect(3).assert_stderr(&[refusal]);
 
     let hint =
@@ -114,13 +114,13 @@ fn scale(release: &mut Release, replicas: u32) {
     });
 }
 
-/// Lets `recover` remove the members of the missing broker, and brings it back. The advice then
-/// adds them again.
+/// Has `recover` remove the missing broker's members, then brings the broker back. Following the
+/// advice adds them again.
 fn remove_and_add_members(release: &mut Release) {
     release
         .world
         .mqctl(&["recover", NAME, "--yes"])
         .expect(3)
-        .assert_stderr(&["delete members on mq-2", "cannot repair `classic.mq-2`"]);
+        .assert_stderr(&["Deleted members on mq-2", "cannot repair `classic.mq-2`"]);
     scale(release, 3);
 }

@@ -1,4 +1,4 @@
-//! One broker is beyond repair, while the others serve clients.
+//! One broker is beyond repair while the others are serving clients.
 
 use std::time::Duration;
 
@@ -12,11 +12,11 @@ use crate::harness::outage::{eval, halt};
 pub(super) fn rows() -> Vec<Fault> {
     vec![
         Fault {
-            evidence: &["of mq-2 does not answer"],
-            says: &["`classic.mq-2`", "claim data-mq-2 deleted"],
+            evidence: &["which hosts mq-2, is not responding"],
+            says: &["`classic.mq-2`", "Deleted PVC data-mq-2"],
             lost_volumes: &[2],
             needs_whole_cluster: true,
-            leaves_whole: false, // two brokers share a node then
+            leaves_whole: false, // two brokers end up sharing a node
             ..Fault::new(
                 "a node is lost with its volume, Khepri",
                 ON_KHEPRI,
@@ -25,7 +25,7 @@ pub(super) fn rows() -> Vec<Fault> {
             )
         },
         Fault {
-            evidence: &["the stream coordinator does not run on mq-1"],
+            evidence: &["the stream coordinator is not running on mq-1"],
             lost_volumes: &[1],
             ..Fault::new(
                 "a blank broker joins by itself, bitnami on Khepri",
@@ -35,7 +35,7 @@ pub(super) fn rows() -> Vec<Fault> {
             )
         },
         Fault {
-            says: &[" forgotten"],
+            says: &["Forgot mq-"],
             lost_volumes: &[2],
             ..Fault::new(
                 "a volume is lost beside running brokers, cloudpirates",
@@ -63,7 +63,7 @@ pub(super) fn rows() -> Vec<Fault> {
     ]
 }
 
-/// The user gives up a broker that still has its volume, instead of repairing it.
+/// Instead of repairing it, the user gives up on a broker that still has its volume.
 fn replaced(name: &'static str, setup: crate::harness::setup::Setup) -> Fault {
     let drain = |release: &mut Release| {
         release.world.namespace.shell(release.world.pod(0), "rabbitmq-upgrade drain");
@@ -84,7 +84,7 @@ fn replace_first(release: &mut Release) {
     assert_ne!(release.world.namespace.shell(pod, &find), "", "the volume has the copy");
 }
 
-/// The record of a stream names its old leader until an election has ended. Here it stays so.
+/// A stream's record lists its old leader until an election finishes. Here it's stuck that way.
 fn damage_recorded_leader(release: &mut Release) {
     let on_last =
         "persistent_term:put(old, rpc:call(lists:max(nodes()), erlang, whereis, [init])).";
@@ -112,12 +112,12 @@ fn lose_volume(release: &mut Release, ordinal: u32) {
     halt(world, &[world.pod(ordinal)]);
 }
 
-/// `doctor` names the node before Kubernetes has noticed anything.
+/// `doctor` identifies the node before Kubernetes notices anything.
 fn lose_node(release: &mut Release) {
     release.silent_node = Some(SilentNode::of(&release.world, "mq-2"));
 
     let ran = release.world.mqctl(&DOCTOR);
     assert_eq!(ran.json()["findings"][0]["code"], "NODE-LOST", "{}", ran.everything());
     println!("       doctor named the node after {:.1} s", ran.took.as_secs_f64());
-    assert!(ran.took < Duration::from_secs(30), "doctor waits for no call into that node");
+    assert!(ran.took < Duration::from_secs(30), "doctor waited for the lost node");
 }

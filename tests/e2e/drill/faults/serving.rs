@@ -1,4 +1,4 @@
-//! All brokers run, but clients are not served.
+//! All brokers are running, but clients aren't being served.
 
 use serde_json::json;
 
@@ -11,16 +11,16 @@ const LOOPBACK: &str = "\nlisteners.tcp.local = 127.0.0.1:5672\n";
 pub(super) fn rows() -> Vec<Fault> {
     vec![
         Fault {
-            says: &["end the maintenance of mq-0"],
+            says: &["Ended maintenance mode on mq-0"],
             is_core: true,
             ..Fault::new("a broker is left in maintenance mode", ONE_BROKER, drain, "MAINTENANCE")
         },
         Fault {
-            evidence: &["mq-1: configured, but closed: port 5672"],
+            evidence: &["mq-1: not listening on configured port 5672"],
             ..Fault::new("the listeners are suspended, 3.10", ON_3_10, suspend, "LISTENER")
         },
         Fault {
-            evidence: &["no ready pod has the labels of its selector"],
+            evidence: &["no ready pod matches its selector"],
             ..Fault::new("the Service selects no pod", ONE_BROKER, wrong_selector, "NO-ENDPOINTS")
         },
         Fault {
@@ -35,7 +35,7 @@ pub(super) fn rows() -> Vec<Fault> {
         },
         Fault::new("a virtual host allows no connection", ONE_BROKER, close_vhost, "VHOST-CLOSED"),
         Fault {
-            evidence: &["its port 5672 leads to 5999"],
+            evidence: &["its port 5672 targets 5999"],
             ..Fault::new(
                 "the Service leads to a closed port",
                 ONE_BROKER,
@@ -53,7 +53,7 @@ pub(super) fn rows() -> Vec<Fault> {
             )
         },
         Fault {
-            evidence: &["does not run on mq-1"],
+            evidence: &["is not running on mq-1"],
             ..Fault::new(
                 "the stream coordinator loses a member",
                 ON_MNESIA,
@@ -63,7 +63,7 @@ pub(super) fn rows() -> Vec<Fault> {
         },
         Fault::new("RabbitMQ is stopped by hand, Khepri", ON_KHEPRI, stop_app, "APP-STOPPED"),
         Fault {
-            says: &["reload Mnesia on mq-2"],
+            says: &["Reloaded Mnesia on mq-2"],
             ..Fault::new(
                 "Mnesia lacks a queue on one broker",
                 ON_MNESIA,
@@ -107,13 +107,13 @@ fn no_selector(release: &mut Release) {
     release.world.namespace.patch("service/mq", &json!({"spec": {"selector": null}}));
 }
 
-/// mqctl refuses such a listener in a profile, so a person has edited the ConfigMap.
+/// mqctl rejects this listener in a profile, so someone edited the ConfigMap by hand.
 fn loopback(release: &mut Release) {
     edit_configuration(release, |lines| format!("{lines}{LOOPBACK}"));
     release.world.namespace.kubectl(&["delete", "pod", "mq-0"]);
 }
 
-/// Changes the field as Helm does, so that the next upgrade meets no conflict.
+/// Changes the field the way Helm does, so that the next upgrade doesn't hit a conflict.
 fn edit_configuration(release: &Release, edit: fn(&str) -> String) {
     const FILE: &str = "20-cluster.conf";
     let namespace = &release.world.namespace;
@@ -146,7 +146,7 @@ fn coordinator_without_data(release: &mut Release) {
     eval(&release.world, "mq-1", delete);
 }
 
-/// The first process of a container ignores this signal from within it, so it comes from the node.
+/// A container's PID 1 ignores this signal when it's sent from inside, so send it from the node.
 fn freeze(release: &mut Release) {
     crate::harness::nodes::signal_broker(&release.world, "mq-2", "STOP");
 }
@@ -157,7 +157,7 @@ fn freeze_until_unready(release: &mut Release) {
     release.world.namespace.kubectl(&wait);
 }
 
-/// The queue is not one of the ledger, because the broker confirms what it cannot route.
+/// This isn't one of the ledger's queues, because the broker confirms messages it can't route.
 fn lose_row(release: &mut Release) {
     let name = r#"{resource, <<"/">>, queue, <<"spare">>}"#;
     let declare = format!("rabbit_amqqueue:declare({name}, true, false, [], none, <<>>).");

@@ -16,7 +16,7 @@ pub(super) fn rows() -> Vec<Fault> {
             ..Fault::new("the first pod is not the newest", ON_MNESIA, first_pod_is_older, WAITS)
         },
         Fault {
-            says: &["1   start all together"],
+            says: &["1   start all brokers together"],
             is_core: true,
             ..Fault::new(
                 "all brokers stop at once, Khepri",
@@ -58,8 +58,7 @@ fn all_at_once(release: &mut Release) {
     deadlock(&release.world, &[&PODS]);
 }
 
-/// Clients go on after `mq-0` has stopped. A start with the data of `mq-0` would lose what they
-/// wrote.
+/// Clients keep going after `mq-0` stops. Starting from `mq-0`'s data would lose what they wrote.
 fn first_pod_is_older(release: &mut Release) {
     let world = &release.world;
     let set = Removed::new(world, NAME);
@@ -70,7 +69,7 @@ fn first_pod_is_older(release: &mut Release) {
     set.deadlock(world);
 }
 
-/// Like `first_pod_is_older`, for a StatefulSet that the operator would restore at once.
+/// Like `first_pod_is_older`, for a StatefulSet that the operator would restore immediately.
 fn held_at_the_gate(release: &mut Release) {
     let world = &release.world;
     hold(world);

@@ -10,17 +10,17 @@ use crate::harness::world::{NAME, World};
 pub(super) fn rows() -> Vec<Fault> {
     vec![
         Fault {
-            says: &[" forgotten"],
+            says: &["Forgot mq-"],
             lost_volumes: &[1, 2],
             ..Fault::new("two volumes are lost", ON_MNESIA, two_are_lost, "BOOT-MNESIA")
         },
         Fault {
-            says: &[" forgotten"],
+            says: &["Forgot mq-"],
             lost_volumes: &[2],
             ..Fault::new("one volume is lost, bitnami", BITNAMI, one_is_lost, "BOOT-MNESIA")
         },
         Fault {
-            says: &[" forgotten"],
+            says: &["Forgot mq-"],
             lost_volumes: &[2],
             ..Fault::new(
                 "a volume is lost while the others run",
@@ -39,18 +39,18 @@ pub(super) fn rows() -> Vec<Fault> {
             )
         },
         Fault {
-            says: &["streams shrunk"],
+            says: &["Shrank streams"],
             lost_volumes: &[1, 2],
             ..Fault::new("two volumes are lost, Khepri", ON_KHEPRI, two_are_lost, "KHEPRI-LEADER")
         },
         Fault {
             remedy: Some(remedies::killed_after_each_step),
-            says: &[" forgotten"],
+            says: &["Forgot mq-"],
             lost_volumes: &[2],
             ..Fault::new("forget is killed after each step", ON_MNESIA, one_is_lost, "BOOT-MNESIA")
         },
         Fault {
-            says: &[" forgotten"],
+            says: &["Forgot mq-"],
             lost_volumes: &[2],
             ..Fault::new("one volume is lost, Khepri", ON_KHEPRI, one_is_lost, "KHEPRI-LEADER")
         },
@@ -73,7 +73,7 @@ pub(super) fn rows() -> Vec<Fault> {
             )
         },
         Fault {
-            says: &[" forgotten"],
+            says: &["Forgot mq-"],
             lost_volumes: &[0],
             ..Fault::new(
                 "the first volume is lost, operator on Khepri",
@@ -105,7 +105,7 @@ fn one_is_lost(release: &mut Release) {
     set.deadlock(world);
 }
 
-/// The one remaining volume lacks what clients wrote last.
+/// The one remaining volume is missing the clients' latest writes.
 fn two_are_lost(release: &mut Release) {
     let world = &release.world;
     let set = Removed::new(world, NAME);
@@ -154,7 +154,7 @@ fn restart_with_two_blank(release: &mut Release) {
     });
 }
 
-/// Two brokers then run without users and queues, and the third one restarts repeatedly.
+/// Two brokers end up running without users or queues, and the third crash-loops.
 fn unsupported_upgrade(release: &mut Release) {
     let container = format!("rabbitmq={}:{KHEPRI}", image());
     release.world.namespace.kubectl(&["set", "image", "statefulset/mq", &container]);

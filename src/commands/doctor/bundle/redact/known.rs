@@ -1,5 +1,5 @@
-//! The secrets that were found, and their masks. A mask is a number, because a hash would confirm a
-//! guessed secret.
+//! The secrets found so far, and their masks. Masks are numbered rather than hashed, because a hash
+//! would let an attacker confirm a guess.
 
 use std::collections::HashMap;
 
@@ -7,21 +7,21 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use serde_json::Value;
 
-use super::LONG;
+use super::MIN_SEARCH_LENGTH;
 use crate::system::digest;
-use crate::system::secret::detector::names_secret;
+use crate::system::secret::detector::is_secret_name;
 
-/// The number of bytes by which a form is looked up. A shorter secret is masked only in its own
-/// place.
-const START: usize = 4;
+/// Encoded forms are indexed by a prefix of this many bytes. A shorter secret is masked only where
+/// it was found.
+const PREFIX_LENGTH: usize = 4;
 /// The number of hexadecimal digits in a SHA-256 hash.
-const HASH: usize = 64;
+const HASH_LENGTH: usize = 64;
 
 pub(super) struct KnownSecrets {
     public_names: String,
-    /// The number in the mask of each secret, by the hash of the secret.
+    /// Maps each secret's hash to the number in its mask.
     numbers: HashMap<String, usize>,
-    /// The forms of all secrets with their masks, by their first bytes. The longest form is first.
+    /// Every encoded form of every secret, with its mask. Indexed by prefix, longest form first.
     forms: HashMap<Vec<u8>, Vec<(String, String)>>,
 }
 
@@ -39,20 +39,21 @@ impl KnownSecrets {
         format!("${{MASKED_{}}}", self.numbers.entry(hash).or_insert(next))
     }
 
-    /// Makes `replace` find this secret, unless it is a word such as `rabbitmq` or `password`. The
-    /// masks in place of such a word would give it away, and would hide the keys by which other
-    /// secrets are found.
+    /// Registers a secret for `replace`, unless it's a word such as `rabbitmq` or `password`.
+    /// Masking such a word everywhere would give it away, and would hide the keys that identify
+    /// other secrets.
     pub(super) fn add(&mut self, secret: &str) {
         let is_key = secret.len() <= "credentials".len()
             && secret.chars().all(char::is_alphabetic)
-            && names_secret(secret);
+            && is_secret_name(secret);
         if is_key || self.contains(secret) || self.public_names.contains(secret) {
             return;
         }
 
         let mask = self.mask(secret);
-        for form in forms(secret).into_iter().filter(|form| form.len() >= START) {
-            let same_start = self.forms.entry(form.as_bytes()[..START].to_vec()).or_default();
+        for form in forms(secret).into_iter().filter(|form| form.len() >= PREFIX_LENGTH) {
+            let same_start =
+                self.forms.entry(form.as_bytes()[..PREFIX_LENGTH].to_vec()).or_default();
             let position = same_start.partition_point(|(other, _)| other.len() > form.len());
             same_start.insert(position, (form, mask.clone()));
         }
@@ -62,8 +63,8 @@ impl KnownSecrets {
         self.at_start(text, false).is_some_and(|(form, _)| form == text)
     }
 
-    /// Replaces each form of a secret with its mask. A hash becomes the hash of a mask, because the
-    /// doctor compares the hashes that the brokers report with the Erlang cookie in the Secret.
+    /// Replaces every form of a secret with its mask. A hash becomes the hash of a mask, so
+    /// `doctor` can still compare the brokers' cookie hashes with the Erlang cookie in the Secret.
     pub(super) fn replace(&mut self, text: &str) -> String {
         let mut masked = String::with_capacity(text.len());
         let mut rest = text;
@@ -73,8 +74,8 @@ impl KnownSecrets {
                 masked += mask;
                 form.len()
             } else if !is_in_word && starts_with_hash(rest) && !masked.ends_with("sha256:") {
-                masked += &hash(&self.mask_by_hash(rest[..HASH].to_ascii_lowercase()));
-                HASH
+                masked += &hash(&self.mask_by_hash(rest[..HASH_LENGTH].to_ascii_lowercase()));
+                HASH_LENGTH
             } else {
                 masked.push(next);
                 next.len_utf8()
@@ -84,27 +85,26 @@ impl KnownSecrets {
         masked
     }
 
-    /// Returns the form that the text begins with, and its mask. A short form counts only as a
-    /// whole word.
+    /// Returns the form that `text` starts with, and its mask. Short forms only match whole words.
     fn at_start(&self, text: &str, is_in_word: bool) -> Option<&(String, String)> {
-        let candidates = self.forms.get(text.as_bytes().get(..START)?)?;
+        let candidates = self.forms.get(text.as_bytes().get(..PREFIX_LENGTH)?)?;
         candidates.iter().find(|(form, _)| {
             let Some(rest) = text.strip_prefix(form.as_str()) else { return false };
             let is_word = !is_in_word && !rest.starts_with(|c: char| c.is_ascii_alphanumeric());
-            form.len() >= LONG || is_word
+            form.len() >= MIN_SEARCH_LENGTH || is_word
         })
     }
 }
 
 fn hash(text: &str) -> String {
-    digest::sha256_prefix([text.as_bytes()], HASH)
+    digest::sha256_prefix([text.as_bytes()], HASH_LENGTH)
 }
 
 fn starts_with_hash(text: &str) -> bool {
-    text.bytes().take(HASH + 1).take_while(u8::is_ascii_hexdigit).count() == HASH
+    text.bytes().take(HASH_LENGTH + 1).take_while(u8::is_ascii_hexdigit).count() == HASH_LENGTH
 }
 
-/// Returns the secret as it is, in JSON, in a URL, in hexadecimal digits and in base64.
+/// Returns the secret in plain, JSON-escaped, percent-encoded, hex and base64 form.
 fn forms(secret: &str) -> Vec<String> {
     let json = Value::from(secret).to_string();
     let base64 = STANDARD.encode(secret);
@@ -139,12 +139,12 @@ fn percent_encoded(text: &str) -> String {
     encoded
 }
 
-/// Returns how a text appears inside the base64 of a longer text. That depends on its position
-/// among three bytes.
+/// Returns the three ways `text` can appear inside a longer base64 string, one for each byte
+/// alignment.
 fn inside_base64(text: &str) -> impl Iterator<Item = String> {
     (0..3_usize).map(move |before| {
         let encoded = STANDARD_NO_PAD.encode(" ".repeat(before) + text);
-        // A character has six bits. Those that also encode a neighbour are left out.
+        // Each character encodes six bits. Drop the ones that also encode a neighboring byte.
         let start = (before * 8).div_ceil(6);
         let end = (before + text.len()) * 8 / 6;
         encoded.get(start..end).unwrap_or_default().to_owned()

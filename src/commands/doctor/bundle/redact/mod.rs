@@ -1,6 +1,6 @@
-//! Masks the secrets in all that goes into a bundle. A secret is found by its place (a Secret, a
-//! key that names one), by its form (a URL with a login), or because the same text was found in one
-//! of these ways elsewhere.
+//! Masks secrets in everything that goes into a bundle. A secret is recognized by its location (in
+//! a Secret, or under a key like `password`), by its shape (a URL with credentials), or because the
+//! same string was recognized elsewhere.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 use super::helm_record;
 use crate::kube::annotations::PROFILE;
 use crate::system::process::CommandOutput;
-use crate::system::secret::detector::{is_harmless, names_secret, refers};
+use crate::system::secret::detector::{is_harmless, is_secret_name, refers};
 use crate::system::secret::{SecretKind, SecretStore};
 use known::KnownSecrets;
 
@@ -18,35 +18,34 @@ mod known;
 mod tests;
 mod text;
 
-/// The text in place of something that may be secret. It has the form of a variable, which the
-/// detector accepts in any place of a secret.
+/// Replaces anything that might be secret. It looks like a variable reference, which the secret
+/// detector accepts anywhere.
 const MASK: &str = "${MASKED}";
-/// The length from which a value is searched for in other texts. A shorter one may be a common
-/// word.
-const LONG: usize = 8;
+/// Values at least this long are masked wherever they appear. Shorter ones may be common words.
+const MIN_SEARCH_LENGTH: usize = 8;
 
-/// Variables and annotations may contain anything under any name. Only those of these programs stay
+/// Variables and annotations can hold anything under any name, so only well-known ones stay
 /// readable.
 const KNOWN_VARIABLES: [&str; 6] = ["RABBITMQ_", "ERL_", "K8S_", "MY_", "BITNAMI_", "MQCTL_"];
 const KNOWN_ANNOTATIONS: [&str; 7] =
     ["mqctl", "kubernetes.io", "k8s.io", "helm.sh", "openshift.io", "argoproj.io", "fluxcd.io"];
-/// Keys of Secrets whose values also appear as ordinary words.
+/// Secret keys whose values also appear as ordinary words.
 const PUBLIC_KEYS: [&str; 7] = ["username", "user", "host", "port", "vhost", "type", "provider"];
 
 /// What the keys of a JSON object say about their values.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Keys {
-    /// A key such as `password` names a secret.
+    /// A key such as `password` marks its value as secret.
     Settings,
-    /// All values are secret, because the object belongs to a key that names a secret.
+    /// Every value is secret, because the whole object is nested under such a key.
     Secrets,
-    /// The keys say nothing. They may be names of queues, for example.
+    /// The keys are arbitrary, such as queue names.
     Names,
 }
 
 pub(super) struct Redactor {
     known: KnownSecrets,
-    /// Whether the redactor only collects secrets. Its results are not masked completely meanwhile.
+    /// True during the first pass, which only collects secrets. Its output isn't fully masked.
     is_searching: bool,
 }
 
@@ -63,11 +62,10 @@ impl Redactor {
         self.is_searching = false;
     }
 
-    /// Returns the mask of a secret. Equal secrets have equal masks, so that the doctor can still
-    /// compare them.
+    /// Returns a secret's mask. Equal secrets get equal masks, so `doctor` can still compare them.
     pub(super) fn secret(&mut self, secret: &str) -> String {
         let secret = secret.trim_end_matches(['\n', '\r']);
-        if self.is_searching && secret.len() >= LONG {
+        if self.is_searching && secret.len() >= MIN_SEARCH_LENGTH {
             self.known.add(secret);
             self.search_parts(secret);
         }
@@ -86,8 +84,8 @@ impl Redactor {
         self.value(value, Keys::Settings);
     }
 
-    /// Masks a profile, whose keys name only sources of secrets. The arguments of a source's
-    /// command may be secret.
+    /// Masks a profile. Its keys only point to secret sources, but the arguments to a source's
+    /// command may be secret themselves.
     pub(super) fn profile(&mut self, profile: &mut Value) {
         for kind in SecretKind::BOTH {
             let command = profile.pointer_mut(&format!("/credentials/{}/command", kind.key()));
@@ -100,8 +98,8 @@ impl Redactor {
         self.value(profile, Keys::Names);
     }
 
-    /// Masks the complete documents of an output. The rest is dropped, because its secrets cannot
-    /// be found.
+    /// Masks every complete JSON document in `output`. The rest is dropped, since we can't reliably
+    /// find secrets in it.
     fn json(&mut self, output: &str) -> String {
         let mut masked = String::new();
         for document in serde_json::Deserializer::from_str(output).into_iter::<Value>() {
@@ -114,10 +112,10 @@ impl Redactor {
         masked
     }
 
-    /// Masks a text in which a broker may answer with a word and JSON on one line.
+    /// Masks plain output, which may include broker responses of the form `WORD JSON`.
     fn plain_output(&mut self, output: &str) -> String {
         let mut masked = String::new();
-        // Adjacent lines are masked together, because a secret may continue on the next one.
+        // Mask adjacent lines together, because a secret may span several of them.
         let mut plain = String::new();
         for line in output.split_inclusive('\n') {
             if let Some((word, mut json)) = parse_answer(line) {
@@ -145,7 +143,7 @@ impl Redactor {
                 // Before 4.2.6, RabbitMQ exports an object as a list of pairs.
                 if let [Value::String(key), value @ Value::String(_)] = &mut items[..]
                     && keys != Keys::Names
-                    && names_secret(key)
+                    && is_secret_name(key)
                 {
                     return self.value(value, Keys::Secrets);
                 }
@@ -174,13 +172,13 @@ impl Redactor {
     }
 
     fn object(&mut self, fields: &mut Map<String, Value>, keys: Keys) {
-        // A variable has separate keys for its name and its value.
+        // An environment variable stores its name and value under separate keys.
         let name = fields.get("name").and_then(Value::as_str).unwrap_or_default().to_owned();
 
         for (key, mut value) in std::mem::take(fields) {
             let is_variable = key == "value" && value.is_string();
             let label = if is_variable && !name.is_empty() { &name } else { &key };
-            if keys != Keys::Names && names_secret(label) {
+            if keys != Keys::Names && is_secret_name(label) {
                 if value.is_number() {
                     value = value.to_string().into();
                 }
@@ -191,7 +189,7 @@ impl Redactor {
                 self.value(&mut value, keys);
             }
 
-            // These places may contain a secret that nothing names.
+            // These fields can hold a secret with no telltale key.
             if is_variable && is_foreign_variable(&name) {
                 mask_unless_plain(&mut value);
             } else if key.ends_with("nnotations") {
@@ -204,7 +202,8 @@ impl Redactor {
         }
     }
 
-    /// Masks all data of a Secret, except for certificates and the readable parts of a Helm record.
+    /// Masks all the data in a Secret, except for certificates and the readable parts of a Helm
+    /// record.
     fn secret_object(&mut self, secret: &mut Value) {
         let record = helm_record::unpack(secret);
         let Value::Object(fields) = secret else { return };
@@ -246,7 +245,7 @@ impl Redactor {
             return self.known.mask(value);
         }
 
-        // mqctl's own secrets are searched for in other texts even if they are short.
+        // mqctl's own secrets are masked everywhere, even if they're short.
         if SecretKind::ALL.iter().any(|kind| kind.secret_key() == key) {
             self.known.add(value.trim_end_matches(['\n', '\r']));
         }
@@ -274,8 +273,7 @@ fn is_foreign_variable(name: &str) -> bool {
     !name.is_empty() && !KNOWN_VARIABLES.iter().any(|prefix| name.starts_with(prefix))
 }
 
-/// Masks the description of a virtual host. It is free text, in which no rule can recognize a
-/// secret.
+/// Masks a virtual host's description. It's free text, so no rule could spot a secret in it.
 fn mask_description(vhost: &mut Value) {
     for path in ["/description", "/metadata/description"] {
         if let Some(description) = vhost.pointer_mut(path).filter(|description| **description != "")
@@ -299,7 +297,10 @@ fn mask_annotations(annotations: &mut Value) {
 
 /// Masks a value, unless it is short, a path or a reference to another variable.
 fn mask_unless_plain(value: &mut Value) {
-    if value.as_str().is_some_and(|text| text.len() >= LONG && !is_switch_or_reference(text)) {
+    if value
+        .as_str()
+        .is_some_and(|text| text.len() >= MIN_SEARCH_LENGTH && !is_switch_or_reference(text))
+    {
         *value = MASK.into();
     }
 }

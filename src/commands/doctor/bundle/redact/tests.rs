@@ -4,7 +4,7 @@ use super::*;
 use crate::kube::kubectl::tests::reply;
 use crate::system::digest::sha256_prefix;
 
-/// Masks these outputs together, as those of one bundle.
+/// Masks these outputs as if they belonged to the same bundle.
 fn masked<const N: usize>(outputs: [&str; N]) -> [String; N] {
     let mut redactor = Redactor::new("--namespace rabbitmq".to_owned(), &SecretStore::default());
     let mask_all = |redactor: &mut Redactor| {

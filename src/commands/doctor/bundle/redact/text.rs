@@ -1,5 +1,5 @@
-//! Masks secrets in logs, messages and files. The end of an unknown secret is unknown, too, so the
-//! rest of its line is masked with it. The beginning of the line stays, because the doctor's rules
+//! Masks secrets in logs, messages and files. There's no telling where an unknown secret ends, so
+//! the rest of its line is masked too. The start of the line is kept, because the diagnosis rules
 //! need it.
 
 use std::sync::LazyLock;
@@ -7,14 +7,14 @@ use std::sync::LazyLock;
 use regex::Regex;
 use serde_json::Value;
 
-use super::{LONG, MASK, Redactor};
+use super::{MASK, MIN_SEARCH_LENGTH, Redactor};
 use crate::rabbitmq::log::stamp::Stamp;
 use crate::system::character_codes;
 use crate::system::pattern::pattern;
-use crate::system::secret::detector::{contains_secret, is_harmless, names_secret};
+use crate::system::secret::detector::{contains_secret, is_harmless, is_secret_name};
 use crate::text::printable::printable;
 
-/// Numbers that may be character codes, also across the lines of a log.
+/// A run of numbers that could be character codes, possibly spanning several log lines.
 static CODES: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         "\\b((1[0-2]|[3-9])[0-9],\\s*\
@@ -22,16 +22,16 @@ static CODES: LazyLock<Regex> = LazyLock::new(|| {
          ){5,}[0-9]+",
     )
 });
-/// The MD5 hash that a broker logs at its start.
+/// The MD5 hash that a broker logs at startup.
 static COOKIE_HASH: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?<key>cookie hash\s*: )\S+"));
-/// An error after a word that names a secret, as in `.erlang.cookie: eacces`.
+/// An error that follows a secret-sounding word, as in `.erlang.cookie: eacces`.
 static ERROR: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         ": (eacces|enoent|eisdir|enospc|eperm|erofs|failed|unexpected|authorization failed)\
          ([\\s,\\x22]|$)",
     )
 });
-/// The password in a URL, or a key with its value.
+/// The password in a URL, or a key-value pair.
 static PART: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         "://[^:/\\s]*:(?<login>[^\\s\"]+)@\
@@ -69,7 +69,9 @@ impl Redactor {
         self.string(secret);
 
         if secret.contains("PRIVATE KEY") {
-            for line in secret.lines().filter(|line| line.len() >= 2 * LONG && is_base64(line)) {
+            for line in
+                secret.lines().filter(|line| line.len() >= 2 * MIN_SEARCH_LENGTH && is_base64(line))
+            {
                 self.known.add(line);
             }
         }
@@ -78,14 +80,14 @@ impl Redactor {
     fn search_line(&mut self, line: &str) {
         for part in PART.captures_iter(line) {
             let value = match (part.name("value"), part.name("login")) {
-                (Some(value), _) if names_secret(&part["key"]) => value.as_str(),
+                (Some(value), _) if is_secret_name(&part["key"]) => value.as_str(),
                 (_, Some(password)) => password.as_str(),
                 _ => continue,
             };
 
             // In a sentence, an ordinary word may follow `token:`.
             let is_word = value.chars().all(|c| c.is_ascii_lowercase() || c == '_');
-            if value.len() >= LONG && !is_word && !is_harmless(value) {
+            if value.len() >= MIN_SEARCH_LENGTH && !is_word && !is_harmless(value) {
                 self.known.add(value);
             }
         }
@@ -100,7 +102,7 @@ fn is_base64(line: &str) -> bool {
     !line.is_empty() && line.chars().all(|c| c.is_ascii_alphanumeric() || "+/=".contains(c))
 }
 
-/// Masks each line from its first secret on, and the lines on which that secret may continue.
+/// Masks each line from its first secret onward, along with any continuation lines.
 fn mask_lines(text: &str) -> String {
     let mut lines = Vec::new();
     // The last words of the previous line, because a key may be on the line before its value.
@@ -130,12 +132,12 @@ fn mask_lines(text: &str) -> String {
     lines.join("\n")
 }
 
-/// The lines of a private key are not indented, and some may be known secrets.
+/// Private key lines aren't indented, and some may already be masked as known secrets.
 fn is_line_of_private_key(line: &str) -> bool {
     is_base64(&line.trim().replace("${MASKED_", "").replace('}', ""))
 }
 
-/// Returns the length of the pod's name and of the stamp at the beginning of a line.
+/// Returns the length of the pod name and log stamp at the start of a line.
 fn head_length(line: &str) -> usize {
     let prefix = match line.find("] ") {
         Some(end) if line.starts_with("[pod/") => end + 2,
@@ -160,7 +162,7 @@ fn first_secret(before: &str, words: &[&str]) -> Option<usize> {
     Some(if after_key == 0 { completing } else { completing.min(after_key) })
 }
 
-/// Masks the words of a command from its first secret on, as in `["--pass", "WORD"]`.
+/// Masks a command's arguments from the first secret onward, as in `["--pass", "WORD"]`.
 pub(super) fn mask_arguments(items: &mut [Value]) {
     let words: Option<Vec<String>> =
         items.iter().map(|item| Some(format!("{} ", item.as_str()?))).collect();
@@ -170,7 +172,7 @@ pub(super) fn mask_arguments(items: &mut [Value]) {
     }
 }
 
-/// Returns only the certificates of a PEM file, which may also contain a private key.
+/// Extracts just the certificates from a PEM file, which may also contain a private key.
 pub(super) fn certificates(pem: &str) -> String {
     const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
     const END: &str = "-----END CERTIFICATE-----";

@@ -1,4 +1,4 @@
-//! Each kind of mistake, with its position, path and message.
+//! Each kind of error, with its position, path and message.
 
 use std::path::Path;
 
@@ -10,18 +10,18 @@ fn reports_missing_required_keys_at_the_top() {
         "1:1 format: missing; for example `format: 1`",
         "1:1 namespace: missing; for example `namespace: rabbitmq`",
     ];
-    assert_eq!(mistakes("# a comment\nreplicas: 3\n").len(), 2);
-    assert_eq!(mistakes("replicas: 3\n"), missing);
+    assert_eq!(errors("# a comment\nreplicas: 3\n").len(), 2);
+    assert_eq!(errors("replicas: 3\n"), missing);
     assert_eq!(
-        mistakes("format: 2\nnamespace: a\n"),
-        ["1:9 format: this mqctl supports format 1, not 2"]
+        errors("format: 2\nnamespace: a\n"),
+        ["1:9 format: this version of mqctl supports format 1, not 2"]
     );
     assert_eq!(
-        mistakes("format: '1'\nnamespace: a\n"),
+        errors("format: '1'\nnamespace: a\n"),
         ["1:9 format: expected a whole number, found `1`"]
     );
     assert_eq!(
-        mistakes("format:\nnamespace: a\n"),
+        errors("format:\nnamespace: a\n"),
         ["1:1 format: expected a whole number, found nothing"]
     );
 }
@@ -47,7 +47,7 @@ fn rejects_unknown_keys() {
         ("size: 8Gi", "3:1 size: unknown key; did you mean `storage.size`?"),
         ("password: hunter2", "3:1 password: unknown key; did you mean `credentials.password`?"),
         ("storage:\n  clas: a", "4:3 storage.clas: unknown key; did you mean `class`?"),
-        ("storage: {volume: no}", "3:11 storage.volume: unknown key; known here: class, size"),
+        ("storage: {volume: no}", "3:11 storage.volume: unknown key; valid keys: class, size"),
         (
             "credentials:\n  pasword: {env: A}",
             "4:3 credentials.pasword: unknown key; did you mean `password`?",
@@ -73,18 +73,15 @@ fn rejects_invalid_expose_settings() {
             "expose: {ip: 10}",
             "3:14 expose.ip: expected an IP address such as 192.168.1.39, found `10`",
         ),
-        (
-            "expose: {type: NodePort, ip: 10.0.0.1}",
-            "3:30 expose.ip: works only with `type: LoadBalancer`",
-        ),
+        ("expose: {type: NodePort, ip: 10.0.0.1}", "3:30 expose.ip: requires `type: LoadBalancer`"),
         (
             "expose: {type: NodePort, sourceRanges: [10.0.0.0/8]}",
-            "3:40 expose.sourceRanges: works only with `type: LoadBalancer`",
+            "3:40 expose.sourceRanges: requires `type: LoadBalancer`",
         ),
         ("expose: {ports: amqp}", "3:17 expose.ports: expected a list, found `amqp`"),
         (
             "expose: {ports: []}",
-            "3:17 expose.ports: expected at least one port; delete the key to use amqp",
+            "3:17 expose.ports: expected at least one port; remove the key to use `amqp`",
         ),
         (
             "expose: {ports: [amqp, 15672]}",
@@ -95,24 +92,23 @@ fn rejects_invalid_expose_settings() {
             "3:18 expose.ports.0: unknown port `ampq`; did you mean `amqp`?",
         ),
         ("expose: {ports: [amqp, amqp]}", "3:24 expose.ports.1: `amqp` is listed twice"),
-        ("expose: {ports: [{}]}", "3:18 expose.ports.0: expected text"),
+        ("expose: {ports: [{}]}", "3:18 expose.ports.0: expected a string"),
         (
             "expose: {sourceRanges: [10.0.0.0/8, 10.0.0.1]}",
-            "3:37 expose.sourceRanges.1: expected a network such as 192.168.0.0/16; write a \
-             single address with /32, found `10.0.0.1`",
+            "3:37 expose.sourceRanges.1: expected a network such as 192.168.0.0/16 (use /32 for a single address), found `10.0.0.1`",
         ),
         (
             "expose: {annotations: {a b: c}}",
-            "3:24 expose.annotations.a b: expected an annotation's key such as \
+            "3:24 expose.annotations.a b: expected an annotation key such as \
              metallb.io/address-pool",
         ),
         (
             "expose: {annotations: {mqctl/exposed: c}}",
-            "3:24 expose.annotations.mqctl/exposed: expected a key that does not belong to mqctl",
+            "3:24 expose.annotations.mqctl/exposed: expected a key without the reserved prefix `mqctl/`",
         ),
         (
             "expose: {annotations: {a: 1}}",
-            "3:27 expose.annotations.a: expected text, found `1`; quote it",
+            "3:27 expose.annotations.a: expected a string, found `1`; quote it",
         ),
         ("sourceRanges: []", "3:1 sourceRanges: unknown key; did you mean `expose.sourceRanges`?"),
     ]);
@@ -121,10 +117,10 @@ fn rejects_invalid_expose_settings() {
 #[test]
 fn rejects_wrong_types() {
     check_each(&[
-        ("release: 12", "3:10 release: expected text, found `12`; quote it"),
-        ("image: {tag: 4.10}", "3:14 image.tag: expected text, found `4.10`; quote it"),
-        ("context:", "3:1 context: expected text, found nothing"),
-        ("context: [a]", "3:10 context: expected text, found a list"),
+        ("release: 12", "3:10 release: expected a string, found `12`; quote it"),
+        ("image: {tag: 4.10}", "3:14 image.tag: expected a string, found `4.10`; quote it"),
+        ("context:", "3:1 context: expected a string, found nothing"),
+        ("context: [a]", "3:10 context: expected a string, found a list"),
         ("protected: yes", "3:12 protected: expected true or false, found `yes`"),
         ("replicas: three", "3:11 replicas: expected a whole number, found `three`"),
         ("replicas: 3.5", "3:11 replicas: expected a whole number, found `3.5`"),
@@ -132,7 +128,7 @@ fn rejects_wrong_types() {
         ("storage: {size: 8}", "3:17 storage.size: expected a size such as 8Gi, found `8`"),
         (
             "timeouts: {boot: 10}",
-            "3:18 timeouts.boot: expected a time such as 10m, 90s or 1h30m, found `10`",
+            "3:18 timeouts.boot: expected a duration such as 10m, 90s or 1h30m, found `10`",
         ),
         ("values: []", "3:9 values: expected a mapping, found a list"),
     ]);
@@ -144,28 +140,28 @@ fn rejects_impossible_values() {
         ("storage:\n  size: 8 GB", "4:9 storage.size: expected a size such as 8Gi, found `8 GB`"),
         (
             "storage: {size: 0Gi}",
-            "3:17 storage.size: expected a size above zero, such as 8Gi, found `0Gi`",
+            "3:17 storage.size: expected a size greater than zero, such as 8Gi, found `0Gi`",
         ),
         (
             "storage: {size: 8Mi}",
-            "3:17 storage.size: expected at least 64Mi, found `8Mi`: brokers need more free disk \
+            "3:17 storage.size: expected at least 64Mi, found `8Mi`; brokers need more free disk \
              space",
         ),
         (
             "storage: {class: ''}",
-            "3:18 storage.class: expected a StorageClass; delete the key to use the default class",
+            "3:18 storage.class: expected a StorageClass name; remove the key to use the default class",
         ),
         ("replicas: 0", "3:11 replicas: expected 1 to 9 brokers, found `0`"),
         ("replicas: -3", "3:11 replicas: expected 1 to 9 brokers, found `-3`"),
         ("replicas: 10", "3:11 replicas: expected 1 to 9 brokers, found `10`"),
         (
             "release: 2mq",
-            "3:10 release: expected 1 to 40 of a-z, 0-9 and `-`, a letter first, no `-` at the \
-             end, found `2mq`",
+            "3:10 release: expected 1 to 40 characters (a-z, 0-9, `-`), starting with a \
+             letter and not ending with `-`, found `2mq`",
         ),
         (
             "context: ' '",
-            "3:10 context: expected the name of a kube context; delete the key to allow any",
+            "3:10 context: expected a kube context name; remove the key to allow any context",
         ),
         (
             "chart: {ref: rabbitmq}",
@@ -179,15 +175,15 @@ fn rejects_impossible_values() {
         ),
         (
             "image: {repository: a, tag: b}\nchart: {ref: acme/mq}",
-            "4:8 chart.version: missing: a chart that is not on this computer needs a version",
+            "4:8 chart.version: missing; a remote chart needs an exact version",
         ),
         (
             "image: {repository: a, tag: b}\nchart: {ref: acme/mq, version: ^1.0.0}",
-            "4:32 chart.version: expected one version such as 16.0.16, not a range; found `^1.0.0`",
+            "4:32 chart.version: expected an exact version such as 16.0.16, found `^1.0.0`",
         ),
         (
             "image: {repository: a, tag: b}\nchart: {ref: 'oci://hub.example/mq', version: 1.x}",
-            "4:47 chart.version: expected one version such as 16.0.16, not a range; found `1.x`",
+            "4:47 chart.version: expected an exact version such as 16.0.16, found `1.x`",
         ),
         (
             "image: {repository: a, tag: b}\nchart: {ref: acme/mq, version: 1.0.0, dialect: ha}",
@@ -196,11 +192,11 @@ fn rejects_impossible_values() {
         ),
         (
             "chart: {dialect: stable}",
-            "3:18 chart.dialect: the built-in chart has no dialect; delete this key",
+            "3:18 chart.dialect: the built-in chart has no dialect; remove this key",
         ),
         (
             "image: {repository: 'rabbitmq:4'}",
-            "3:21 image.repository: expected no tag or digest; write it into `image.tag`, found \
+            "3:21 image.repository: expected a name without a tag or digest (those go in `image.tag`), found \
              `rabbitmq:4`",
         ),
         (
@@ -211,23 +207,23 @@ fn rejects_impossible_values() {
         ("timeouts: {boot: 25h}", "3:18 timeouts.boot: expected 1s to 24h, found `25h`"),
         (
             "timeouts: {boot: soon}",
-            "3:18 timeouts.boot: expected a time such as 10m, 90s or 1h30m, found `soon`",
+            "3:18 timeouts.boot: expected a duration such as 10m, 90s or 1h30m, found `soon`",
         ),
     ]);
 }
 
 #[test]
 fn namespace_must_be_a_dns_label() {
-    let expected = "2:12 namespace: expected 1 to 63 of a-z, 0-9 and `-`, a letter or digit \
-                    at both ends, found `Rabbit`";
-    assert_eq!(mistakes("format: 1\nnamespace: Rabbit\n"), [expected]);
+    let expected = "2:12 namespace: expected 1 to 63 characters (a-z, 0-9, `-`), not starting or ending \
+         with `-`, found `Rabbit`";
+    assert_eq!(errors("format: 1\nnamespace: Rabbit\n"), [expected]);
 }
 
 #[test]
 fn derives_the_release_name_from_the_file_if_valid() {
     let error = read(GOOD, Path::new("profiles/Prod_MQ.yaml")).unwrap_err();
-    let text = "1:1 release: missing, and the file name `Prod_MQ` is no valid release name";
-    assert_eq!(error.mistakes.iter().map(line).collect::<Vec<_>>(), [text]);
+    let text = "1:1 release: missing, and the file name `Prod_MQ` is not a valid release name";
+    assert_eq!(error.errors.iter().map(line).collect::<Vec<_>>(), [text]);
 }
 
 #[test]
@@ -247,7 +243,7 @@ fn rejects_values_that_mqctl_sets() {
         ),
         (
             "values: {affinity: {a: [012]}}",
-            "3:25 values.affinity.a.0: quote it: some YAML parsers read it as another number",
+            "3:25 values.affinity.a.0: quote it: some YAML parsers read it as a different number",
         ),
         (
             "values: {affinity: {a: .nan}}",
@@ -255,7 +251,7 @@ fn rejects_values_that_mqctl_sets() {
         ),
         (
             "values: {podLabels: {5672: a}}",
-            "3:22 values.podLabels.5672: a key must be text; quote it",
+            "3:22 values.podLabels.5672: a key must be a string; quote it",
         ),
     ]);
 }
@@ -265,23 +261,22 @@ fn rejects_invalid_sources() {
     check_each(&[
         (
             "credentials:\n  password: hunter2",
-            "4:13 credentials.password: expected a source: one of env, file, command, secret; a \
+            "4:13 credentials.password: expected a source (env, file, command, secret); a \
              profile must not contain the secret itself",
         ),
         (
             "credentials:\n  password: 12345",
-            "4:13 credentials.password: expected a source: one of env, file, command, secret; a \
+            "4:13 credentials.password: expected a source (env, file, command, secret); a \
              profile must not contain the secret itself",
         ),
         (
             "credentials:\n  password: [hunter2]",
-            "4:13 credentials.password: expected a source: one of env, file, command, secret; a \
+            "4:13 credentials.password: expected a source (env, file, command, secret); a \
              profile must not contain the secret itself",
         ),
         (
             "credentials:\n  password:",
-            "4:3 credentials.password: expected a source: one of env, file, command, secret; or \
-             delete the key",
+            "4:3 credentials.password: expected a source (env, file, command, secret); set one or remove the key",
         ),
         (
             "credentials:\n  password: {}",
@@ -293,23 +288,23 @@ fn rejects_invalid_sources() {
         ),
         (
             "credentials:\n  password: {cmd: [a]}",
-            "4:14 credentials.password: unknown key; known here: env, file, command, secret",
+            "4:14 credentials.password: unknown key; valid keys: env, file, command, secret",
         ),
         (
             "credentials:\n  password: {hunter2}",
-            "4:14 credentials.password: unknown key; known here: env, file, command, secret",
+            "4:14 credentials.password: unknown key; valid keys: env, file, command, secret",
         ),
         (
             "credentials:\n  password: {hunter2: hunter2}",
-            "4:14 credentials.password: unknown key; known here: env, file, command, secret",
+            "4:14 credentials.password: unknown key; valid keys: env, file, command, secret",
         ),
         (
             "credentials:\n  password: {env: hunter-2}",
-            "4:19 credentials.password.env: expected the name of an environment variable",
+            "4:19 credentials.password.env: expected an environment variable name",
         ),
         (
             "credentials:\n  password: {env: 12345}",
-            "4:19 credentials.password.env: expected the name of an environment variable, found a \
+            "4:19 credentials.password.env: expected an environment variable name, found a \
              number",
         ),
         (
@@ -319,11 +314,11 @@ fn rejects_invalid_sources() {
         ),
         (
             "credentials:\n  password: {command: hunter2}",
-            "4:23 credentials.password.command: expected a list: a program and its arguments",
+            "4:23 credentials.password.command: expected a list with a program and its arguments",
         ),
         (
             "credentials:\n  password: {command: []}",
-            "4:23 credentials.password.command: expected a list: a program and its arguments",
+            "4:23 credentials.password.command: expected a list with a program and its arguments",
         ),
         (
             "credentials:\n  password: {secret: hunter2}",
@@ -331,24 +326,24 @@ fn rejects_invalid_sources() {
         ),
         (
             "credentials:\n  password: {secret: {name: mq}}",
-            "4:22 credentials.password.secret.key: missing; expected a key of the Secret",
+            "4:22 credentials.password.secret.key: missing; expected a key in the Secret",
         ),
         (
             "credentials:\n  password: {secret: {name: HUNTER, key: a}}",
-            "4:29 credentials.password.secret.name: expected the name of a Secret",
+            "4:29 credentials.password.secret.name: expected a Secret name",
         ),
     ]);
 }
 
 #[test]
 fn rejects_invalid_usernames() {
-    let plain = "expected 1 to 64 of a-z, A-Z, 0-9, `.`, `_` and `-`, a letter or digit first";
-    let own_host =
-        "RabbitMQ lets this user log in only from the broker's own host; choose another name";
+    let plain =
+        "expected 1 to 64 letters, digits, `.`, `_` or `-`, starting with a letter or digit";
+    let own_host = "RabbitMQ only lets this user log in from localhost; choose another name";
     for (name, text) in
         [("hunter:2", plain), ("''", plain), ("\"a\\nb\"", plain), ("guest", own_host)]
     {
-        let found = mistakes(&format!("{GOOD}credentials:\n  username: {name}\n"));
+        let found = errors(&format!("{GOOD}credentials:\n  username: {name}\n"));
         assert_eq!(found, [format!("4:13 credentials.username: {text}")]);
     }
 }

@@ -1,5 +1,5 @@
 //! Backups as plain files, which only their owner can read.
-#![expect(clippy::disallowed_methods, reason = "door: the files of backups")]
+#![expect(clippy::disallowed_methods, reason = "I/O boundary: backup files")]
 
 use std::fs::DirBuilder;
 use std::io::{self, Write};
@@ -13,7 +13,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::system::atomic_file;
 use crate::ui::output::format_bytes;
 
-/// The key and the path of each file of this release.
+/// Lists this release's files as (key, path) pairs.
 pub(super) fn list(root: &Path, release: &str) -> Result<Vec<(String, String)>> {
     let mut files = Vec::new();
     for namespace in children(root)? {
@@ -28,17 +28,17 @@ pub(super) fn list(root: &Path, release: &str) -> Result<Vec<(String, String)>> 
     Ok(files)
 }
 
-fn children(folder: &Path) -> io::Result<Vec<PathBuf>> {
-    if !folder.is_dir() {
+fn children(dir: &Path) -> io::Result<Vec<PathBuf>> {
+    if !dir.is_dir() {
         return Ok(Vec::new());
     }
-    fs_err::read_dir(folder)?.map(|entry| Ok(entry?.path())).collect()
+    fs_err::read_dir(dir)?.map(|entry| Ok(entry?.path())).collect()
 }
 
 pub(super) fn require_room(root: &Path, bytes: u64) -> Result<()> {
     atomic_file::require_writable(&root.join("backup"))?;
 
-    let existing = root.ancestors().find(|folder| folder.is_dir()).unwrap_or(root);
+    let existing = root.ancestors().find(|dir| dir.is_dir()).unwrap_or(root);
     let disk = rustix::fs::statvfs(existing)?;
     let free = disk.f_bavail * disk.f_frsize;
     if free >= bytes {
@@ -46,43 +46,43 @@ pub(super) fn require_room(root: &Path, bytes: u64) -> Result<()> {
     }
 
     let [free, needed] = [free, bytes].map(format_bytes);
-    let message = format!("`{}` has {free} free, and the backup needs {needed}", root.display());
+    let message = format!("`{}` has {free} free, but the backup needs {needed}", root.display());
     let failure = Failure::before_changes(ErrorKind::Failed, message);
-    Err(failure.hint("make room, or pass another --repository").into())
+    Err(failure.hint("free up some space, or pass a different --repository").into())
 }
 
 pub(super) fn prepare(root: &Path) -> Result<()> {
     if !root.is_dir() {
         create(root)?;
-        // The folder may lie in a checkout.
+        // The directory may be inside a Git checkout.
         fs_err::write(root.join(".gitignore"), "*\n")?;
     }
     Ok(())
 }
 
-fn create(folder: &Path) -> Result<()> {
-    let created = DirBuilder::new().recursive(true).mode(0o700).create(folder);
-    created.with_context(|| format!("cannot create `{}`", folder.display()))
+fn create(dir: &Path) -> Result<()> {
+    let created = DirBuilder::new().recursive(true).mode(0o700).create(dir);
+    created.with_context(|| format!("cannot create `{}`", dir.display()))
 }
 
 pub(super) fn put<T>(path: &Path, write: &mut dyn FnMut(&mut dyn Write) -> Result<T>) -> Result<T> {
-    let folder = path.parent().unwrap_or(path);
-    create(folder)?;
+    let dir = path.parent().unwrap_or(path);
+    create(dir)?;
 
-    let mut file = NamedTempFile::new_in(folder)?;
+    let mut file = NamedTempFile::new_in(dir)?;
     let result = write(&mut file)?;
     file.as_file().sync_all()?;
     file.persist(path)?;
 
     // After a power failure, a manifest must not exist without its archives.
-    fs_err::File::open(folder)?.sync_all()?;
+    fs_err::File::open(dir)?.sync_all()?;
     Ok(result)
 }
 
 pub(super) fn delete(files: &[&str]) -> Result<()> {
     for file in files.iter().map(Path::new) {
         fs_err::remove_file(file)?;
-        // This succeeds after the last file of a backup.
+        // This only succeeds once the backup's last file is gone.
         fs_err::remove_dir(file.parent().unwrap_or(file)).ok();
     }
     Ok(())

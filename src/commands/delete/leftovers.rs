@@ -10,21 +10,21 @@ use crate::kube::objects::{self, Kind, ObjectName};
 use crate::live::observe::require_readable;
 use crate::live::state::ClusterState;
 use crate::operations::brokers::volumes;
-use crate::operations::definitions::backup_folder::BackupFolder;
+use crate::operations::definitions::backup_dir::BackupDir;
 use crate::profile::Release;
 use crate::system::secrets_file;
 use crate::text::{Command, Text, mqctl, text};
 
-pub(super) struct Remains<'a> {
+pub(super) struct Leftovers<'a> {
     release: &'a Release,
     objects: Vec<ObjectName>,
     files: Vec<PathBuf>,
-    exports: BackupFolder,
-    /// The repository of the backups with messages, which no deletion touches.
+    exports: BackupDir,
+    /// The `mqctl backup` repository, which `delete` never touches.
     backups: Option<String>,
 }
 
-impl<'a> Remains<'a> {
+impl<'a> Leftovers<'a> {
     pub(super) fn find(
         context: &Context,
         release: &'a Release,
@@ -58,7 +58,7 @@ impl<'a> Remains<'a> {
             release,
             objects,
             files,
-            exports: BackupFolder::of(context, target)?,
+            exports: BackupDir::of(context, target)?,
             backups: last_backup
                 .or_else(|| profile.backup.repository.as_ref().map(ToString::to_string)),
         })
@@ -72,7 +72,7 @@ impl<'a> Remains<'a> {
             state.secret.is_some() && profile.has_secrets_file() && !self.files.contains(&file);
         is_only_copy.then(|| {
             text![
-                "no secrets file keeps the password; to write one: ",
+                "the password isn't saved in a secrets file; to save it, run: ",
                 mqctl!["credentials", "adopt", profile.name]
             ]
         })
@@ -81,11 +81,11 @@ impl<'a> Remains<'a> {
     pub(super) fn summary(&self) -> String {
         let mut parts = vec!["the namespace".to_owned(), "the history".to_owned()];
         parts.extend(self.objects.iter().map(ToString::to_string));
-        parts.push("the profile with its files".to_owned());
+        parts.push("the profile and its files".to_owned());
         parts.join(", ")
     }
 
-    /// The lines after a purge.
+    /// The lines to print after a purge.
     pub(super) fn describe(&self) -> Vec<Text> {
         let Release { target, names, .. } = self.release;
 
@@ -95,18 +95,25 @@ impl<'a> Remains<'a> {
         let files = self.files.iter().fold(Command::new(["rm", "-f"]), |rm, file| rm.path(file));
 
         let mut lines = vec![
-            "purged. To delete what remains:".into(),
+            "Purged. To delete what's left:".into(),
             text!["  ", objects.comment("includes the history")],
             text![
                 "  ",
                 self.exports.delete_command().comment("saved definitions, with password hashes")
             ],
             text!["  ", files.comment("unless another release or profile needs them")],
-            // Deleting it would take other people's objects along, so there's nothing to paste.
-            text!["namespace ", &target.namespace, " stays, because it may contain other things"],
+            // Deleting the namespace could take other people's objects with it, so don't offer a
+            // command.
+            text![
+                "Namespace ",
+                &target.namespace,
+                " was kept because it may contain other resources."
+            ],
         ];
         lines.extend(
-            self.backups.iter().map(|place| text!["backups with messages stay in ", place]),
+            self.backups
+                .iter()
+                .map(|place| text!["Backups, including messages, are still in ", place]),
         );
         lines
     }

@@ -1,0 +1,217 @@
+//! A plan's layout: profile changes, steps, the effect on clients, and risks. `--diff` adds the
+//! changed fields of each object, and `-v` adds internal steps.
+
+use insta::assert_snapshot;
+use serde_json::json;
+
+use crate::harness::world::{PROFILE, World};
+use crate::lifecycle::scale::with_messages;
+use crate::upgrade::{DEPLOYED, changed};
+
+/// A release that mqctl installed from a profile with these extra lines.
+pub fn applied(lines: &str) -> World {
+    let world = World::new();
+    world.profile("prodmq", &format!("{PROFILE}{lines}"));
+    world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
+    world.write("cluster/manifest", DEPLOYED);
+    world.object("next", &json!({"manifest": DEPLOYED}));
+    world
+}
+
+/// A release whose profile was edited after the install. The next revision restarts the brokers.
+fn edited(before: &str, after: &str) -> World {
+    let world = applied(before);
+    world.profile("prodmq", &format!("{PROFILE}{after}"));
+    world.object("next", &json!({"manifest": DEPLOYED.replace("512Mi", "2Gi")}));
+    world
+}
+
+fn plan(before: &str, after: &str, flags: &[&str]) -> String {
+    edited(before, after).run(&[&["plan", "prodmq"], flags].concat()).assert_exit(0).stdout
+}
+
+const LESS_MEMORY: &str = "resources: {limits: {memory: 512Mi}}\n";
+const MORE_MEMORY: &str = "resources: {limits: {memory: 2Gi}}\n";
+
+#[test]
+fn diff_adds_the_objects_and_no_steps() {
+    assert_snapshot!(plan(LESS_MEMORY, MORE_MEMORY, &["--diff"]), @"
+    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      ~  resources.limits.memory   512Mi -> 2Gi
+
+      ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+      ~  Upgrade the Helm release  1 object changed
+           ~ StatefulSet/prodmq
+               spec.template.spec.containers[rabbitmq].resources.limits.memory: 512Mi -> 2Gi
+
+      Restarts   3 brokers, one at a time
+      Clients    None are connected
+      Messages   No message loss is expected
+
+    Use -v to see all 6 steps.
+    ");
+}
+
+#[test]
+fn verbose_adds_the_internal_steps() {
+    let page = plan(LESS_MEMORY, MORE_MEMORY, &["-v"]);
+    for step in ["~  Record the profile", "~  Upgrade the Helm release", "·  Test the login"] {
+        assert!(page.contains(step), "{step}: {page}");
+    }
+}
+
+#[test]
+fn an_empty_list_is_no_change() {
+    let page = plan(LESS_MEMORY, &format!("{MORE_MEMORY}users: []\nplugins: []\n"), &[]);
+    assert_eq!(page, plan(LESS_MEMORY, MORE_MEMORY, &[]));
+}
+
+#[test]
+fn a_larger_volume_announces_the_new_stateful_set() {
+    let world = applied("");
+    world.profile("prodmq", &format!("{PROFILE}storage: {{size: 16Gi}}\n"));
+    world.object("next", &json!({"manifest": DEPLOYED.replace("8Gi", "16Gi")}));
+
+    let page = world.run(&["plan", "prodmq"]).assert_exit(0).stdout;
+    assert!(page.contains("8Gi -> 16Gi") && page.contains("Helm will recreate it"), "{page}");
+}
+
+#[test]
+fn a_reordered_list_gets_a_row() {
+    let before = "values: {tolerations: [{key: a}, {key: b}]}\n";
+    let after = "values: {tolerations: [{key: b}, {key: a}]}\n";
+    let page = plan(before, after, &[]);
+    assert!(page.contains("~  values.tolerations   reordered"), "{page}");
+}
+
+#[test]
+fn a_named_entry_of_a_list_shows_only_its_changed_field() {
+    let variables = |zone: &str| {
+        let entries = format!("{{name: LANG, value: C}}, {{name: TZ, value: {zone}}}");
+        format!("values: {{extraEnv: [{entries}]}}\n")
+    };
+    assert_snapshot!(plan(&variables("UTC"), &variables("CET"), &[]), @"
+    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      ~  values.extraEnv.TZ.value   UTC -> CET
+
+      ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+      ~  Upgrade the Helm release  1 object changed
+           ~ StatefulSet/prodmq
+
+      Restarts   3 brokers, one at a time
+      Clients    None are connected
+      Messages   No message loss is expected
+
+    Use --diff to see the manifests, or -v to see all 6 steps.
+    ");
+}
+
+#[test]
+fn a_reordered_list_of_named_entries_gets_a_row() {
+    let before = "values: {extraEnv: [{name: LANG, value: C}, {name: TZ, value: UTC}]}\n";
+    let after = "values: {extraEnv: [{name: TZ, value: UTC}, {name: LANG, value: C}]}\n";
+    let page = plan(before, after, &[]);
+    assert!(page.contains("~  values.extraEnv   reordered"), "{page}");
+}
+
+/// A profile can't contain secrets, but validation accepts a `secret` that could be the name of a
+/// Secret. It's still masked.
+#[test]
+fn a_changed_masked_value_gets_a_row() {
+    let before = "values: {podLabels: {secret: vault-blue}}\n";
+    let after = "values: {podLabels: {secret: vault-green}}\n";
+    let page = plan(before, after, &[]);
+    assert!(page.contains("~  values.podLabels.secret   (masked) -> (masked)"), "{page}");
+    assert!(!page.contains("vault-"), "{page}");
+}
+
+#[test]
+fn a_profile_edit_does_not_hide_an_addition_from_definitions() {
+    let world = edited(LESS_MEMORY, &format!("{MORE_MEMORY}definitions: d.json\n"));
+    let queue = json!({"vhost": "/", "name": "refunds", "durable": true});
+    world.write("work/profiles/d.json", &json!({"queues": [queue]}).to_string());
+    world.object("definitions.json", &json!({"vhosts": [{"name": "/"}], "queues": []}));
+
+    let page = world.run(&["plan", "prodmq"]).assert_exit(0).stdout;
+    assert!(page.contains("~  resources.limits.memory   512Mi -> 2Gi"), "{page}");
+    assert!(page.contains("+ queue `/ refunds`"), "{page}");
+}
+
+#[test]
+fn a_pipeline_prints_the_same_rows_as_plan() {
+    let world = edited(LESS_MEMORY, MORE_MEMORY);
+    let page = world.run(&["plan", "prodmq"]).assert_exit(0).stdout;
+    let log = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0).stderr;
+
+    let (shared, _counts) = page.split_once("  Clients ").unwrap();
+    assert!(log.starts_with(shared), "{page}\n{log}");
+
+    // Nobody reviews the plan in a pipeline, so mqctl doesn't ask a broker for the counts.
+    assert!(log.contains("Clients    Connections are closed"), "{log}");
+    assert!(log.contains("Messages   Transient messages are lost"), "{log}");
+}
+
+#[test]
+fn an_existing_risk_takes_one_line_and_a_new_one_is_spelled_out() {
+    let low_memory = DEPLOYED.replace("512Mi", "256Mi");
+    let details = "a memory limit of 256Mi is too low";
+    let world = changed(&low_memory);
+
+    let page = world.run(&["plan", "prodmq"]).assert_exit(0).stdout;
+    assert!(page.contains(details) && !page.contains("Existing risks"), "{page}");
+
+    // Now the deployed revision has the risk too, and something else changes.
+    let deployed = low_memory.replace("GracePeriodSeconds: 600", "GracePeriodSeconds: 500");
+    world.write("cluster/manifest", &deployed);
+    let page = world.run(&["plan", "prodmq"]).assert_exit(0).stdout;
+    assert!(page.contains("\nExisting risks: MEM (use -v for details)\n"), "{page}");
+    assert!(!page.contains(details), "{page}");
+
+    let verbose = world.run(&["plan", "prodmq", "-v"]).assert_exit(0).stdout;
+    assert!(verbose.contains(details) && !verbose.contains("Existing risks"), "{verbose}");
+}
+
+#[test]
+fn an_upgrade_does_not_repeat_how_to_connect() {
+    let run = edited(LESS_MEMORY, MORE_MEMORY).run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
+    assert_eq!(run.stdout, "prodmq is ready.\n");
+}
+
+#[test]
+fn a_restart_counts_connections_and_transient_messages() {
+    let world = with_messages(World::installed());
+    let client = json!({"user": "shop", "vhost": "/"});
+    let queue = json!({
+        "vhost": "/", "name": "thumbs", "type": "classic", "messages": 500, "transient": 120,
+        "unacked": 0, "consumers": 0, "isTemporary": false, "hasRetention": false,
+    });
+    world.answer("*mqctl_clients:list*", &json!([client, client]));
+    world.answer("*mqctl_backup:count*", &json!({"queues": [queue]}));
+
+    let page = world.run(&["restart", "prodmq", "--dry-run"]).assert_exit(0).stdout;
+    for row in [
+        "Restarts   3 brokers, one at a time",
+        "Queues     1 queue will be unavailable for part of the restart",
+        "Clients    2 connections will be closed",
+        "Messages   Transient messages will be lost: 120 messages in `thumbs`",
+    ] {
+        assert!(page.contains(row), "{row}: {page}");
+    }
+}
+
+#[test]
+fn a_scale_down_does_not_count_the_leaving_broker_as_a_restart() {
+    let world = with_messages(World::installed());
+    let page = world.run(&["scale", "prodmq", "2", "--dry-run"]).assert_exit(0).stdout;
+    assert!(page.contains("Stop prodmq-2") && !page.contains("Restarts"), "{page}");
+
+    // If the pod template changes too, only the remaining brokers restart.
+    let next = DEPLOYED.replace("replicas: 3", "replicas: 2").replace("512Mi", "2Gi");
+    let world = with_messages(changed(&next));
+    world.profile("prodmq", &format!("{PROFILE}replicas: 2\n"));
+
+    let page = world.run(&["plan", "prodmq"]).assert_exit(0).stdout;
+    assert!(page.contains("Stop prodmq-2") && page.contains("Restarts   2 brokers"), "{page}");
+}
