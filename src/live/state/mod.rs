@@ -315,7 +315,17 @@ impl ClusterState {
             .iter()
             .all(|pod| matches!(pod.state, PodState::ImagePullFailed(_)) && pod.restarts == 0);
 
-        is_first_revision && has_new_volumes && !self.pods.is_empty() && lacks_image
+        // A later pod may have replaced one that ran for years, until its image was withdrawn.
+        let seconds = |time: &str| time.parse().map_or(0, jiff::Timestamp::as_second);
+        let has_original_pods = self.pods.iter().all(|pod| {
+            seconds(&pod.object.metadata.creation_timestamp) <= seconds(&set.created) + 60
+        });
+
+        is_first_revision
+            && has_new_volumes
+            && has_original_pods
+            && !self.pods.is_empty()
+            && lacks_image
     }
 
     /// Whether this image tag is from a different RabbitMQ series than the volumes.

@@ -82,6 +82,10 @@ fn finds_the_image_that_wrote_the_volumes() {
         }
     };
     assert_eq!(image(upgraded), bound);
+    let replaced = |state: &mut ClusterState| {
+        state.pods[0].object.metadata.creation_timestamp = "2026-06-01T00:00:00Z".into();
+    };
+    assert_eq!(image(replaced), bound, "an earlier pod may have run");
     assert_eq!(
         image(|state| state.claims[0].metadata.creation_timestamp = "2025-12-31T23:59:59Z".into()),
         bound,
