@@ -32,7 +32,7 @@ pub(crate) fn confirm(question: &str) -> Result<bool> {
     Ok(is_yes(&answer))
 }
 
-/// Like [`agrees`], but for use while a plan is running. Ctrl-C counts as no, so that the plan can
+/// Like [`confirm`], but for use while a plan is running. Ctrl-C counts as no, so that the plan can
 /// stop cleanly.
 pub(crate) fn confirm_midway(question: &str) -> bool {
     let input = Input::<String>::with_theme(&YesOrNo).with_prompt(question).allow_empty(true);
