@@ -166,7 +166,35 @@ pub(crate) fn parse_lenient(text: &str) -> Result<Value, String> {
 /// first invalid one.
 pub(crate) fn parse_documents(text: &str) -> Vec<Value> {
     let documents = serde_yaml::Deserializer::from_str(text).map(Value::deserialize);
-    documents.map_while(Result::ok).filter(|document| !document.is_null()).collect()
+    let mut documents: Vec<Value> =
+        documents.map_while(Result::ok).filter(|document| !document.is_null()).collect();
+
+    for document in &mut documents {
+        if let Some(volumes) = document.pointer_mut("/spec/template/spec/volumes") {
+            read_octal_modes(volumes);
+        }
+    }
+    documents
+}
+
+/// Charts write file modes as `0555`. That is an octal number in Helm's YAML 1.1, but a string in
+/// YAML 1.2, and the API server would reject a dry run with the string.
+fn read_octal_modes(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            for (key, inner) in fields {
+                let digits = inner.as_str().and_then(|text| text.strip_prefix('0'));
+                match (key.as_str(), digits.map(|digits| u32::from_str_radix(digits, 8))) {
+                    ("defaultMode" | "mode", Some(Ok(mode))) => *inner = mode.into(),
+                    // These are free-form strings for a storage driver.
+                    ("volumeAttributes" | "options", _) => {}
+                    _ => read_octal_modes(inner),
+                }
+            }
+        }
+        Value::Array(elements) => elements.iter_mut().for_each(read_octal_modes),
+        _ => {}
+    }
 }
 
 /// Whether [`parse_documents`] finds everything in the stream that Helm finds. Helm accepts some
