@@ -46,7 +46,7 @@ an_origin_counts_only_with_its_dead_letter_exchange_test() ->
 
 
 topic_patterns_match_as_in_an_exchange_test() ->
-    Matches = fun(Pattern) -> call('mqctl_origins:topic_matches', [Pattern, <<"a.b.c">>]) end,
+    Matches = fun(Pattern) -> call('mqctl_dead_letters:matches_topic', [Pattern, <<"a.b.c">>]) end,
     Matching = [<<"#">>, <<"a.#">>, <<"*.b.*">>, <<"#.a.b.#.c.#">>],
     ?assertEqual(Matching, lists:filter(Matches, Matching ++ [<<>>, <<"*">>, <<"a.*">>, <<"#.b">>, <<"a.b.c.*">>])).
 
@@ -198,8 +198,6 @@ a_change_stops_only_at_a_safe_point_test() ->
     ?assertEqual(ok, receive reached_safe_point -> ok after 0 -> killed end).
 
 
-a_dead_letter_routing_key_matches_topic_patterns_test() ->
-    Words = fun(Text) -> binary:split(Text, <<".">>, [global]) end,
-    Matches = fun(Pattern) -> call('mqctl_dead_letters:matches_topic', [Words(Pattern), Words(<<"orders.eu.late">>)]) end,
-    [ ?assert(Matches(Pattern)) || Pattern <- [<<"#">>, <<"orders.*.late">>, <<"#.late">>, <<"orders.#.eu.late.#">>] ],
-    [ ?assertNot(Matches(Pattern)) || Pattern <- [<<"*">>, <<"orders.*">>, <<"#.eu">>, <<"orders.eu.late.*">>] ].
+an_empty_routing_key_has_no_words_test() ->
+    Matches = fun(Pattern) -> call('mqctl_dead_letters:matches_topic', [Pattern, <<>>]) end,
+    ?assertEqual([<<>>, <<"#">>], lists:filter(Matches, [<<>>, <<"#">>, <<"*">>, <<"*.#">>])).

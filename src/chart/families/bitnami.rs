@@ -297,7 +297,7 @@ const fn is_shell_safe(c: char) -> bool {
     !c.is_whitespace() && !matches!(c, '*' | '?' | '[' | ']' | '\\')
 }
 
-/// The default `micro` preset with the built-in chart's memory settings. Like the built-in chart,
+/// The default `micro` preset with the built-in chart's memory limit. Like the built-in chart,
 /// it sets no CPU limit, because a throttled broker misses net ticks from its peers. Source:
 /// bitnami/rabbitmq 16.0.16, `charts/common/templates/_resources.tpl`.
 fn preset_with_more_memory() -> Value {

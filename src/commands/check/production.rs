@@ -144,6 +144,9 @@ fn tls(profile: &Profile, objects: &[Value]) -> Option<Gap> {
         return profile.tls_secret().is_none().then(|| gap(message, "tls: {generate: true}"));
     }
 
+    // If the chart wasn't rendered, there's no telling which ports it opens.
+    objects.iter().find(|object| object["kind"] == "Service")?;
+
     let services = objects.iter().filter(|object| object["kind"] == "Service");
     let mut ports = services.filter_map(|service| service["spec"]["ports"].as_array()).flatten();
     if ports.any(|port| port["port"] == AMQPS_PORT) {

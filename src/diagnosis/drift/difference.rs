@@ -143,7 +143,7 @@ pub enum DriftKind {
     Definitions,
     /// An entry in `users` that mqctl has not created yet.
     MissingUser,
-    /// A user that mqctl created but `users` no longer lists. `found` is its name.
+    /// A user that mqctl created but `users` no longer lists. `actual` is its name.
     RemovedUser,
 }
 

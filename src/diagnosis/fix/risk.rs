@@ -32,13 +32,21 @@ pub(crate) fn assess(snapshot: &Snapshot, finding: &mut Finding) {
         return;
     }
 
-    // Rules write "none" or "none; <caveat>". The "none" no longer holds, but the caveat does.
-    let own = match finding.risk.strip_prefix("none") {
-        Some(rest) => rest.split_once("; ").map_or("", |(_, it)| it.trim_start_matches("but ")),
-        None => &finding.risk,
-    };
-    risks.extend((!own.is_empty()).then(|| own.to_owned()));
+    risks.extend(remaining_risk(&finding.risk));
     finding.risk = risks.join("; ");
+}
+
+/// Once a fix replaces pods, a rule's "none" no longer holds, but its condition and caveat do.
+fn remaining_risk(risk: &str) -> Option<String> {
+    let Some(rest) = risk.strip_prefix("none") else {
+        return (!risk.is_empty()).then(|| risk.to_owned());
+    };
+    if let Some(condition) = rest.strip_prefix(' ') {
+        return Some(format!("no other risk {condition}"));
+    }
+
+    let (_, caveat) = rest.split_once("; ")?;
+    Some(caveat.trim_start_matches("but ").to_owned())
 }
 
 /// Keeps a fix from replacing a Deployment's pod before its hostname is pinned. Setting the
@@ -151,4 +159,23 @@ fn lost_majority(
     (!endangered.is_empty()).then(|| {
         format!("these queues lose their majority during the restart: {}", named(&endangered))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::remaining_risk;
+
+    #[test]
+    fn keeps_the_condition_and_caveat_of_a_risk() {
+        for (risk, remaining) in [
+            ("none", None),
+            ("none: the volumes are reused", None),
+            ("none; but keep the volumes", Some("keep the volumes")),
+            ("none as long as q-1 is empty", Some("no other risk as long as q-1 is empty")),
+            ("none if it's off; otherwise wait", Some("no other risk if it's off; otherwise wait")),
+            ("messages are lost", Some("messages are lost")),
+        ] {
+            assert_eq!(remaining_risk(risk).as_deref(), remaining);
+        }
+    }
 }

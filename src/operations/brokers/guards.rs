@@ -140,6 +140,8 @@ pub(super) fn announce_lost_data(live: &Live, mut step: Step) -> Step {
         step.effects.push(effect);
     }
     step.impact = Impact::Destructive;
+    // Data loss outranks any other reason that the step gave.
+    step.needs_release_name = None;
     step.loses([Loss::Everything])
 }
 

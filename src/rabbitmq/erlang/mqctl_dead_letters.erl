@@ -129,8 +129,7 @@ follow(Name, Key, {Certainty, Names, Seen} = Found) ->
 destinations(direct, Exchange, Key) when is_binary(Key) ->
     {certain, rabbit_router:match_routing_key(Exchange, [Key])};
 destinations(topic, Exchange, Key) when is_binary(Key) ->
-    Words = fun(Text) -> binary:split(Text, <<".">>, [global]) end,
-    {certain, [ To || {binding, _, Pattern, To, _} <- rabbit_binding:list_for_source(Exchange), matches_topic(Words(Pattern), Words(Key)) ]};
+    {certain, [ To || {binding, _, Pattern, To, _} <- rabbit_binding:list_for_source(Exchange), matches_topic(Pattern, Key) ]};
 destinations(fanout, Exchange, _Key) ->
     {certain, [ To || {binding, _, _, To, _} <- rabbit_binding:list_for_source(Exchange) ]};
 destinations(_Type, Exchange, _Key) ->
@@ -144,9 +143,14 @@ alternate({resource, Vhost, _, _}, Exchange) ->
 
 %% Tracks every possible remainder of the key, because backtracking would take forever on a pattern
 %% with many `#`.
--spec matches_topic([binary()], [binary()]) -> boolean().
-matches_topic(Pattern, Words) ->
+-spec matches_topic(binary(), binary()) -> boolean().
+matches_topic(Pattern, Key) ->
     Step = fun(<<"#">>, Suffixes) -> lists:usort([ lists:nthtail(Count, Rest) || Rest <- Suffixes, Count <- lists:seq(0, length(Rest)) ]);
               (Expected, Suffixes) -> [ Rest || [Word | Rest] <- Suffixes, Expected =:= Word orelse Expected =:= <<"*">> ]
            end,
-    lists:member([], lists:foldl(Step, [Words], Pattern)).
+    lists:member([], lists:foldl(Step, [words(Key)], words(Pattern))).
+
+
+%% In RabbitMQ, an empty key has no words, so `*` doesn't match it.
+words(<<>>) -> [];
+words(Key) -> binary:split(Key, <<".">>, [global]).

@@ -6,7 +6,7 @@
 %% exchange.
 -module(mqctl_origins).
 
--export([list/1, trusted/2, check/3, topic_matches/2]).
+-export([list/1, trusted/2, check/3]).
 
 -type queue() :: tuple().
 %% Maps each origin to its dead-letter exchange.
@@ -116,22 +116,8 @@ alternates(Vhost) ->
 %% Other exchange types don't route by comparing the key.
 matches(_Type, _Pattern, any) -> true;
 matches(direct, Pattern, Key) -> Pattern =:= Key;
-matches(topic, Pattern, Key) -> topic_matches(Pattern, Key);
+matches(topic, Pattern, Key) -> mqctl_dead_letters:matches_topic(Pattern, Key);
 matches(_Type, _Pattern, _Key) -> true.
-
-
-%% Tracks all possible matches in parallel. Backtracking would take forever on a pattern with many
-%% `#`.
--spec topic_matches(binary(), binary()) -> boolean().
-topic_matches(Pattern, Key) ->
-    Advance = fun(<<"#">>, Suffixes) -> lists:usort([ lists:nthtail(Count, Rest) || Rest <- Suffixes, Count <- lists:seq(0, length(Rest)) ]);
-                 (Expected, Suffixes) -> [ Rest || [Word | Rest] <- Suffixes, Expected =:= <<"*">> orelse Expected =:= Word ]
-              end,
-    lists:member([], lists:foldl(Advance, [words(Key)], words(Pattern))).
-
-
-words(<<>>) -> [];
-words(Key) -> binary:split(Key, <<".">>, [global]).
 
 
 vhost(Queue) ->

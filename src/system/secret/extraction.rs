@@ -104,13 +104,13 @@ impl Extraction<'_> {
         spot: &Spot,
         setting: Option<&str>,
     ) -> bool {
-        let is_complete = text == secret.reveal();
+        let is_whole = text == secret.reveal();
         let is_inside_once = !secret.is_short() && text.matches(secret.reveal()).count() == 1;
 
         if kind == SecretKind::ErlangCookie {
             return is_inside_once;
         }
-        if !is_complete {
+        if !is_whole {
             let user = self.user;
             let names_user =
                 text.contains(&format!("\"{user}\"")) || text.contains(&format!("//{user}:"));

@@ -87,7 +87,9 @@ fn another_default_queue_type_needs_the_name_of_the_release() {
     );
     assert!(plan.stdout.contains("drop a message after 20 redeliveries"), "{plan}");
 
-    world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(64).assert_unchanged();
+    let refused = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(64);
+    assert!(refused.stderr.contains("this can break applications"), "{refused}");
+    refused.assert_unchanged();
     world.run(&["upgrade", "prodmq", "--confirm", "prodmq"]).assert_exit(0);
 }
 

@@ -209,3 +209,15 @@ fn change_in_a_read(run: &Transcript) -> Option<String> {
         run.changes().into_iter().chain(&run.journal_calls).find(|call| !call.is_read())?.line()
     ))
 }
+
+#[test]
+fn data_loss_outranks_other_reasons_to_confirm() {
+    let next = crate::upgrade::DEPLOYED
+        .replace("512Mi", "1Gi")
+        .replace("heartbeat = 60", "default_queue_type = quorum");
+    let world = crate::upgrade::changed(&next);
+    (states::changing_node_names().cause)(&world);
+
+    let refused = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(64);
+    assert!(refused.stderr.contains("this deletes data"), "{refused}");
+}

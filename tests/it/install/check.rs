@@ -202,3 +202,14 @@ fn says_how_to_pass_the_memory_limit_to_an_external_chart() {
         assert_eq!(gaps.contains(&fix), is_listed, "{gaps}");
     }
 }
+
+#[test]
+fn does_not_report_missing_tls_for_a_chart_that_was_not_rendered() {
+    let world = with_storage(World::new());
+    crate::charts::external::speak(&world, "stable", "");
+    world.write("cluster/template", "# nothing\n");
+
+    let gaps = world.run(&["check", "prodmq", "-o", "json"]).json()["productionGaps"].to_string();
+
+    assert!(gaps.contains("protected: true") && !gaps.contains("without TLS"), "{gaps}");
+}

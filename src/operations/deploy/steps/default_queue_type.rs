@@ -13,7 +13,10 @@ pub(crate) fn declare_effects(step: &mut Step, changes: &ManifestDiff) {
         return;
     }
 
-    step.impact = Impact::Destructive;
+    if step.impact < Impact::Destructive {
+        step.impact = Impact::Destructive;
+        step.needs_release_name = Some("this can break applications");
+    }
     step.effects.push(
         format!(
             "The default queue type will change from {before} to {after}; existing queues keep \
