@@ -134,8 +134,11 @@ impl RollCall {
 
     fn check(&self, context: &Context, plan: &Plan) -> Option<Reconnections> {
         let (Plan { target, names, .. }, before) = (plan, &self.before);
+
+        // Idle queues are included, to tell them apart from deleted ones.
+        let query = TrafficQuery { queues: QueueSelection::All, ..QUERY };
         let (mut now, gap) =
-            with_gap(Applications::ask_members(context, target, &names.pods, &QUERY));
+            with_gap(Applications::ask_members(context, target, &names.pods, &query));
 
         // As long as everyone is there, it doesn't matter which pods have come or gone.
         now.addresses = before.addresses.clone();

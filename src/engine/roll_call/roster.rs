@@ -44,11 +44,15 @@ struct Member<'a> {
 type Members<'a> = BTreeMap<&'a str, Member<'a>>;
 
 pub(super) fn compare(before: &Applications, now: &Applications, target: &Target) -> Reconnections {
-    let present = roster(now);
+    let present = roster(now, |queue| now.traffic.temporary_queues.contains(queue));
     let nobody = Members::new();
     let mut reconnections = Reconnections::default();
 
-    for (application, members) in roster(before) {
+    // Some applications declare an ordinary queue for each job, and delete it when they're done.
+    let was_temporary =
+        |queue: &QueueName| before.traffic.temporary_queues.contains(queue) || is_gone(queue, now);
+
+    for (application, members) in roster(before, was_temporary) {
         let present = present.get(&application).unwrap_or(&nobody);
 
         // A pod that finished or was deleted isn't expected back, but its replacement is.
@@ -97,7 +101,19 @@ pub(super) fn compare(before: &Applications, now: &Applications, target: &Target
     reconnections
 }
 
-fn roster(applications: &Applications) -> BTreeMap<Application<'_>, Members<'_>> {
+/// Each broker lists only the queues that it leads, so this needs a response from all of them.
+fn is_gone(queue: &QueueName, now: &Applications) -> bool {
+    now.failed.is_empty() && !now.traffic.queues.contains_key(queue) && !has_consumer(queue, now)
+}
+
+fn has_consumer(queue: &QueueName, now: &Applications) -> bool {
+    now.traffic.clients.values().any(|client| client.consumes.contains(queue))
+}
+
+fn roster(
+    applications: &Applications,
+    is_temporary: impl Fn(&QueueName) -> bool,
+) -> BTreeMap<Application<'_>, Members<'_>> {
     let Applications { traffic, addresses, .. } = applications;
     let mut roster: BTreeMap<_, Members<'_>> = BTreeMap::new();
 
@@ -122,7 +138,7 @@ fn roster(applications: &Applications) -> BTreeMap<Application<'_>, Members<'_>>
             add(Role::Publisher, is_settled && client.publishes_steadily);
         }
         for queue in &client.consumes {
-            if traffic.temporary_queues.contains(queue) {
+            if is_temporary(queue) {
                 add(Role::Subscriber, is_settled);
             } else {
                 add(Role::Consumer(queue), true);
@@ -145,11 +161,9 @@ fn describe(
         .cloned()
         .collect();
 
-    let is_unattended =
-        |queue: &&QueueName| !now.traffic.clients.values().any(|it| it.consumes.contains(queue));
+    let is_unattended = |queue: &&QueueName| !has_consumer(queue, now);
     let unattended = queues.iter().filter(is_unattended).map(|queue| QueueWithoutConsumers {
         queue: queue.clone(),
-        // The brokers omit empty queues that have no consumer.
         messages: now.traffic.queues.get(queue).map_or(0, QueueTraffic::messages),
     });
 

@@ -158,6 +158,19 @@ fn pods_may_come_go_and_trade_queues() {
 }
 
 #[test]
+fn a_queue_that_was_deleted_needs_no_consumer() {
+    let pods = [mailer(1)];
+    let change = |before, after| changing([&[(1, before)], after], [&pods, &pods]);
+    let (finished_job, next_job) = (Does::Consume("job-1"), [(1, Does::Consume("job-2"))]);
+
+    assert_eq!(applications(&change(finished_job, &next_job), 0)["missing"], json!([]));
+
+    // That excuses neither a client that's gone, nor a queue that still exists.
+    applications(&change(finished_job, &[]), 5);
+    applications(&change(EMAILS, &next_job), 5);
+}
+
+#[test]
 fn a_new_pod_has_to_take_over() {
     let world = changing([&[(1, EMAILS)], &[]], [&[mailer(1)], &[mailer(2)]]);
     assert_eq!(applications(&world, 5)["missing"][0]["name"], "Deployment shop/mailer");
