@@ -43,7 +43,9 @@ pub(crate) fn change(snapshot: &Snapshot, class: &str) -> Option<Text> {
             vec![objects::recreate(snapshot, &format!(".spec.volumeClaimTemplates[]{set_class}"))]
         };
 
-        let delete = snapshot.kubectl(&["delete", "--filename", "-"]);
+        // The StatefulSet recreates the claim right away. If kubectl misses the moment in between,
+        // it waits forever for the name to disappear.
+        let delete = snapshot.kubectl(&["delete", "--wait=false", "--filename", "-"]);
         commands.push(read.pipe(Command::new(["jq", unbound])).pipe(delete));
         let pods = pending.iter().map(|broker| broker.name());
         commands.push(snapshot.kubectl(&["delete", "pod", "--ignore-not-found"]).args(pods));
