@@ -62,6 +62,14 @@ pub(crate) fn hold(world: &World) {
     world.namespace.kubectl(&["create", "configmap", "mq-hold", &pods]);
 }
 
+/// Like `hold`, with the labels that an interrupted recovery leaves. Without them, `recover`
+/// refuses to overwrite the ConfigMap.
+pub(crate) fn hold_for_recovery(world: &World) {
+    hold(world);
+    let labels = ["app.kubernetes.io/managed-by=mqctl", "app.kubernetes.io/instance=mq"];
+    world.namespace.kubectl(&[["label", "configmap/mq-hold"], labels].concat());
+}
+
 /// Halts these brokers, and waits until their new pods are at the start gate.
 pub(crate) fn cut(world: &World, ordinals: &[u32]) {
     let pods: Vec<&str> = ordinals.iter().map(|ordinal| world.pod(*ordinal)).collect();

@@ -3,7 +3,7 @@
 use super::{BITNAMI, Fault, GROUNDHOG2K, ON_KHEPRI, ON_MNESIA, OPERATOR};
 use crate::drill::release::Release;
 use crate::drill::remedies::force_boot;
-use crate::harness::outage::{PODS, Removed, cut, deadlock, halt, hold};
+use crate::harness::outage::{PODS, Removed, cut, deadlock, halt, hold_for_recovery};
 use crate::harness::world::NAME;
 
 const WAITS: &str = "BOOT-MNESIA";
@@ -72,7 +72,7 @@ fn first_pod_is_older(release: &mut Release) {
 /// Like `first_pod_is_older`, for a StatefulSet that the operator would restore immediately.
 fn held_at_the_gate(release: &mut Release) {
     let world = &release.world;
-    hold(world);
+    hold_for_recovery(world);
     world.namespace.kubectl(&["delete", "pod", world.pod(0)]);
 
     release.ledger.write_through(world.pod(2));

@@ -4,7 +4,9 @@ use super::{BITNAMI, Fault, ON_KHEPRI, ON_MNESIA, OPERATOR, TWO_ON_STABLE};
 use crate::drill::release::Release;
 use crate::drill::remedies;
 use crate::harness::environment::{KHEPRI, image};
-use crate::harness::outage::{BOOT, PODS, Removed, cut, halt, hold, is_held, is_refused};
+use crate::harness::outage::{
+    BOOT, PODS, Removed, cut, halt, hold_for_recovery, is_held, is_refused,
+};
 use crate::harness::world::{NAME, World};
 
 pub(super) fn rows() -> Vec<Fault> {
@@ -119,7 +121,7 @@ fn two_are_lost(release: &mut Release) {
 
 fn newest_is_lost(release: &mut Release) {
     let world = &release.world;
-    hold(world);
+    hold_for_recovery(world);
     cut(world, &[2]);
     release.ledger.write_through(world.pod(1));
     cut(world, &[1]);
