@@ -48,9 +48,9 @@ pub(super) fn compare(before: &Applications, now: &Applications, target: &Target
     let nobody = Members::new();
     let mut reconnections = Reconnections::default();
 
-    // Some applications declare an ordinary queue for each job, and delete it when they're done.
-    let was_temporary =
-        |queue: &QueueName| before.traffic.temporary_queues.contains(queue) || is_gone(queue, now);
+    let was_temporary = |queue: &QueueName| {
+        before.traffic.temporary_queues.contains(queue) || was_deleted(queue, before, now)
+    };
 
     for (application, members) in roster(before, was_temporary) {
         let present = present.get(&application).unwrap_or(&nobody);
@@ -101,13 +101,34 @@ pub(super) fn compare(before: &Applications, now: &Applications, target: &Target
     reconnections
 }
 
+/// Some applications declare an ordinary queue for each job, and delete it when they're done.
+fn was_deleted(queue: &QueueName, before: &Applications, now: &Applications) -> bool {
+    if !is_gone(queue, now) {
+        return false;
+    }
+    if !before.traffic.non_durable_queues.contains(queue) {
+        return true;
+    }
+
+    // The restart itself removes non-durable queues, so it takes more evidence: the same user has
+    // moved on to a new queue.
+    let consumers = before.traffic.clients.iter().filter(|(_, it)| it.consumes.contains(queue));
+    let users: BTreeSet<&String> = consumers.map(|(id, _)| &id.user).collect();
+    now.traffic
+        .clients
+        .iter()
+        .filter(|(id, _)| users.contains(&id.user))
+        .flat_map(|(_, client)| client.consumes.difference(&now.traffic.temporary_queues))
+        .any(|queue| !has_consumer(queue, before))
+}
+
 /// Each broker lists only the queues that it leads, so this needs a response from all of them.
 fn is_gone(queue: &QueueName, now: &Applications) -> bool {
     now.failed.is_empty() && !now.traffic.queues.contains_key(queue) && !has_consumer(queue, now)
 }
 
-fn has_consumer(queue: &QueueName, now: &Applications) -> bool {
-    now.traffic.clients.values().any(|client| client.consumes.contains(queue))
+fn has_consumer(queue: &QueueName, applications: &Applications) -> bool {
+    applications.traffic.clients.values().any(|client| client.consumes.contains(queue))
 }
 
 fn roster(

@@ -13,7 +13,8 @@ read() ->
     #{
       connectedFor => maps:from_list([ {id(Pid), seconds_since(connected_at, Facts, Now)} || {Pid, Facts} <- ets:tab2list(connection_created) ]),
       publishers => [ #{channel => id(Channel), messages => Count, idleFor => idle_for(Channel, Now)} || {Channel, Count} <- Published ],
-      temporaryQueues => mqctl_text:resource_names([ Queue || Queue <- Consumed, is_temporary(Queue) ])
+      temporaryQueues => mqctl_text:resource_names([ Queue || Queue <- Consumed, is_temporary(Queue) ]),
+      nonDurableQueues => mqctl_text:resource_names([ Queue || Queue <- Consumed, is_non_durable(Queue) ])
      }.
 
 
@@ -39,6 +40,15 @@ is_temporary(Name) ->
             lists:keymember(<<"x-expires">>, 1, amqqueue:get_arguments(Queue)) orelse rabbit_policy:get(<<"expires">>, Queue) =/= undefined;
         _ ->
             true
+    end.
+
+
+is_non_durable(Name) ->
+    case rabbit_amqqueue:lookup(Name) of
+        {ok, Queue} ->
+            not amqqueue:is_durable(Queue);
+        _ ->
+            false
     end.
 
 

@@ -40,6 +40,8 @@ pub struct Traffic {
     pub links: Vec<Link>,
     /// Only with [`Part::Presence`].
     pub temporary_queues: BTreeSet<QueueName>,
+    /// Only with [`Part::Presence`].
+    pub non_durable_queues: BTreeSet<QueueName>,
     /// One entry for each broker; only with [`Part::Habits`].
     pub habits: Vec<BrokerHabits>,
 }
@@ -262,6 +264,7 @@ impl Traffic {
         let Sample { presence, connections, .. } = sample;
         let owners = owners(sample);
         self.temporary_queues.extend(presence.temporary_queues.iter().cloned());
+        self.non_durable_queues.extend(presence.non_durable_queues.iter().cloned());
 
         for (connection, seconds) in &presence.connected_for {
             let Some(owner) = owners.get(connection) else { continue };

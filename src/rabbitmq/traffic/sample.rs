@@ -198,6 +198,8 @@ pub(super) struct Presence {
     pub(super) publishers: Vec<Publisher>,
     /// Exclusive, auto-delete or expiring queues that have a consumer.
     pub(super) temporary_queues: Vec<QueueName>,
+    /// Queues that have a consumer, and won't survive a restart of their broker.
+    pub(super) non_durable_queues: Vec<QueueName>,
 }
 
 /// What one channel has published to one exchange.

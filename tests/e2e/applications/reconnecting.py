@@ -50,6 +50,14 @@ def hang():
     time.sleep(3600)
 
 
+def stay_connected():
+    while True:
+        try:
+            connect().connection.sleep(3600)
+        except AMQPError:
+            pass
+
+
 def good_consumer():
     while True:
         consume(connect())
@@ -98,11 +106,15 @@ def bad_subscriber():
 def bad_resubscriber():
     """Gets its connection back, but forgets its consumer."""
     consume(connect())
-    while True:
-        try:
-            connect().connection.sleep(3600)
-        except AMQPError:
-            pass
+    stay_connected()
+
+
+def bad_redeclarer():
+    """Gets its connection back, but not the non-durable queue that the restart removed."""
+    channel = connect()
+    channel.queue_declare("non-durable")
+    consume(channel, "non-durable")
+    stay_connected()
 
 
 # Process 1 of a container would ignore this signal, and outlive its pod by seconds.

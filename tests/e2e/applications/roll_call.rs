@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::drill::advice::shell;
 use crate::harness::application::Application;
-use crate::harness::environment::{Helm, KHEPRI};
+use crate::harness::environment::{Helm, KHEPRI, MNESIA};
 use crate::harness::namespace::Namespace;
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
@@ -30,6 +30,9 @@ const MORE: [&str; 7] = [
 pub(super) fn tests() -> Vec<Test> {
     vec![
         Setup::builtin(Helm::Four, KHEPRI, 1).test("roll call: one broker", one_broker),
+        Setup::builtin(Helm::Four, MNESIA, 1)
+            .test("roll call: non-durable queue", non_durable_queue)
+            .long(),
         Setup::builtin(Helm::Four, KHEPRI, 3)
             .test("roll call: restart, upgrade and backup", three_changes)
             .long(),
@@ -42,6 +45,13 @@ fn one_broker(world: &mut World) {
 
     let consumer = &report["applications"]["missing"][0];
     assert_eq!(consumer["queuesWithoutConsumers"][0]["name"], "bad_consumer", "{report:#}");
+}
+
+fn non_durable_queue(world: &mut World) {
+    let report = Shop::open(world, &["bad_redeclarer"]).change(&["restart"]);
+
+    let consumer = &report["applications"]["missing"][0];
+    assert_eq!(consumer["queuesWithoutConsumers"][0]["name"], "non-durable", "{report:#}");
 }
 
 fn three_changes(world: &mut World) {

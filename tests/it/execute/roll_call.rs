@@ -49,6 +49,7 @@ fn clients(clients: &[(u8, Does)]) -> Value {
     sample["connections"]["clients"] = json!(groups);
     sample["consumers"] = json!(consumers);
     sample["presence"]["publishers"] = json!(publishers);
+    sample["presence"]["nonDurableQueues"] = json!([["/", "non-durable"]]);
     sample
 }
 
@@ -70,6 +71,11 @@ fn mailer(host: u8) -> Value {
 /// Each pair holds the state before and after the restart.
 fn changing(connected: [&[(u8, Does)]; 2], pods: [&[Value]; 2]) -> World {
     let world = World::installed();
+    add_change(&world, connected, pods);
+    world
+}
+
+fn add_change(world: &World, connected: [&[(u8, Does)]; 2], pods: [&[Value]; 2]) {
     world.answer_once(CLIENTS, &clients(connected[0]));
     world.answer(CLIENTS, &clients(connected[1]));
 
@@ -80,7 +86,6 @@ fn changing(connected: [&[(u8, Does)]; 2], pods: [&[Value]; 2]) -> World {
         world.respond_once(pattern, &before.to_string());
         world.respond(pattern, 0, &after.to_string(), "");
     }
-    world
 }
 
 #[track_caller]
@@ -164,10 +169,28 @@ fn a_queue_that_was_deleted_needs_no_consumer() {
     let (finished_job, next_job) = (Does::Consume("job-1"), [(1, Does::Consume("job-2"))]);
 
     assert_eq!(applications(&change(finished_job, &next_job), 0)["missing"], json!([]));
+    applications(&change(Does::Consume("non-durable"), &next_job), 0);
 
-    // That excuses neither a client that's gone, nor a queue that still exists.
+    // That doesn't excuse a client that's gone, a queue that still exists, or a queue that the
+    // restart itself removed.
     applications(&change(finished_job, &[]), 5);
     applications(&change(EMAILS, &next_job), 5);
+    applications(&change(Does::Consume("non-durable"), &[(1, Does::Nothing)]), 5);
+}
+
+#[test]
+fn an_idle_queue_is_not_mistaken_for_a_deleted_one() {
+    let (pods, reconnected) = ([mailer(1)], [(1, Does::Nothing)]);
+    let world = World::installed();
+
+    // A broker only lists an idle queue when it's asked for all queues.
+    let mut sample = clients(&reconnected);
+    sample["queues"][0]["id"] = json!(["/", "idle"]);
+    sample["queues"][0]["counts"]["ready"] = json!(0);
+    world.answer(&format!(r#"{CLIENTS}"queues":"all"*"#), &sample);
+    add_change(&world, [&[(1, Does::Consume("idle"))], &reconnected], [&pods, &pods]);
+
+    applications(&world, 5);
 }
 
 #[test]
