@@ -297,12 +297,12 @@ const fn is_shell_safe(c: char) -> bool {
     !c.is_whitespace() && !matches!(c, '*' | '?' | '[' | ']' | '\\')
 }
 
-/// The default `micro` preset with the built-in chart's memory limit. Like the built-in chart,
+/// The default `micro` preset with the built-in chart's memory. Like the built-in chart,
 /// it sets no CPU limit, because a throttled broker misses net ticks from its peers. Source:
 /// bitnami/rabbitmq 16.0.16, `charts/common/templates/_resources.tpl`.
 fn preset_with_more_memory() -> Value {
     json!({
-        "requests": {"cpu": "250m", "memory": "512Mi", "ephemeral-storage": "50Mi"},
+        "requests": {"cpu": "250m", "memory": "1Gi", "ephemeral-storage": "50Mi"},
         "limits": {"memory": "1Gi", "ephemeral-storage": "2Gi"},
     })
 }

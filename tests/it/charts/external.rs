@@ -72,7 +72,7 @@ fn passes_values_under_the_keys_of_each_chart() {
     assert_snapshot!(values_of("stable"), @r#"{"fullnameOverride":"prodmq","image":{"registry":"docker.io","repository":"library/rabbitmq","tag":"4.3.6-management"},"livenessProbe":{"initialDelaySeconds":600},"persistence":{"size":"8Gi"},"rabbitmq":{"existingErlangSecret":"prodmq-mqctl-credentials","existingPasswordSecret":"prodmq-mqctl-credentials","username":"user"},"replicas":3}"#);
     assert_snapshot!(values_of("cloudpirates"), @r#"{"auth":{"existingSecret":"prodmq-mqctl-credentials","username":"user"},"fullnameOverride":"prodmq","image":{"registry":"docker.io","repository":"library/rabbitmq","tag":"4.3.6-management"},"livenessProbe":{"initialDelaySeconds":600},"peerDiscoveryK8sPlugin":{"enabled":true},"persistence":{"size":"8Gi"},"replicaCount":3}"#);
     assert_snapshot!(values_of("groundhog2k"), @r#"{"authentication":{"erlangCookie":{"secretKey":"erlang-cookie"},"existingSecret":"prodmq-mqctl-credentials","password":{"secretKey":"password"},"user":{"secretKey":"username"}},"fullnameOverride":"prodmq","image":{"registry":"docker.io","repository":"library/rabbitmq","tag":"4.3.6-management"},"k8sPeerDiscoveryPlugin":{"enabled":true},"podManagementPolicy":"Parallel","replicaCount":3,"startupProbe":{"failureThreshold":75},"storage":{"requestedSize":"8Gi"},"terminationGracePeriodSeconds":120}"#);
-    assert_snapshot!(values_of("bitnami"), @r#"{"auth":{"existingErlangSecret":"prodmq-mqctl-credentials","existingPasswordSecret":"prodmq-mqctl-credentials","username":"user"},"customLivenessProbe":{"exec":{"command":["rabbitmq-diagnostics","-q","ping"]},"failureThreshold":6,"initialDelaySeconds":120,"periodSeconds":30,"timeoutSeconds":20},"customReadinessProbe":{"exec":{"command":["sh","-c","rabbitmq-diagnostics -q check_running && rabbitmq-diagnostics -q check_local_alarms"]},"initialDelaySeconds":10,"periodSeconds":30,"timeoutSeconds":20},"fullnameOverride":"prodmq","global":{"security":{"allowInsecureImages":true}},"image":{"registry":"docker.io","repository":"library/rabbitmq","tag":"4.3.6-management"},"persistence":{"size":"8Gi"},"podManagementPolicy":"Parallel","replicaCount":3,"resources":{"limits":{"ephemeral-storage":"2Gi","memory":"1Gi"},"requests":{"cpu":"250m","ephemeral-storage":"50Mi","memory":"512Mi"}}}"#);
+    assert_snapshot!(values_of("bitnami"), @r#"{"auth":{"existingErlangSecret":"prodmq-mqctl-credentials","existingPasswordSecret":"prodmq-mqctl-credentials","username":"user"},"customLivenessProbe":{"exec":{"command":["rabbitmq-diagnostics","-q","ping"]},"failureThreshold":6,"initialDelaySeconds":120,"periodSeconds":30,"timeoutSeconds":20},"customReadinessProbe":{"exec":{"command":["sh","-c","rabbitmq-diagnostics -q check_running && rabbitmq-diagnostics -q check_local_alarms"]},"initialDelaySeconds":10,"periodSeconds":30,"timeoutSeconds":20},"fullnameOverride":"prodmq","global":{"security":{"allowInsecureImages":true}},"image":{"registry":"docker.io","repository":"library/rabbitmq","tag":"4.3.6-management"},"persistence":{"size":"8Gi"},"podManagementPolicy":"Parallel","replicaCount":3,"resources":{"limits":{"ephemeral-storage":"2Gi","memory":"1Gi"},"requests":{"cpu":"250m","ephemeral-storage":"50Mi","memory":"1Gi"}}}"#);
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn shows_how_a_profile_maps_to_another_chart() {
     stdout | resources.limits.memory                    1Gi                                mqctl (see below)               values
     stdout | resources.requests.cpu                     250m                               mqctl (see below)               values
     stdout | resources.requests.ephemeral-storage       50Mi                               mqctl (see below)               values
-    stdout | resources.requests.memory                  512Mi                              mqctl (see below)               values
+    stdout | resources.requests.memory                  1Gi                                mqctl (see below)               values
     stdout | 
     stdout | profile   profiles/prodmq.yaml
     stdout | chart     bitnami rabbitmq-16.0.16
@@ -159,7 +159,7 @@ fn shows_how_a_profile_maps_to_another_chart() {
     stdout | resources.limits.memory: 1Gi
     stdout | resources.requests.cpu: 250m
     stdout | resources.requests.ephemeral-storage: 50Mi
-    stdout | resources.requests.memory: 512Mi
+    stdout | resources.requests.memory: 1Gi
     stdout | 
     stdout | Objects from mqctl's built-in list (`helm template` rejected the values)
     stdout | Service                 by helm         prodmq, prodmq-headless
@@ -225,7 +225,7 @@ fn shows_how_a_profile_maps_to_another_chart() {
       <     "requests": {
       <       "cpu": "250m",
       <       "ephemeral-storage": "50Mi",
-      <       "memory": "512Mi"
+      <       "memory": "1Gi"
       <     }
       <   }
       < }

@@ -327,7 +327,7 @@ fn brokers_keep_requests_without_the_preset() {
     let values = values_for_helm(&imported(&bitnami()).run(&UPGRADE).assert_exit(0));
     assert_eq!(
         values["resources"]["requests"],
-        json!({"cpu": "250m", "memory": "512Mi", "ephemeral-storage": "50Mi"})
+        json!({"cpu": "250m", "memory": "1Gi", "ephemeral-storage": "50Mi"})
     );
     assert_eq!(values["resources"]["limits"]["memory"], "1Gi");
 }

@@ -108,7 +108,7 @@ fn plan_explains_the_effect_of_each_immutable_field() {
            resources.limits.memory: 1Gi
            resources.requests.cpu: 250m
            resources.requests.ephemeral-storage: 50Mi
-           resources.requests.memory: 512Mi
+           resources.requests.memory: 1Gi
 
     Use -v to see all 5 steps.
     ");
