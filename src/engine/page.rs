@@ -48,7 +48,8 @@ pub struct PlanDocument<'a> {
     changes: bool,
     objects: &'a [ObjectChange],
     warnings: Vec<Text>,
-    explanations: Vec<PlanExplanation<'a>>,
+    /// What follows from the steps, such as restarts and their effect on clients and messages.
+    explanations: Vec<PlanExplanation>,
     forecast: &'a [Finding],
     drift: Vec<DriftEntry<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -80,9 +81,9 @@ struct PlannedStep<'a> {
 }
 
 #[derive(Serialize, JsonSchema)]
-struct PlanExplanation<'a> {
-    about: &'a str,
-    text: &'a str,
+struct PlanExplanation {
+    about: &'static str,
+    text: String,
 }
 
 impl Context {
@@ -124,9 +125,7 @@ impl Plan {
         sections.extend(self.diffs().cloned());
 
         // What follows from that.
-        let mut facts = disruption::rows(self, usage);
-        facts.extend(self.notes.explanations.clone());
-        sections.push(table(facts.into_iter().map(|(label, fact)| [label.into(), fact.into()])));
+        sections.push(table(self.explanations(usage).map(|it| [it.about.into(), it.text.into()])));
         sections.extend(self.notes.compatibility.as_ref().map(Compatibility::page));
         sections.push(self.warnings_page(detail));
         sections.extend(self.footer(detail).map(Page::from));
@@ -136,6 +135,12 @@ impl Plan {
             page.append(section);
         }
         page
+    }
+
+    fn explanations(&self, usage: &Usage) -> impl Iterator<Item = PlanExplanation> {
+        let mut rows = disruption::rows(self, usage);
+        rows.extend(self.notes.explanations.clone());
+        rows.into_iter().map(|(about, text)| PlanExplanation { about, text })
     }
 
     /// A planner can mark a step as internal, but can't hide anything that needs consent that way.
@@ -249,8 +254,6 @@ impl Plan {
                 diff: step.diff.as_ref().map(Page::to_string),
             }
         });
-        let explanations =
-            notes.explanations.iter().map(|(about, text)| PlanExplanation { about, text });
 
         PlanDocument {
             target: &self.target,
@@ -259,7 +262,7 @@ impl Plan {
             changes: self.changes(),
             objects: &self.changes,
             warnings: self.all_warnings(),
-            explanations: explanations.collect(),
+            explanations: self.explanations(&Usage::default()).collect(),
             forecast: &notes.forecast,
             drift: notes.fixed_by_steps.iter().chain(&notes.drift).map(DriftEntry::from).collect(),
             lost_messages: notes.lost_messages.as_ref(),

@@ -40,8 +40,11 @@ pub enum Repair {
 }
 
 impl Repair {
-    pub(crate) fn restarts_broker(self) -> bool {
-        matches!(self, Self::StartKhepri | Self::ReloadMnesia | Self::RestartBroker)
+    pub(crate) fn may_restart_broker(self) -> bool {
+        matches!(
+            self,
+            Self::OpenListeners | Self::StartKhepri | Self::ReloadMnesia | Self::RestartBroker
+        )
     }
 
     pub fn empties(self) -> bool {

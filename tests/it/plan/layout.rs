@@ -54,6 +54,20 @@ fn diff_adds_the_objects_and_no_steps() {
 }
 
 #[test]
+fn json_includes_the_effect_on_clients() {
+    let run = edited(LESS_MEMORY, MORE_MEMORY).run(&["plan", "prodmq", "-o", "json"]);
+    assert_eq!(
+        run.assert_exit(0).json()["explanations"],
+        json!([
+            {"about": "Restarts", "text": "3 brokers, one at a time"},
+            {"about": "Queues", "text": "Classic queues are unavailable while their broker restarts"},
+            {"about": "Clients", "text": "Connections are closed when their broker stops"},
+            {"about": "Messages", "text": "Transient messages are lost when their broker stops"},
+        ])
+    );
+}
+
+#[test]
 fn verbose_adds_the_internal_steps() {
     let page = plan(LESS_MEMORY, MORE_MEMORY, &["-v"]);
     for step in ["~  Record the profile", "~  Upgrade the Helm release", "·  Test the login"] {

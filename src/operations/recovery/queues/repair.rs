@@ -37,7 +37,7 @@ pub(crate) struct RepairQueues {
 impl Task for RepairQueues {
     fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
         let op = self.call.op(target, &self.pod);
-        vec![if self.repair.restarts_broker() { op.restarting(&[&self.pod]) } else { op }]
+        vec![if self.repair.may_restart_broker() { op.restarting(&[&self.pod]) } else { op }]
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
