@@ -239,3 +239,25 @@ fn a_stuck_rollout_keeps_the_name_of_the_pod_with_the_data() {
     let page = stuck_rollout(&json!({"name": "data", "emptyDir": {}}));
     assert!(page.contains("ALL messages, queues and users on prodmq-old will be lost"), "{page}");
 }
+
+/// The StatefulSet recreates the claim, so waiting for it to disappear could take forever.
+#[test]
+fn a_pending_claim_is_deleted_without_waiting() {
+    let world = running();
+    change(&world, "pod.prodmq-2", |pod| {
+        let message = "pod has unbound immediate PersistentVolumeClaims.";
+        pod["metadata"]["creationTimestamp"] = json!("2026-01-01T00:00:00Z");
+        pod["status"] = json!({"conditions": [{"type": "PodScheduled", "status": "False", "message": message}]});
+    });
+    change(&world, "persistentvolumeclaim.data-prodmq-2", |claim| {
+        claim["spec"] = json!({"storageClassName": "missing"});
+        claim["status"] = json!({"phase": "Pending"});
+    });
+    let class = json!({"kind": "StorageClass", "metadata": {"name": "standard"}});
+    let list = json!({"kind": "List", "items": [class]}).to_string();
+    world.respond("kubectl * get storageclasses*", 0, &list, "");
+
+    let report = world.run(&["doctor", "-o", "json", "--only", "PVC-PENDING"]).json();
+    let fix = report["findings"][0]["fix"].as_str().unwrap();
+    assert!(fix.contains("delete --wait=false --filename -"), "{fix}");
+}
