@@ -67,8 +67,8 @@ const QUESTIONS: [Question; 8] = [
         prompt: "Replicate queues by default",
         help: "This applies to durable queues that clients declare without a type. Quorum \
              queues keep working while a broker is down. However, they don't support \
-             x-max-priority or global prefetch, and they drop a message after 20 \
-             redeliveries.",
+             x-max-priority or global prefetch, and since RabbitMQ 4.0, they drop or \
+             dead-letter a message after 20 redeliveries by default.",
         choices: &[
             ("no (a queue goes down with its broker)", ""),
             ("yes (quorum queues; some clients need changes)", "quorum"),
