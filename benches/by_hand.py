@@ -11,7 +11,9 @@ from publisher import Publisher
 MQCTL, NAMESPACE, PROFILE = sys.argv[1:]
 KUBECTL = ["kubectl", "--namespace", NAMESPACE]
 HELM = ["helm", "--namespace", NAMESPACE]
-ROUNDS = 3
+# Single installs vary by a fifth, which is more than the difference between the two methods.
+INSTALLS = 9
+RESTARTS = 3
 
 
 def mqctl(command):
@@ -52,12 +54,21 @@ def pause_during(command):
 ROLLOUT = ["sh", "-ec", '"$@" rollout restart statefulset/bench; "$@" rollout status statefulset/bench --timeout=10m', "sh", *KUBECTL]
 
 # The two sides take turns, so that a slow spell of the machine affects both.
-rounds = []
-for number in range(ROUNDS):
+samples = {"mqctl install": [], "mqctl restart": [], "helm install": [], "kubectl rollout restart": []}
+for number in range(INSTALLS):
     if number > 0:
         remove_namespace()
     run(["kubectl", "create", "namespace", NAMESPACE])
-    rounds.append([seconds(mqctl("install")), pause_during(mqctl("restart")), reinstall_with_helm(), pause_during(ROLLOUT)])
-    print(f"round {number + 1}:", *(f"{figure:.2f}" for figure in rounds[-1]), file=sys.stderr)
 
-print(*(f"{statistics.median(figures):.2f}" for figures in zip(*rounds)))
+    samples["mqctl install"].append(seconds(mqctl("install")))
+    if number < RESTARTS:
+        samples["mqctl restart"].append(pause_during(mqctl("restart")))
+
+    samples["helm install"].append(reinstall_with_helm())
+    if number < RESTARTS:
+        samples["kubectl rollout restart"].append(pause_during(ROLLOUT))
+
+for name, figures in samples.items():
+    print(f"{name}:", *(f"{figure:.2f}" for figure in figures), file=sys.stderr)
+
+print(*(f"{statistics.median(figures):.2f}" for figures in samples.values()))
