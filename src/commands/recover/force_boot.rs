@@ -73,7 +73,7 @@ pub(crate) fn run(args: &ForceBootArgs, context: &Context) -> Result<ExitCode> {
     let mut outage =
         Outage::read(context, args.name.as_deref(), !args.no_helper_pods, &RECOVER_PERMISSIONS)?;
     require_started(&outage.release.profile, &outage.state)?;
-    outage.read_volumes(context, false)?;
+    outage.read_volumes(context, "force-boot", false)?;
     let requested_pod = args.broker.as_deref().map(|broker| outage.release.names.pod_named(broker));
 
     let mut options = outage.strategies(requested_pod);

@@ -157,7 +157,7 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
     output::print_status(page);
 
     // Without a strategy, mqctl shows the evidence even if the user cannot confirm helper pods.
-    outage.read_volumes(context, args.strategy.is_none())?;
+    outage.read_volumes(context, "recover", args.strategy.is_none())?;
 
     let mut options = outage.strategies(requested_pod);
     let shows_menu = context.interactivity == Interactivity::Interactive
@@ -180,7 +180,7 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
 /// Reads the evidence, shows it and saves it in the cluster. Changes nothing else.
 fn save_evidence_only(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
     let mut outage = Outage::read(context, args.name.as_deref(), !args.no_helper_pods, &[])?;
-    outage.read_volumes(context, true)?;
+    outage.read_volumes(context, "recover", true)?;
 
     // Save the evidence even if no broker can list the queues. `replace` is then shown as refused
     // for that reason.

@@ -42,8 +42,9 @@ pub(crate) struct StateQuery<'a> {
     /// Also finds objects that the release no longer uses, such as the volumes of removed brokers.
     /// Requires the `list` permission.
     pub(crate) lists_leftovers: bool,
-    /// Also counts cluster members that were scaled down by hand.
-    pub(crate) counts_absent_members: bool,
+    /// Also counts cluster members that were scaled down by hand, and finds helper pods that an
+    /// earlier recovery left behind.
+    pub(crate) is_for_recovery: bool,
 }
 
 impl<'a> StateQuery<'a> {
@@ -54,7 +55,7 @@ impl<'a> StateQuery<'a> {
             permissions,
             asks_helm: true,
             lists_leftovers: false,
-            counts_absent_members: false,
+            is_for_recovery: false,
         }
     }
 
@@ -92,7 +93,7 @@ impl<'a> StateQuery<'a> {
         state.owners.note(target, &calls[0], &replies[0]);
         state.baseline = Baseline::new(named.name(), names, &calls[..reads], &replies)?;
 
-        Ok(if self.counts_absent_members {
+        Ok(if self.is_for_recovery {
             Live::with_all_members(self.release, state)
         } else {
             Live::new(self.release, state)
@@ -136,7 +137,12 @@ impl<'a> StateQuery<'a> {
         objects.push(format!("configmap/{}", names.journal));
         objects.push(format!("configmap/{}", names.evidence));
         objects.push(format!("configmap/{}", names.start_gate));
-        objects.extend(names.volume_readers.iter().map(|name| format!("pod/{name}")));
+
+        // These would slow down every other command. After ten requests for one kind, kubectl
+        // throttles itself to five per second, and each missing object takes two requests.
+        if self.is_for_recovery {
+            objects.extend(names.volume_readers.iter().map(|name| format!("pod/{name}")));
+        }
 
         if let Some(name) = profile.tls_secret() {
             objects.push(format!("secret/{name}"));

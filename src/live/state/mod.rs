@@ -117,7 +117,8 @@ pub struct ClusterState {
     pub evidence: Existence<ConfigMap>,
     /// Whether the start gate is holding pods back.
     pub pods_held_back: bool,
-    /// The helper pods that exist. They may belong to another mqctl process that is still running.
+    /// The helper pods that exist, which only a recovery looks for. They may belong to another
+    /// mqctl process that is still running.
     pub helper_pods: Vec<String>,
     /// Claims left over from a deleted release that used another chart.
     pub former_claims: Vec<String>,

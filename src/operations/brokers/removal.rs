@@ -159,7 +159,7 @@ fn delete_brokers(live: &Live) -> Option<Step> {
 
     // A helper pod left behind by a killed recovery would keep its volume from being deleted.
     let mut pods = [names.pods.clone(), names.volume_readers.clone()].concat();
-    let existing = live.pods.iter().map(|pod| &pod.name).chain(&live.helper_pods);
+    let existing = live.pods.iter().map(|pod| &pod.name);
     let others: Vec<String> = existing.filter(|pod| !pods.contains(pod)).cloned().collect();
     pods.extend(others);
 

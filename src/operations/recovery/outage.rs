@@ -79,7 +79,7 @@ impl Outage {
         let all_permissions = all_permissions(&desired.profile, permissions);
         let query = StateQuery {
             asks_helm: false,
-            counts_absent_members: true,
+            is_for_recovery: true,
             ..StateQuery::new(&desired, &all_permissions)
         };
         let mut state = if permissions.is_empty() {
@@ -138,7 +138,12 @@ impl Outage {
     ///
     /// # Errors
     /// See `read_unread_volumes`.
-    pub(crate) fn read_volumes(&mut self, context: &Context, is_optional: bool) -> Result<()> {
+    pub(crate) fn read_volumes(
+        &mut self,
+        context: &Context,
+        command: &'static str,
+        is_optional: bool,
+    ) -> Result<()> {
         if self.helper_pods {
             let request = ReadRequest {
                 release: &self.release,
@@ -146,7 +151,8 @@ impl Outage {
                 saved: &self.saved,
                 taken: self.readings.evidence.taken,
             };
-            self.readings = read_unread_volumes(context, &request, &self.readings, is_optional)?;
+            self.readings =
+                read_unread_volumes(context, &request, &self.readings, command, is_optional)?;
             lease::refresh(context, &mut self.state)?;
         }
         Ok(())

@@ -87,7 +87,7 @@ pub(crate) fn abandon(context: &Context, name: Option<&str>) -> Result<ExitCode>
     let mut outage = Outage::read(context, name, true, &RECOVER_PERMISSIONS)?;
     let Some(interrupted) = outage.recovery_in_progress() else { return Ok(ExitCode::Success) };
 
-    outage.read_volumes(context, true)?;
+    outage.read_volumes(context, "abandon", true)?;
     let selected = SelectedStrategy { abandons: true, ..interrupted.into() };
     run_recovery(context, &mut outage, &selected, "abandon")
 }

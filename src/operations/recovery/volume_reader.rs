@@ -47,6 +47,7 @@ pub(crate) fn read_unread_volumes(
     context: &Context,
     request: &ReadRequest<'_>,
     readings: &BrokerReadings,
+    command: &'static str,
     is_optional: bool,
 ) -> Result<BrokerReadings> {
     let mut nodes = readings.nodes.clone();
@@ -78,7 +79,7 @@ pub(crate) fn read_unread_volumes(
     let mut readers = Vec::new();
     if !unread.is_empty() {
         let pods: Vec<&str> = unread.iter().map(|node| node.pod.name.as_str()).collect();
-        let plan = plan(request.release, request.state, &pods, &helpers);
+        let plan = plan(command, request.release, request.state, &pods, &helpers);
         let outputs = match context.run_reading_plan(&plan, is_optional)? {
             Some(VolumeOutputs(outputs)) => outputs,
             None => vec![Err(why_skipped(context).to_owned()); unread.len()],
@@ -105,7 +106,13 @@ fn why_skipped(context: &Context) -> &'static str {
 }
 
 /// Plans to create these helper pods. `pods` are the brokers' pods whose volumes they read.
-fn plan(release: &Release, state: &ClusterState, pods: &[&str], helpers: &[Value]) -> Plan {
+fn plan(
+    command: &'static str,
+    release: &Release,
+    state: &ClusterState,
+    pods: &[&str],
+    helpers: &[Value],
+) -> Plan {
     let list = json!({"apiVersion": "v1", "kind": "List", "items": helpers}).to_string();
     let task = ReadVolumes {
         create: kubectl::create(&release.target, Kind::Pod, vec![StdinPart::Text(list)]),
@@ -125,7 +132,7 @@ fn plan(release: &Release, state: &ClusterState, pods: &[&str], helpers: &[Value
 
     Plan {
         summary: format!("Read the data on {} using {object}", pods.join(", ")),
-        ..Plan::new("recover", release, state, steps)
+        ..Plan::new(command, release, state, steps)
     }
 }
 

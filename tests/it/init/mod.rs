@@ -68,7 +68,7 @@ fn creates_a_profile_from_flags() {
     2. reads helm version --short
     3. reads kubectl TARGET create '--validate=false' --filename - --output json
       < (25 access reviews)
-    4. reads kubectl TARGET get --ignore-not-found --output json statefulset/prodmq secret/prodmq-mqctl-retired secret/prodmq-mqctl-credentials lease/prodmq-mqctl service/prodmq-external namespace/rabbitmq service/prodmq service/prodmq-headless pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 pod/prodmq-3 pod/prodmq-4 persistentvolumeclaim/data-prodmq-0 persistentvolumeclaim/data-prodmq-1 persistentvolumeclaim/data-prodmq-2 persistentvolumeclaim/data-prodmq-3 persistentvolumeclaim/data-prodmq-4 configmap/prodmq-mqctl-journal configmap/prodmq-mqctl-evidence configmap/prodmq-hold pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2 pod/prodmq-mqctl-reader-3 pod/prodmq-mqctl-reader-4
+    4. reads kubectl TARGET get --ignore-not-found --output json statefulset/prodmq secret/prodmq-mqctl-retired secret/prodmq-mqctl-credentials lease/prodmq-mqctl service/prodmq-external namespace/rabbitmq service/prodmq service/prodmq-headless pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 pod/prodmq-3 pod/prodmq-4 persistentvolumeclaim/data-prodmq-0 persistentvolumeclaim/data-prodmq-1 persistentvolumeclaim/data-prodmq-2 persistentvolumeclaim/data-prodmq-3 persistentvolumeclaim/data-prodmq-4 configmap/prodmq-mqctl-journal configmap/prodmq-mqctl-evidence configmap/prodmq-hold
     5. reads kubectl TARGET get configmaps --selector 'app.kubernetes.io/managed-by=mqctl' --output json
     6. reads kubectl TARGET get deployments --output json
     7. reads kubectl TARGET get namespaces,storageclasses,persistentvolumes --output json

@@ -7,6 +7,12 @@ use crate::cli::prompts::{at_terminal, to_the_end};
 use crate::recover::evidence::{RECOVER, waiting};
 
 #[test]
+fn the_refusal_names_the_command_that_was_typed() {
+    let run = waiting().run(&["force-boot", "prodmq"]).assert_exit(64);
+    assert!(run.stderr.contains("error: `force-boot` needs confirmation"), "{run}");
+}
+
+#[test]
 fn helper_pods_need_consent() {
     for command in ["doctor", "status"] {
         waiting().run(&[command, "prodmq", "--yes"]).assert_unchanged();
