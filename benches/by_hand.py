@@ -11,7 +11,7 @@ from publisher import Publisher
 MQCTL, NAMESPACE, PROFILE = sys.argv[1:]
 KUBECTL = ["kubectl", "--namespace", NAMESPACE]
 HELM = ["helm", "--namespace", NAMESPACE]
-# Single installs vary by a fifth, which is more than the difference between the two methods.
+# Install times vary by a fifth from run to run, so they need more samples.
 INSTALLS = 9
 RESTARTS = 3
 
