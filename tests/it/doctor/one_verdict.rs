@@ -82,6 +82,15 @@ fn all_commands_have_the_same_verdict() {
 }
 
 #[test]
+fn the_plan_to_reopen_a_listener_warns_about_the_restart() {
+    let world = serving(&json!({"closedPorts": [5672]}));
+    let run = world.run(&["recover", "prodmq", "--dry-run", "-o", "json"]);
+
+    assert!(run.stdout.contains("Open the listeners on"), "{run}");
+    assert_eq!(run.json()["explanations"][0]["about"], "Restarts", "{run}");
+}
+
+#[test]
 fn a_closed_virtual_host_beside_an_open_one_is_a_warning() {
     let world = serving(&json!({"vhosts": 2, "closedVhosts": ["retired"]}));
     assert_eq!(verdicts(&world), ["healthy"; 4]);
