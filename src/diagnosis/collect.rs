@@ -11,10 +11,11 @@ use super::evidence::read_brokers::{
 };
 use super::evidence::{long_log, unread};
 use super::health::silent_nodes;
-use super::rules::{logged, missing_objects};
+use super::rules::{self, logged, missing_objects};
 use super::snapshot::{Snapshot, SnapshotInput};
 use super::user_logins;
 use crate::context::Context;
+use crate::helm::review;
 use crate::kube::kubectl;
 use crate::kube::objects::{self, Event};
 use crate::kube::read::Objects;
@@ -118,6 +119,12 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
                 .unwrap_or_default()
         };
         snapshot.refused_users = context.tools.local.unrecorded(fetch);
+    }
+
+    // This comes last, because the fixes depend on everything else.
+    for revision in rules::proposed_rollbacks(&snapshot) {
+        let check = || review::check_rollback(&context.tools, target, revision.into());
+        snapshot.rollback_reviews.insert(revision, context.tools.local.unrecorded(check));
     }
     Ok(snapshot)
 }

@@ -35,7 +35,7 @@ impl DataInPods {
             let Finding { code, fix, .. } = forecast.into_iter().find(|finding| {
                 matches!(finding.code, ErrorCode::Ephemeral | ErrorCode::NodeName)
             })?;
-            (code, fix)
+            (code, Text::from(&fix))
         };
 
         let reason = match code {

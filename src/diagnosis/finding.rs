@@ -1,10 +1,11 @@
 //! A problem with a release, along with its evidence and fix.
 
 use schemars::JsonSchema;
-use serde::{Serialize, Serializer};
+use serde::Serialize;
 
+use super::fix::{Fix, Risk};
 use crate::error::code::ErrorCode;
-use crate::text::{FixStep, Style, Text};
+use crate::text::{Style, Text};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
@@ -38,24 +39,10 @@ pub struct Finding {
     pub title: String,
     /// The observations that support the finding.
     pub evidence: Vec<String>,
-    /// A command to paste or a profile line to change.
-    #[serde(flatten, serialize_with = "with_steps")]
-    #[schemars(with = "FixWithSteps")]
-    pub fix: Text,
+    #[serde(flatten)]
+    pub fix: Fix,
     /// The data that this fix, or another obvious one, would lose.
-    pub risk: String,
-}
-
-#[derive(Serialize, JsonSchema)]
-struct FixWithSteps {
-    /// The fix in human-readable form.
-    fix: Text,
-    /// The parts of the fix that a program can carry out, in order.
-    steps: Vec<FixStep>,
-}
-
-fn with_steps<S: Serializer>(fix: &Text, serializer: S) -> Result<S::Ok, S::Error> {
-    FixWithSteps { fix: fix.clone(), steps: fix.steps() }.serialize(serializer)
+    pub risk: Risk,
 }
 
 impl Finding {
@@ -67,8 +54,8 @@ impl Finding {
             subjects: Vec::new(),
             title: title.into(),
             evidence: Vec::new(),
-            fix: Text::default(),
-            risk: "none".to_owned(),
+            fix: Fix::default(),
+            risk: Risk::of_actions(),
         }
     }
 
@@ -139,15 +126,26 @@ impl Finding {
     }
 
     #[must_use]
-    pub fn fix(mut self, fix: impl Into<Text>) -> Self {
-        self.fix = fix.into();
+    pub fn fix(mut self, fix: Fix) -> Self {
+        self.fix = fix;
         self
     }
 
+    /// Sets what the fix loses beyond what its actions imply.
     #[must_use]
-    pub fn risk(mut self, risk: impl Into<String>) -> Self {
-        self.risk = risk.into();
-        self
+    pub fn risk(self, loss: impl Into<String>) -> Self {
+        self.with_risk(Risk::loss(loss))
+    }
+
+    /// Sets a remark on the risk of a fix that loses nothing beyond what its actions imply.
+    #[must_use]
+    pub fn caution(self, caution: impl Into<String>) -> Self {
+        self.with_risk(Risk::of_actions().caution(caution))
+    }
+
+    #[must_use]
+    pub(crate) fn with_risk(self, risk: Risk) -> Self {
+        Self { risk, ..self }
     }
 }
 

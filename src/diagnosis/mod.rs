@@ -22,7 +22,7 @@ pub(crate) mod data_in_pods;
 pub mod drift;
 pub mod evidence;
 pub mod finding;
-mod fix;
+pub mod fix;
 pub mod health;
 pub mod lint;
 pub mod probe_failure;

@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use super::catalog::{self, ComputedFix, Match, Origin, Subject};
-use super::fix::{self, Change};
+use super::fix::{self, Change, Fix, Risk};
 use super::lint::ChartSetting;
 use super::rules::memory;
 use super::snapshot::{BrokerSnapshot, Snapshot};
@@ -14,7 +14,7 @@ use crate::error::code::ErrorCode;
 use crate::live::references;
 use crate::live::state::VolumeNode;
 use crate::system::units::parse_thousandths;
-use crate::text::{Command, Text, mqctl, text, with_remark};
+use crate::text::{Command, mqctl};
 
 /// The cause and the fix for the messages about one pod.
 pub(super) struct Remedy {
@@ -22,8 +22,8 @@ pub(super) struct Remedy {
     pub(super) cause: String,
     /// The full line that states the cause.
     pub(super) line: String,
-    pub(super) fix: Text,
-    pub(super) risk: String,
+    pub(super) fix: Fix,
+    pub(super) risk: Risk,
 }
 
 impl Remedy {
@@ -48,7 +48,7 @@ pub(super) fn find(
     Some(Remedy::new(catalog::find(&[origin], lines)?, snapshot, broker))
 }
 
-pub(super) fn fix(found: &Match, snapshot: &Snapshot, broker: &BrokerSnapshot) -> Text {
+pub(super) fn fix(found: &Match, snapshot: &Snapshot, broker: &BrokerSnapshot) -> Fix {
     let case = Case { snapshot, broker, found };
     let key = found.group("key");
     let subject = &Subject {
@@ -63,11 +63,12 @@ pub(super) fn fix(found: &Match, snapshot: &Snapshot, broker: &BrokerSnapshot) -
 
     match computed {
         ComputedFix::AllowDiscovery => allow_peer_discovery(&case),
-        ComputedFix::AnyNode => {
-            text![found.instruction(subject), ": ", case.set(Place::Affinity, &[], json!({}))]
-        }
+        ComputedFix::AnyNode => case
+            .set(Place::Affinity, &[], json!({}))
+            .note("lets brokers share a node")
+            .or(Fix::manual("add a node")),
         ComputedFix::AnyZone => case.set(Place::Spread, &[], json!([])),
-        ComputedFix::DescribeVolume => case.describe_volume().into(),
+        ComputedFix::DescribeVolume => Fix::inspect(case.describe_volume()),
         ComputedFix::DetachVolume => detach_volume(&case),
         ComputedFix::LabelNode => label_node(&case).unwrap_or_else(|| found.fix(subject)),
         ComputedFix::MoreMemory => memory::remedy(snapshot),
@@ -77,6 +78,7 @@ pub(super) fn fix(found: &Match, snapshot: &Snapshot, broker: &BrokerSnapshot) -
         ComputedFix::OtherRegistry => {
             let name = snapshot.profile.image.repository.rsplit('/').next().unwrap_or_default();
             case.set(Place::Image, &[], format!("REGISTRY/{name}"))
+                .placeholder("REGISTRY", "a registry that the nodes can reach")
         }
         ComputedFix::OwnFiles => own_files(&case),
         ComputedFix::OwnUser => add_user(&case),
@@ -86,7 +88,7 @@ pub(super) fn fix(found: &Match, snapshot: &Snapshot, broker: &BrokerSnapshot) -
         ComputedFix::RecoverDamaged => recover_damaged(snapshot),
         ComputedFix::RemoveSetting if fix::is_configured(snapshot, key) => {
             let removal = Change::Configuration { key: key.to_owned(), value: None };
-            text![format!("remove `{key}`: "), fix::apply(snapshot, &[removal])]
+            fix::apply(snapshot, &[removal]).note(format!("removes `{key}`"))
         }
         ComputedFix::EditConfiguration | ComputedFix::RemoveSetting => by_hand(Some(key)),
         ComputedFix::RemoveVariable => remove_variable(&case).unwrap_or_else(|| by_hand(None)),
@@ -135,7 +137,7 @@ impl Case<'_> {
         self.snapshot.kubectl(words)
     }
 
-    fn set(&self, place: Place, below: &[&str], value: impl Into<Value>) -> Text {
+    fn set(&self, place: Place, below: &[&str], value: impl Into<Value>) -> Fix {
         fix::apply(self.snapshot, &[Change::field(place, below, value)])
     }
 
@@ -149,27 +151,32 @@ impl Case<'_> {
 }
 
 /// Describes the strategy that `recover` will recommend, and what it loses.
-fn recover_damaged(snapshot: &Snapshot) -> Text {
+fn recover_damaged(snapshot: &Snapshot) -> Fix {
     let name = &snapshot.profile.name;
     let options = snapshot.strategies();
     let recover = mqctl!["recover", name];
     let can_repair = snapshot.evidence.repairable_files().next().is_some();
 
     match strategy::recommended(&options) {
-        Some(best) => with_remark(recover, format!("{}: {}", best.title(), best.risk)),
-        None if snapshot.brokers.len() == 1 && !can_repair => text![
-            "mqctl cannot repair this file; restore the volume from a snapshot, or rebuild \
-             and lose all messages: ",
-            mqctl!["rebuild", name]
-        ],
+        Some(best) => Fix::operation(recover).note(format!("{}: {}", best.title(), best.risk)),
+        None if snapshot.brokers.len() == 1 && !can_repair => {
+            Fix::operation(mqctl!["rebuild", name])
+                .note("mqctl cannot repair this file, and a rebuild loses all messages")
+                .or_risking(
+                    Fix::manual("restore the volume from a snapshot"),
+                    "all changes since the snapshot will be lost",
+                )
+        }
         // Only `recover` reads the volumes of stopped brokers.
-        None => with_remark(recover, "reads the volumes and shows what a repair would lose"),
+        None => {
+            Fix::operation(recover).note("reads the volumes and shows what a repair would lose")
+        }
     }
 }
 
 /// A recovery restores the release's credentials. Any other Secret must be one that an upgrade
 /// creates or stops using, since the missing-objects rule would otherwise have reported it.
-fn restore_secret(case: &Case<'_>) -> Text {
+fn restore_secret(case: &Case<'_>) -> Fix {
     let Snapshot { profile, names, .. } = case.snapshot;
     let secret = case.found.group("secret");
     let pod = &case.broker.pod.object.spec;
@@ -180,58 +187,66 @@ fn restore_secret(case: &Case<'_>) -> Text {
     if is_other_secret || profile.unmanaged().is_some() {
         return fix::reapply(case.snapshot);
     }
-    mqctl!["recover", profile.name].into()
+    Fix::operation(mqctl!["recover", profile.name])
 }
 
-fn make_room_near_volume(case: &Case<'_>) -> Text {
+fn make_room_near_volume(case: &Case<'_>) -> Fix {
     match &case.broker.pod.volume_node {
         VolumeNode::Ready { name, is_cordoned: true } => {
-            with_remark(case.kubectl(&["uncordon", name]), "the volume is local to this node")
+            Fix::in_place(case.kubectl(&["uncordon", name]))
+                .note("the volume is local to this node")
         }
-        VolumeNode::Ready { name, is_cordoned: false } => with_remark(
-            case.kubectl(&["describe", "node", name]),
-            "the volume is local to this node, so remove its taint or make room on it",
-        ),
-        _ if case.volume().is_some() => {
-            with_remark(case.describe_volume(), "shows which node or zone needs room for the pod")
+        VolumeNode::Ready { name, is_cordoned: false } => {
+            Fix::inspect(case.kubectl(&["describe", "node", name]))
+                .note("the volume is local to this node, so remove its taint or make room on it")
         }
-        _ => case.describe_volume().into(),
+        _ if case.volume().is_some() => Fix::inspect(case.describe_volume())
+            .note("shows which node or zone needs room for the pod"),
+        _ => Fix::inspect(case.describe_volume()),
     }
 }
 
 /// Returns `None` unless the pod has a node selector.
-fn label_node(case: &Case<'_>) -> Option<Text> {
+fn label_node(case: &Case<'_>) -> Option<Fix> {
     let selector = case.snapshot.set["spec"]["template"]["spec"]["nodeSelector"].as_object()?;
     let labels =
         selector.iter().filter_map(|(key, value)| Some(format!("{key}={}", value.as_str()?)));
     let label = case.kubectl(&["label", "node", "NODE"]).args(labels);
 
     let removal = case.set(Place::NodeSelector, &[], json!({}));
-    Some(text![removal, Text::remark("; or keep the node selector and label a node: "), label])
+    let label = Fix::in_place(label).placeholder("NODE", "a node that should run a broker");
+    Some(removal.or(label))
 }
 
-fn add_user(case: &Case<'_>) -> Text {
+fn add_user(case: &Case<'_>) -> Fix {
     const ADVICE: &str = "then have clients log in as `app`";
 
     let name = case.profile_name();
     if case.snapshot.profile.discovered.is_none() {
-        let upgrade = with_remark(mqctl!["upgrade", name], ADVICE);
-        return text!["add `app` to `users` in the profile, then: ", upgrade];
+        return Fix::manual("add `app` to `users` in the profile")
+            .then(Fix::operation(mqctl!["upgrade", name]))
+            .note(ADVICE);
     }
 
     let add = mqctl!["ctl", name, "--", "add_user", "app"];
     let permit = mqctl!["ctl", name, "--", "set_permissions", "app", ".*", ".*", ".*"];
-    with_remark(text![add, " && ", permit], format!("prompts for a password; {ADVICE}"))
+    Fix::operation(add)
+        .then(Fix::operation(permit))
+        .note(format!("prompts for a password; {ADVICE}"))
 }
 
-fn detach_volume(case: &Case<'_>) -> Text {
+fn detach_volume(case: &Case<'_>) -> Fix {
     let out_of_service = "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute";
     let taint = case.kubectl(&["taint", "node", "NODE", out_of_service]);
     let list = case.kubectl(&["get", "volumeattachments"]);
-    with_remark(list, text!["if that node is gone for good: ", taint])
+    let taint = Fix::in_place(taint).placeholder("NODE", "that node, if it's gone for good");
+    Fix::inspect(list).or_risking(
+        taint,
+        "all pods on the node are evicted; if it's still running, the volume can be corrupted",
+    )
 }
 
-fn allow_peer_discovery(case: &Case<'_>) -> Text {
+fn allow_peer_discovery(case: &Case<'_>) -> Fix {
     // If the values disabled the chart's own Role, just re-enable it.
     let switches: [&[&str]; 2] = [&["rbac", "create"], &["rbacEnabled"]];
     if switches.iter().any(|path| fix::is_turned_off(case.snapshot, path)) {
@@ -247,10 +262,10 @@ fn allow_peer_discovery(case: &Case<'_>) -> Text {
     let bind = case
         .kubectl(&["create", "rolebinding", &role, "--role", &role])
         .args(["--serviceaccount", &account]);
-    text![create, " && ", bind]
+    Fix::in_place(create).then(Fix::in_place(bind))
 }
 
-fn make_volume_writable(case: &Case<'_>) -> Text {
+fn make_volume_writable(case: &Case<'_>) -> Fix {
     let user = case.user_id();
     let Some(group) = case.broker.pod.object.spec.security_context.fs_group else {
         return case.set(Place::Pod, &["fsGroup"], user);
@@ -279,16 +294,16 @@ fn make_volume_writable(case: &Case<'_>) -> Text {
 
 /// Restores the broker's access to its message store files without losing messages. Only root can
 /// change ownership, so a non-root container only fixes the modes.
-fn own_files(case: &Case<'_>) -> Text {
-    const SCRIPT: &str = r#"chmod -R u+rwX "$0/"; chown -R "$(stat -c %u:%g "$0/")" "$0/""#;
+fn own_files(case: &Case<'_>) -> Fix {
+    const SCRIPT: &str = r#"chmod -R u+rwX "$0/"; chown -R "$(stat -c %u:%g "$0/")" "$0/" || true"#;
 
     let data_dir = &case.snapshot.names.data_dir;
     let repair = case.snapshot.target.exec(case.pod(), &["sh", "-c", SCRIPT, data_dir]);
-    text![repair, "; ", mqctl!["recover", case.profile_name()]]
+    Fix::in_place(repair).then(Fix::operation(mqctl!["recover", case.profile_name()]))
 }
 
 /// Returns `None` unless the pod template itself sets the variable.
-fn remove_variable(case: &Case<'_>) -> Option<Text> {
+fn remove_variable(case: &Case<'_>) -> Option<Fix> {
     let Case { snapshot, broker, found } = *case;
     let name = found.group("key");
     let is_in_template = broker.container.env.iter().any(|variable| variable.name == name);
@@ -300,43 +315,43 @@ fn remove_variable(case: &Case<'_>) -> Option<Text> {
     let variable = json!({"name": name, "$patch": "delete"});
     let pod = json!({"containers": [{"name": broker.container.name, "env": [variable]}]});
     let removal = fix::apply(snapshot, &[Change::Pod(pod)]);
-    Some(text![removal, Text::remark("; if you still need the setting, move it to rabbitmq.conf")])
+    Some(removal.note("if you still need the setting, move it to rabbitmq.conf"))
 }
 
 /// The new list replaces the old one, so it must include the existing tolerations.
-fn add_toleration(case: &Case<'_>) -> Text {
+fn add_toleration(case: &Case<'_>) -> Fix {
     let existing = case.snapshot.set["spec"]["template"]["spec"]["tolerations"].as_array();
     let mut tolerations = existing.cloned().unwrap_or_default();
     tolerations.push(json!({"key": case.found.group("taint"), "operator": "Exists"}));
     case.set(Place::Tolerations, &[], tolerations)
 }
 
-fn add_pull_secret(case: &Case<'_>) -> Text {
+fn add_pull_secret(case: &Case<'_>) -> Fix {
     let create = case
         .kubectl(&["create", "secret", "docker-registry", "SECRET"])
         .args(["--from-file", ".dockerconfigjson=config.json"]);
     let setting = Setting::pull_secret(fix::keys(case.snapshot), "SECRET");
     let upgrade = fix::apply(case.snapshot, &[Change::Field(setting)]);
-    text![create, ", then: ", upgrade]
+    Fix::in_place(create).then(upgrade).placeholder("SECRET", "a name for the new Secret")
 }
 
 /// Suggests a smaller request or another node. If the pod already requests no more than a broker's
 /// minimum, only another node will help.
-fn make_pod_fit(case: &Case<'_>) -> Text {
+fn make_pod_fit(case: &Case<'_>) -> Fix {
     let resource = case.found.group("resource");
-    let add_node = format!("add a node with more free {resource}");
+    let add_node = Fix::manual(format!("add a node with more free {resource}"));
     let minimum = match resource {
         "cpu" => "100m",
         "memory" => "256Mi",
-        _ => return add_node.into(),
+        _ => return add_node,
     };
 
     let resources = &case.broker.container.resources;
     let requested = resources.request(resource).or_else(|| resources.limit(resource));
     if requested.and_then(parse_thousandths) <= parse_thousandths(minimum) {
-        return add_node.into();
+        return add_node;
     }
 
     let request_less = case.set(Place::Resources, &["requests", resource], minimum);
-    text![request_less, "; or ", add_node]
+    request_less.or(add_node)
 }

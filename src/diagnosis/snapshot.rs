@@ -16,12 +16,14 @@ use super::probe_failure::{self, ProbeFailure, ProbeKind};
 use super::rules::logged;
 use super::strategy::{self, StrategyOption};
 use crate::chart::ResourceNames;
+use crate::diagnosis::fix::Fix;
 use crate::kube::lease::Lease;
 use crate::kube::objects::Event;
 use crate::kube::objects::container::Container;
 use crate::kube::objects::pod::StateDetails;
 use crate::kube::target::Target;
 use crate::live::applications::Applications;
+use crate::live::discovery::Correction;
 use crate::live::failed_read::FailedRead;
 use crate::live::journal::recovery::RecoveryInProgress;
 use crate::live::nodes::Eviction;
@@ -34,7 +36,7 @@ use crate::rabbitmq::{self, BootPhase, pod_of};
 use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
 use crate::system::timestamp::Timestamp;
 use crate::system::units::parse_bytes;
-use crate::text::{Command, Text, mqctl, with_remark};
+use crate::text::{Command, mqctl};
 use crate::ui::output;
 
 /// How many seconds a start may take on a slow node. Brokers that started more recently aren't
@@ -82,14 +84,16 @@ pub struct Snapshot {
     /// The entries in `users` whose password the brokers reject, mapped to the Secret that holds
     /// it.
     pub refused_users: BTreeMap<String, String>,
+    /// The review of each Helm revision that a fix proposes to apply.
+    pub rollback_reviews: BTreeMap<u32, Result<(), String>>,
     /// What keeps the release from being healthy.
     pub problems: Vec<Finding>,
     /// Reads that got no usable response.
     pub failed_reads: Vec<FailedRead>,
     /// If this release doesn't exist, a profile change that points to one that does.
-    pub correction: Option<Text>,
+    pub correction: Option<Correction>,
     /// The command to run if the brokers reject the profile's password.
-    pub password_fix: Text,
+    pub password_fix: Fix,
     /// The first user's password is its own name or a well-known default.
     pub has_weak_password: bool,
     /// The location and fingerprint of each Erlang cookie stored outside the brokers.
@@ -181,6 +185,7 @@ impl Snapshot {
             missing_references: Vec::new(),
             storage_classes: Vec::new(),
             refused_users: BTreeMap::new(),
+            rollback_reviews: BTreeMap::new(),
             correction: None,
             password_fix: password_fix(profile, &cluster, local),
             has_weak_password: local.get(SecretKind::Password).is_some_and(|password| {
@@ -498,18 +503,18 @@ fn find_object(objects: &[Value], kind: &str, name: &str) -> Value {
 /// holds a different password, that one may be right. Otherwise the user needs a new one. If the
 /// profile specifies a password source, or the chart takes the password as a value, `mqctl plan`
 /// shows what to change first.
-fn password_fix(profile: &Profile, cluster: &ClusterState, local: &SecretStore) -> Text {
+fn password_fix(profile: &Profile, cluster: &ClusterState, local: &SecretStore) -> Fix {
     let in_profile = fingerprint(Some(local), SecretKind::Password);
     let in_secret = fingerprint(cluster.secret.as_ref(), SecretKind::Password);
 
     let name = &profile.name;
     if in_profile.is_some() && in_secret.is_some() && in_profile != in_secret {
         let adopt = mqctl!["credentials", "adopt", name];
-        with_remark(adopt, "adopts the password that the brokers accept")
+        Fix::operation(adopt).note("adopts the password that the brokers accept")
     } else if profile.credentials.password.is_none() {
-        with_remark(mqctl!["credentials", "rotate", name], "sets a new password")
+        Fix::operation(mqctl!["credentials", "rotate", name]).note("sets a new password")
     } else {
-        with_remark(mqctl!["plan", name], "shows the commands for this profile")
+        Fix::inspect(mqctl!["plan", name]).note("shows the commands for this profile")
     }
 }
 

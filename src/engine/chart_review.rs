@@ -12,8 +12,9 @@ use super::hooks::{fetch_revision, helm_target, read};
 use super::{Action, LocalChange, Plan, Step};
 use crate::chart;
 use crate::context::Context;
-use crate::helm::hooks::{self, Hook, Operation, RevisionHooks};
+use crate::helm::hooks::{self, Operation, RevisionHooks};
 use crate::helm::privileges::{self, Privilege, PrivilegeKind};
+use crate::helm::review::Review;
 use crate::helm::{self, ChartSource};
 use crate::kube::objects;
 use crate::kube::op::{Effect, Op};
@@ -24,63 +25,6 @@ use crate::system::yaml;
 use crate::text::Text;
 
 const UNKNOWN: &str = "May run Helm hooks: Helm couldn't list the chart's hooks or objects";
-
-/// What a reviewer needs to know about one Helm operation.
-struct Review {
-    operation: Operation,
-    hooks: Vec<Hook>,
-    /// Helm recreates hooks on every run, so their privileges always need a review.
-    hook_privileges: BTreeSet<Privilege>,
-    object_privileges: BTreeSet<Privilege>,
-    /// Why objects that Helm deletes are, or may be, outside the namespace.
-    deletions: BTreeSet<Privilege>,
-}
-
-impl Review {
-    fn new(operation: Operation, hooks: &[Value], manifest: &str, target: &Target) -> Self {
-        let mut running = hooks.to_vec();
-        running.retain(|hook| !operation.events_of(hook).is_empty());
-
-        // The hook's own line already lists its images.
-        let mut hook_privileges = privileges::in_objects(&running, &target.namespace);
-        hook_privileges.retain(|privilege| privilege.kind != PrivilegeKind::Image);
-
-        let object_privileges = privileges::in_manifest(manifest, &target.namespace);
-        let hooks = operation.hooks(&running);
-        Self { operation, hooks, hook_privileges, object_privileges, deletions: BTreeSet::new() }
-    }
-
-    /// Helm deletes whatever the last revision lists and the next one doesn't, and that record is
-    /// only a Secret in the namespace.
-    fn add_deletions(&mut self, last: &BTreeSet<Privilege>) {
-        for old in last {
-            let may_be_outside = old.is_outside_namespace() || old.kind == PrivilegeKind::Unknown;
-            let is_same = |new: &Privilege| new.object == old.object && new.detail == old.detail;
-            if may_be_outside && !self.object_privileges.iter().any(is_same) {
-                self.deletions.insert(old.clone());
-            }
-        }
-    }
-
-    fn of_revision(operation: Operation, revision: &RevisionHooks, target: &Target) -> Self {
-        Self::new(operation, &revision.objects, &revision.manifest, target)
-    }
-
-    /// Warns if rendering with the real secrets turns up more to review. That output must never be
-    /// quoted.
-    fn warn_unless_covering(&mut self, real: Option<&Self>) {
-        let covers = real.is_some_and(|real| {
-            real.hooks.iter().all(|hook| self.hooks.contains(hook))
-                && real.hook_privileges.is_subset(&self.hook_privileges)
-                && real.object_privileges.is_subset(&self.object_privileges)
-        });
-        if !covers {
-            let why = "has additional hooks or privileges when rendered with the real secrets, so \
-                 they can't be shown";
-            self.hook_privileges.insert(Privilege::unknown(why));
-        }
-    }
-}
 
 pub(super) fn add_to(context: &Context, plan: &mut Plan, secrets: &SecretStore) -> Result<()> {
     let mut is_uninstalled = false;
@@ -176,9 +120,7 @@ fn review_rollback(
     let Some(number) = revision.or_else(|| last.revision?.checked_sub(1)) else { return Ok(None) };
     let Some(previous) = fetch_revision(context, target, Some(number))? else { return Ok(None) };
 
-    let mut review = Review::of_revision(Operation::Rollback, &previous, target);
-    review.add_deletions(&privileges::in_manifest(&last.manifest, &target.namespace));
-    Ok(Some(review))
+    Ok(Some(Review::of_rollback(&last, &previous, target)))
 }
 
 /// What the objects of a profile may do. A rollback applies a record that anyone in the namespace

@@ -28,6 +28,7 @@ pub mod privileges;
 pub mod record;
 pub mod record_secrets;
 pub mod removed_apis;
+pub(crate) mod review;
 
 const ANY_STATE: [&str; 6] =
     ["--deployed", "--failed", "--pending", "--uninstalling", "--uninstalled", "--superseded"];

@@ -18,7 +18,6 @@ pub struct Command {
     program: Program,
     /// Already quoted.
     words: Vec<String>,
-    replaces_all_pods: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -33,13 +32,13 @@ enum Program {
 impl Command {
     /// An mqctl command that talks to the cluster. Use `mqctl!` for words of mixed types.
     pub fn mqctl(words: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
-        Self { program: Program::Mqctl, words: Vec::new(), replaces_all_pods: false }.args(words)
+        Self { program: Program::Mqctl, words: Vec::new() }.args(words)
     }
 
     /// A command for another program, given as the first word. Use `Target` to build kubectl and
     /// helm commands.
     pub fn new(words: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
-        Self { program: Program::Other, words: Vec::new(), replaces_all_pods: false }.args(words)
+        Self { program: Program::Other, words: Vec::new() }.args(words)
     }
 
     /// Omits the cluster selection flags, for mqctl commands that don't need them, such as
@@ -86,24 +85,10 @@ impl Command {
         self.unquoted("|").unquoted(next)
     }
 
-    /// Marks a command that makes Kubernetes replace all broker pods.
+    /// Runs another command if this one succeeds. Don't add arguments after this.
     #[must_use]
-    pub(crate) fn replacing_pods(self) -> Self {
-        Self { replaces_all_pods: true, ..self }
-    }
-
-    pub(crate) fn replaces_all_pods(&self) -> bool {
-        self.replaces_all_pods
-    }
-
-    pub(crate) fn replaces(&self, pod: &str) -> bool {
-        self.replaces_all_pods || self.deletes(pod)
-    }
-
-    /// Whether this is a `kubectl delete pod` for the given pod.
-    pub(crate) fn deletes(&self, pod: &str) -> bool {
-        let verb = self.words.windows(2).position(|words| words == ["delete", "pod"]);
-        verb.is_some_and(|verb| self.words[verb + 2..].iter().any(|word| word == pod))
+    pub(crate) fn and(self, next: &Self) -> Self {
+        self.unquoted("&&").unquoted(next)
     }
 
     pub(crate) fn is_mqctl(&self) -> bool {
@@ -115,7 +100,7 @@ impl Command {
         self.words.first().map(String::as_str).filter(|_| self.is_mqctl())
     }
 
-    /// Appends `   # comment`.
+    /// Adds a comment, which a page prints below the command.
     pub fn comment(self, comment: impl fmt::Display) -> Text {
         Text::from(self).comment(comment)
     }

@@ -28,19 +28,8 @@ pub(crate) enum Span {
     /// Something to paste into a profile, such as `image: {tag: 4.2.1}`.
     Setting(String),
     Command(Command),
-    /// A side note on a fix. Commands inside it don't count as steps of the fix.
-    Remark(Text),
     /// A number that fluctuates with traffic, such as `12 messages`.
     Volatile(Text),
-}
-
-/// A step of a fix that can be automated.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum FixStep {
-    Command(Command),
-    /// Fields to merge into the profile.
-    Profile(Map<String, Value>),
 }
 
 /// The meaning of a span. Terminals show it as a color, which only reinforces what the words
@@ -69,10 +58,6 @@ impl Text {
         Self(vec![Span::Setting(yaml.into())])
     }
 
-    pub fn remark(words: impl Into<Self>) -> Self {
-        Self(vec![Span::Remark(words.into())])
-    }
-
     /// Marks a message or client count. A plan stays valid if nothing but these counts changes.
     pub(crate) fn volatile(count: impl Into<Self>) -> Self {
         Self(vec![Span::Volatile(count.into())])
@@ -82,35 +67,6 @@ impl Text {
     pub(crate) fn without_volatile(mut self) -> Self {
         self.0.retain(|span| !matches!(span, Span::Volatile(_)));
         self
-    }
-
-    /// Returns the commands and profile changes, in order.
-    pub fn steps(&self) -> Vec<FixStep> {
-        let step = |span: &Span| match span {
-            Span::Command(command) => Some(FixStep::Command(command.clone())),
-            Span::Setting(yaml) => profile_fields(yaml).map(FixStep::Profile),
-            Span::Words(_) | Span::Styled(..) | Span::Remark(_) | Span::Volatile(_) => None,
-        };
-        self.0.iter().filter_map(step).collect()
-    }
-
-    /// Returns the commands to run, excluding any in remarks.
-    pub(crate) fn commands(&self) -> Vec<&Command> {
-        let commands = self.0.iter().filter_map(|span| match span {
-            Span::Command(command) => Some(command),
-            _ => None,
-        });
-        commands.collect()
-    }
-
-    /// Substitutes `replacement` for each command to run.
-    #[must_use]
-    pub(crate) fn with_commands(&self, replacement: &Self) -> Self {
-        let spans = self.0.iter().flat_map(|span| match span {
-            Span::Command(_) => replacement.0.clone(),
-            other => vec![other.clone()],
-        });
-        Self(spans.collect())
     }
 
     pub fn push(&mut self, more: impl Into<Self>) {
@@ -150,9 +106,58 @@ impl Text {
     pub fn has_mqctl_command(&self) -> bool {
         self.0.iter().any(|span| match span {
             Span::Command(command) => command.is_mqctl(),
-            Span::Remark(remark) => remark.has_mqctl_command(),
             Span::Words(_) | Span::Styled(..) | Span::Setting(_) | Span::Volatile(_) => false,
         })
+    }
+
+    /// Splits the text so that each command has a line to itself. Anything else on that line would
+    /// get pasted with it, and an interactive zsh doesn't even ignore comments.
+    ///
+    /// Prose and commands alternate, starting and ending with prose, which may be empty.
+    pub(crate) fn command_lines(&self) -> Vec<Self> {
+        let mut lines = Vec::new();
+        let mut prose = Self::default();
+        for span in &self.0 {
+            let before = prose.to_string();
+            match (span, lines.last_mut().map(|Self(spans)| &mut spans[..])) {
+                (Span::Command(next), Some([Span::Command(last)]))
+                    if matches!(before.trim(), "&&" | "|") =>
+                {
+                    *last = last.clone().unquoted(before.trim()).unquoted(next);
+                    prose = Self::default();
+                }
+                // In backticks or parentheses, a sentence merely mentions the command.
+                (Span::Command(command), _) if !before.ends_with(['`', '(']) => {
+                    lines.extend([std::mem::take(&mut prose), command.clone().into()]);
+                }
+                _ => prose.0.push(span.clone()),
+            }
+        }
+        lines.push(prose);
+
+        for line in &mut lines[1..] {
+            line.trim_separator();
+        }
+        lines
+    }
+
+    /// Removes the punctuation and padding that set this text off from a command.
+    fn trim_separator(&mut self) {
+        for span in &mut self.0 {
+            let Span::Words(words) = span else { break };
+            *words = words.trim_start_matches([' ', ',', ';', '.']).to_owned();
+            if !words.is_empty() {
+                break;
+            }
+        }
+    }
+
+    #[must_use]
+    pub(crate) fn trim_end(mut self) -> Self {
+        if let Some(Span::Words(words)) = self.0.last_mut() {
+            words.truncate(words.trim_end().len());
+        }
+        self
     }
 
     pub(crate) fn spans(&self) -> &[Span] {
@@ -205,7 +210,7 @@ impl fmt::Display for Text {
                     formatter.write_str(words)?;
                 }
                 Span::Command(command) => write!(formatter, "{command}")?,
-                Span::Remark(text) | Span::Volatile(text) => write!(formatter, "{text}")?,
+                Span::Volatile(text) => write!(formatter, "{text}")?,
             }
         }
         Ok(())
@@ -235,8 +240,3 @@ macro_rules! mqctl {
 }
 
 pub(crate) use {mqctl, text};
-
-/// A fix with a remark in a second column: `mqctl plan rmq     shows the remaining changes`.
-pub(crate) fn with_remark(fix: impl Into<Text>, remark: impl Into<Text>) -> Text {
-    Text::join([fix.into(), Text::remark(remark)], "     ")
-}

@@ -20,6 +20,8 @@ const MIN_COLUMNS_TO_SHRINK: usize = 4;
 const NARROWEST_COLUMN: usize = 14;
 /// Anything longer in backticks is probably a log excerpt rather than a name, and may be wrapped.
 const MAX_NAME_LEN: usize = 40;
+/// Text isn't aligned with the end of a label that's wider than this.
+const MAX_LABEL_WIDTH: usize = 30;
 
 #[derive(Clone, Copy)]
 pub(super) struct Layout {
@@ -36,7 +38,7 @@ impl Layout {
         for block in &page.blocks {
             match block {
                 Block::Line { head, body } => {
-                    lines.extend(self.line(&self.paint(head), &self.paint(body)));
+                    lines.extend(self.fact(head, body));
                 }
                 Block::Table(table) => lines.extend(self.table(table)),
             }
@@ -60,10 +62,33 @@ impl Layout {
                 }
                 Span::Setting(yaml) => glue(&one_line(yaml)),
                 Span::Command(command) => glue_command(&one_line(&command.to_string())),
-                Span::Remark(text) | Span::Volatile(text) => self.paint(text),
+                Span::Volatile(text) => self.paint(text),
             };
         }
         painted
+    }
+
+    /// Lays out a line, moving the words around a command to lines of their own.
+    fn fact(self, head: &Text, body: &Text) -> Vec<String> {
+        let mut head = self.paint(head);
+        let mut parts = body.command_lines();
+        if parts.len() == 1 {
+            return self.line(&head, &self.paint(body));
+        }
+
+        // Without a head, the text before the first command serves as its label.
+        if head.trim().is_empty() {
+            head += &self.paint(&parts.remove(0));
+        }
+        let width = display_width(&head);
+        let margin = if width <= MAX_LABEL_WIDTH { width } else { indent_of(&head) + 2 };
+
+        let mut lines = Vec::new();
+        for part in parts.into_iter().filter(|part| !part.is_empty()) {
+            lines.extend(self.line(&head, &self.paint(&part.trim_end())));
+            head = " ".repeat(margin);
+        }
+        lines
     }
 
     fn line(self, head: &str, body: &str) -> Vec<String> {
@@ -378,10 +403,24 @@ mod tests {
     fn continues_a_long_command_unless_output_is_piped() {
         let mut page = Page::new();
         page.hint(long_command().comment("why"));
-        assert_eq!(page.to_string(), "hint: kubectl delete pod mq-0 --namespace rabbitmq   # why");
+        assert_eq!(
+            page.to_string(),
+            "hint: kubectl delete pod mq-0 --namespace rabbitmq\n      # why"
+        );
         assert_eq!(
             at_width(43, page),
-            "hint: kubectl delete pod mq-0 \\\n        --namespace rabbitmq   # why"
+            "hint: kubectl delete pod mq-0 \\\n        --namespace rabbitmq\n      # why"
+        );
+    }
+
+    #[test]
+    fn a_hint_keeps_words_off_the_line_of_a_command() {
+        let command = || Command::new(["echo", "a"]);
+        let mut page = Page::new();
+        page.hint(text!["first: ", command(), " && ", command(), ", then see `", command(), "`"]);
+        assert_eq!(
+            page.to_string(),
+            "hint: first:\n      echo a && echo a\n      then see `echo a`"
         );
     }
 

@@ -35,7 +35,8 @@ pub(super) fn gaps(release: &Release, objects: &[Value]) -> Vec<Gap> {
     let profile = &release.profile;
     let risks = lint::of_profile(release, objects).into_iter();
 
-    let mut gaps: Vec<Gap> = risks.map(|risk| Gap { message: risk.title, fix: risk.fix }).collect();
+    let mut gaps: Vec<Gap> =
+        risks.map(|risk| Gap { message: risk.title, fix: Text::from(&risk.fix) }).collect();
     gaps.extend(replication(profile));
     gaps.extend(memory(release, objects));
     gaps.extend(unseen_memory_limit(release, objects));

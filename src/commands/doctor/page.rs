@@ -390,10 +390,7 @@ fn add_finding(page: &mut Page, group: &FindingGroup) {
         page.fact(text![INDENT, "leads to: "], Text::join(consequences, " · "));
     }
 
-    if !fix.is_empty() {
-        page.fact(text![INDENT, Style::Label.text("fix:"), "   "], fix);
-        page.fact(text![INDENT, "risk:  "], risk);
-    }
+    page.append(fix.page(risk).indent(INDENT.len()));
     page.fact(text![INDENT, Style::Label.text("see:"), "   "], mqctl!["explain", code].offline());
 }
 

@@ -13,13 +13,14 @@ use serde::Serialize;
 use super::known_failures;
 use crate::context::Context;
 use crate::diagnosis::catalog::{Match, Origin, Subject};
+use crate::diagnosis::fix::{Fix, Risk};
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::rabbitmq::log::events;
 use crate::system::character_codes;
 use crate::system::pattern::pattern;
 use crate::system::secret::detector::contains_secret;
-use crate::text::{Style, Text, mqctl, text};
+use crate::text::{Style, mqctl};
 use crate::ui::document::Document;
 use crate::ui::output;
 use crate::ui::page::Page;
@@ -87,8 +88,9 @@ struct KnownFailure {
     title: &'static str,
     cause: String,
     evidence: String,
-    fix: Text,
-    risk: &'static str,
+    #[serde(flatten)]
+    fix: Fix,
+    risk: &'static Risk,
     source: &'static str,
 }
 
@@ -183,8 +185,7 @@ impl Explanation {
                 page.line(format!("  {evidence}"));
             }
             page.lines(relevant_line.clone());
-            page.line(text!["  fix:   ", fix]);
-            page.line(format!("  risk:  {risk}"));
+            page.append(fix.page(risk).indent(2));
         }
 
         if let Some(first) = self.failures.first() {

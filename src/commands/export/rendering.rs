@@ -16,6 +16,7 @@ use crate::live::state::ClusterState;
 use crate::profile::{Profile, Release};
 use crate::system::process::CommandSpec;
 use crate::system::yaml;
+use crate::text::Text;
 
 /// The chart's objects, excluding test hooks.
 pub(super) struct Rendering {
@@ -95,7 +96,7 @@ impl Rendering {
             .into_iter()
             .find(|warning| matches!(warning.code, ErrorCode::Generated | ErrorCode::CredMismatch));
         let hint = match cause {
-            Some(warning) => warning.fix,
+            Some(warning) => Text::from(&warning.fix),
             None => "move the generated content to your own Secret, and refer to it under `values`"
                 .into(),
         };

@@ -89,8 +89,11 @@ impl<'a> StatusReport<'a> {
         // These only make extra calls if the release isn't running.
         let scaled_to_zero = fetch_scaled_to_zero(context, &release, &state)?;
         fetch_boot_phases(context, &state.reachable(target), &mut state.pods)?;
-        let correction =
-            if state.has_existing_data() { None } else { discovery::correction(context, target) };
+        let correction = if state.has_existing_data() {
+            None
+        } else {
+            discovery::correction(context, target).map(Text::from)
+        };
 
         let answered = checkup::answered(&names.pods, &answers);
         let drift = DriftInput { release: &release, state: &state, answers: answered, definitions };

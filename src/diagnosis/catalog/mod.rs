@@ -8,11 +8,12 @@ use clap::ValueEnum as _;
 use regex::Regex;
 use serde::{Deserialize, Deserializer};
 
+use crate::diagnosis::fix::{Fix, Risk};
 use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
 use crate::rabbitmq::log::events;
 use crate::system::pattern::pattern;
-use crate::text::{Command, Text, mqctl, shell, with_remark};
+use crate::text::Command;
 
 const FILES: [&str; 4] = [
     include_str!("kubernetes.yaml"),
@@ -45,14 +46,15 @@ pub struct KnownMessage {
     /// What the user must do before `run`.
     fix: Option<String>,
     /// An mqctl or kubectl command, which is split on spaces.
-    run: Option<String>,
+    run: Option<Run>,
     remark: Option<String>,
     /// How `doctor` works out the exact fix. `explain` doesn't know the cluster, so it prints `fix`
     /// and points to `doctor`.
     pub(crate) computed: Option<ComputedFix>,
     /// The kind of damaged file, if mqctl can repair it.
     pub(crate) file: Option<FileKind>,
-    pub risk: String,
+    #[serde(deserialize_with = "risk")]
+    pub risk: Risk,
     /// The next boot may succeed on its own, for example because a peer is up by then.
     #[serde(default)]
     pub(crate) transient: bool,
@@ -194,6 +196,43 @@ fn code<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ErrorCode, D::Erro
         .map_err(serde::de::Error::custom)
 }
 
+/// An entry's risk is `none`, `none; CAUTION` or a loss.
+fn risk<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Risk, D::Error> {
+    let risk = String::deserialize(deserializer)?;
+    Ok(match risk.split_once("; ") {
+        Some(("none", caution)) => Risk::of_actions().caution(caution),
+        None if risk == "none" => Risk::of_actions(),
+        _ => Risk::loss(risk),
+    })
+}
+
+/// The command of a catalog entry, by what it does.
+#[derive(Deserialize)]
+#[serde(try_from = "String")]
+enum Run {
+    Inspect(String),
+    Operation(String),
+    InPlace(String),
+    DeletePod(String),
+}
+
+impl TryFrom<String> for Run {
+    type Error = String;
+
+    fn try_from(template: String) -> Result<Self, String> {
+        let kind = match template.split(' ').collect::<Vec<_>>()[..] {
+            ["mqctl", "doctor" | "explain" | "logs" | "plan" | "status", ..]
+            | ["kubectl", "describe" | "get" | "logs", ..]
+            | ["kubectl", "config", "get-contexts"] => Self::Inspect,
+            ["mqctl", _, ..] => Self::Operation,
+            ["kubectl", "uncordon", _] => Self::InPlace,
+            ["kubectl", "delete", "pod", "{pod}"] => Self::DeletePod,
+            _ => return Err(format!("the risk of `{template}` is unknown")),
+        };
+        Ok(kind(template))
+    }
+}
+
 impl KnownMessage {
     pub(crate) fn regex(&self) -> &Regex {
         self.compiled.get_or_init(|| pattern(&format!("(?m){}", self.patterns.join("|"))))
@@ -279,37 +318,61 @@ impl Match {
     }
 
     pub(crate) fn cause(&self) -> String {
-        self.fill(&self.message.cause, &Subject::UNKNOWN, str::to_owned)
+        self.fill(&self.message.cause, &Subject::UNKNOWN)
     }
 
     /// The manual part of the fix, without the command.
     pub(crate) fn instruction(&self, subject: &Subject<'_>) -> String {
-        self.fill(self.message.fix.as_deref().unwrap_or_default(), subject, str::to_owned)
+        self.fill(self.message.fix.as_deref().unwrap_or_default(), subject)
     }
 
-    pub(crate) fn fix(&self, subject: &Subject<'_>) -> Text {
+    pub(crate) fn fix(&self, subject: &Subject<'_>) -> Fix {
         let KnownMessage { fix, run, remark, computed, .. } = self.message;
-        let words = fix.as_ref().map(|_| Text::from(self.instruction(subject)));
+        let instruction: Fix = fix.iter().map(|_| Fix::manual(self.instruction(subject))).collect();
 
         if computed.is_some() && run.is_none() {
-            let doctor = with_remark(mqctl!["doctor", subject.name], "prints the exact fix");
-            return Text::join(words.into_iter().chain([doctor]), ": ");
+            let doctor = self.step(&Run::Inspect("mqctl doctor {name}".to_owned()), subject);
+            return instruction.then(doctor).note("prints the exact fix");
         }
 
-        let command = run.as_ref().map(|run| Text::from(self.command(run, subject)));
-        let mut fix = Text::join(words.into_iter().chain(command), ", then: ");
-        if let Some(remark) = remark {
-            // The user may paste the remark together with the command.
-            let remark = self.fill(remark, subject, |name| shell::quote(name).into_owned());
-            fix.push(format!("     {remark}"));
+        let fix = instruction.then(run.as_ref().map(|run| self.step(run, subject)));
+        match remark {
+            Some(remark) => fix.note(self.fill(remark, subject)),
+            None => fix,
+        }
+    }
+
+    fn step(&self, run: &Run, subject: &Subject<'_>) -> Fix {
+        const PLACEHOLDERS: [(&str, &str); 4] = [
+            ("NAME", "the profile or release name"),
+            ("POD", "the pod's name"),
+            ("NODE", "the node's name"),
+            ("BACKUP", "a definitions file"),
+        ];
+
+        let (Run::Inspect(template)
+        | Run::Operation(template)
+        | Run::InPlace(template)
+        | Run::DeletePod(template)) = run;
+        let command = self.command(template, subject);
+        let mut fix = match run {
+            Run::Inspect(_) => Fix::inspect(command),
+            Run::Operation(_) => Fix::operation(command),
+            Run::InPlace(_) => Fix::in_place(command),
+            Run::DeletePod(_) => Fix::deleting(command, &[subject.pod]),
+        };
+
+        for (name, description) in PLACEHOLDERS {
+            if template.split([' ', '=']).any(|word| self.fill(word, subject) == name) {
+                fix = fix.placeholder(name, description);
+            }
         }
         fix
     }
 
     /// Splits the template before filling it in, so that each name stays a single quoted argument.
     fn command(&self, template: &str, subject: &Subject<'_>) -> Command {
-        let words: Vec<String> =
-            template.split(' ').map(|word| self.fill(word, subject, str::to_owned)).collect();
+        let words: Vec<String> = template.split(' ').map(|word| self.fill(word, subject)).collect();
         let arguments = &words[1..];
 
         match (words[0].as_str(), subject.target) {
@@ -320,14 +383,14 @@ impl Match {
         }
     }
 
-    fn fill(&self, template: &str, subject: &Subject<'_>, quote: fn(&str) -> String) -> String {
+    fn fill(&self, template: &str, subject: &Subject<'_>) -> String {
         let Subject { name, pod, node, conf, .. } = *subject;
         let fields = [("name", name), ("pod", pod), ("node", node), ("conf", conf)];
         let groups = self.groups.iter().map(|(group, text)| (*group, text.as_str()));
 
         let mut filled = template.to_owned();
         for (key, value) in fields.into_iter().chain(groups) {
-            filled = filled.replace(&format!("{{{key}}}"), &quote(value));
+            filled = filled.replace(&format!("{{{key}}}"), value);
         }
         filled
     }

@@ -3,22 +3,20 @@
 
 use serde_json::{Value, json};
 
-use super::{Change, configuration, in_sequence, merge, objects, replace_pods};
+use super::action::Impact;
+use super::{Change, Fix, configuration, merge, objects, replace_pods, rollback};
 use crate::chart::settings::{self, Place, Setting};
 use crate::chart::{self, ChartFamily, split_title};
 use crate::diagnosis::snapshot::Snapshot;
-use crate::helm::HelmRelease;
 use crate::live::state::chart_source::ChartSource;
 use crate::system::yaml;
-use crate::text::{Command, Text, text, with_remark};
+use crate::text::{Command, shell};
 
 /// A placeholder for the chart reference. Helm doesn't record where a chart came from.
 const UNKNOWN_CHART: &str = "CHART";
 /// If either of these is set, Bitnami's chart ignores the configuration in its other values.
 const EXTERNAL_CONFIGURATION: [&str; 2] =
     ["configurationExistingSecret", "extraConfigurationExistingSecret"];
-/// For this many seconds after an upgrade, it's the likely cause of any failure.
-const RECENT: i64 = 86_400;
 
 /// Returns `None` if the chart has no value for one of the changes.
 pub(super) fn apply(
@@ -26,7 +24,7 @@ pub(super) fn apply(
     source: &ChartSource,
     family: ChartFamily,
     changes: &[Change],
-) -> Option<Text> {
+) -> Option<Fix> {
     let mut values = json!({});
     for change in changes.iter().filter(|it| !matches!(it, Change::Configuration { .. })) {
         merge(&mut values, values_for(snapshot, family, change)?);
@@ -60,19 +58,19 @@ pub(super) fn apply(
         let release = &snapshot.target.release;
         let read = snapshot.target.helm(&["get", "values", release, "--all", "--output", "json"]);
         let edit = configuration::edit_value(text, &source.prefix, changes);
-        upgrade = read.pipe(edit).pipe(upgrade.args(["--values", "-"])).replacing_pods();
+        upgrade = read.pipe(edit).pipe(upgrade.args(["--values", "-"]));
     }
 
     let mut commands = Vec::new();
     if changes.iter().any(Change::is_immutable) {
-        commands.push(objects::recreate_as_parallel(snapshot));
+        commands.push(Fix::in_place(objects::recreate_as_parallel(snapshot)));
     }
-    commands.push(upgrade);
+    commands.push(run_upgrade(upgrade, source));
     if changes.iter().any(Change::needs_new_pods) {
         let has_rollout = !changes_only_configuration || restarts_on_configuration(snapshot);
         commands.extend(replace_pods(snapshot, has_rollout));
     }
-    Some(with_remark(in_sequence(commands), reminder(source)))
+    Some(Fix::from_iter(commands))
 }
 
 /// Prefers rolling back a recent upgrade, because that command can be pasted as is.
@@ -81,25 +79,17 @@ pub(super) fn by_hand(
     source: &ChartSource,
     family: ChartFamily,
     what: &str,
-) -> Text {
+) -> Fix {
     let upgrade = upgrade(snapshot, source, family).args(["--values", "FILE"]);
-    let commands = in_sequence([upgrade].into_iter().chain(replace_pods(snapshot, true)));
-    let correction = text![what, ", save the changed values to FILE, then: ", commands];
+    let correction = Fix::manual(what)
+        .then(run_upgrade(upgrade, source))
+        .then(replace_pods(snapshot, true))
+        .placeholder("FILE", "a file with the changed values");
 
-    let upgraded = snapshot.cluster.release.get().and_then(HelmRelease::started_at);
-    let is_recent = upgraded.is_some_and(|time| snapshot.now.0 - time.as_second() < RECENT);
-    match source.undo.filter(|_| is_recent && source.prefix.is_empty()) {
-        Some(revision) => with_remark(
-            rollback(snapshot, revision),
-            text!["undoes the last upgrade; if that wasn't the cause, ", correction],
-        ),
-        None => with_remark(correction, reminder(source)),
+    match rollback::undo_upgrade(snapshot) {
+        Some(undo) => undo.or(correction),
+        None => correction,
     }
-}
-
-pub(super) fn rollback(snapshot: &Snapshot, revision: u32) -> Text {
-    let rollback = call(snapshot, &["rollback", &snapshot.target.release, &revision.to_string()]);
-    in_sequence([rollback.replacing_pods()].into_iter().chain(replace_pods(snapshot, true)))
 }
 
 /// Builds a Helm command that applies the release, overriding any fields set with kubectl.
@@ -202,24 +192,25 @@ fn set_flag(path: &str, value: &Value) -> [String; 2] {
     }
 }
 
-/// Keeps the chart version and all other values. Any upgrade may replace the pods, because charts
-/// annotate them with checksums that can change on their own.
+/// Keeps the chart version and all other values.
 fn upgrade(snapshot: &Snapshot, source: &ChartSource, family: ChartFamily) -> Command {
     let version = split_title(&source.title).map_or("", |(_, version)| version);
     let chart = if source.is_public { family.public_reference(version) } else { UNKNOWN_CHART };
 
     let release = &snapshot.target.release;
     call(snapshot, &["upgrade", release, chart, "--version", version, "--reuse-values"])
-        .replacing_pods()
 }
 
-fn reminder(source: &ChartSource) -> String {
-    let reminder = "make the same change in your values file";
+fn run_upgrade(command: Command, source: &ChartSource) -> Fix {
+    let fix =
+        Fix::run(command, Impact::ReusesValues).note("make the same change in your values file");
     if source.is_public {
-        reminder.to_owned()
-    } else {
-        format!("replace {UNKNOWN_CHART} with the location of `{}`; {reminder}", source.title)
+        return fix;
     }
+    fix.placeholder(
+        UNKNOWN_CHART,
+        format!("the location of the chart {}", shell::quote(&source.title)),
+    )
 }
 
 /// Charts annotate their pods with a configuration checksum, so that a change triggers a rollout.

@@ -2,26 +2,33 @@
 //!
 //! A rule says what has to change, as a list of [`Change`]s. The [`Owner`] determines what the user
 //! gets: a `profile` edit, a `helm` command, a patch for the `objects`, or a description of what to
-//! change in Git. Finally, `risk` works out what running the commands could lose.
+//! change in Git. The result is a [`Fix`]. `rollback` and `risk` judge it by its actions, and
+//! only `render` turns it into text.
 
 use serde_json::Value;
 
 use super::lint::ChartSetting;
-use super::snapshot::{BrokerSnapshot, Snapshot};
+use super::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::chart::settings::{self, Place, ProfileKeys, Setting};
 use crate::chart::{ChartFamily, find_in};
 use crate::live::observe::git_sync;
 use crate::live::state::PodState;
 use crate::live::state::chart_source::ChartSource;
 use crate::profile::discovered::ConfText;
-use crate::text::{Command, Text, mqctl, text, with_remark};
+use crate::text::mqctl;
 
+pub use action::Fix;
+pub use risk::Risk;
+
+mod action;
 mod configuration;
 mod helm;
 pub(super) mod hostname;
 mod objects;
 mod profile;
+mod render;
 pub(super) mod risk;
+pub(super) mod rollback;
 pub(super) mod storage_class;
 pub(super) mod without_profile;
 
@@ -101,7 +108,7 @@ impl<'a> Owner<'a> {
 }
 
 /// Returns a fix that makes these changes and rolls them out to the brokers.
-pub(super) fn apply(snapshot: &Snapshot, changes: &[Change]) -> Text {
+pub(super) fn apply(snapshot: &Snapshot, changes: &[Change]) -> Fix {
     let mut changes = changes.to_vec();
     if changes.iter().any(Change::needs_new_pods) {
         let precautions = [hostname::precaution(snapshot), keep_cookie_mode(snapshot, &changes)];
@@ -122,9 +129,11 @@ pub(super) fn apply(snapshot: &Snapshot, changes: &[Change]) -> Text {
     };
 
     // If the chart has no value for a change, the objects may still have a field for it.
-    through_owner
+    let fix = through_owner
         .or_else(|| objects::apply(snapshot, changes))
-        .unwrap_or_else(|| by_hand(snapshot, &describe(snapshot, changes), None))
+        .unwrap_or_else(|| by_hand(snapshot, &describe(snapshot, changes), None));
+    let pins_hostname = hostname::change(snapshot).is_some_and(|pin| changes.contains(&pin));
+    Fix { pins_hostname, ..fix }
 }
 
 /// With `fsGroup`, Kubernetes makes every file on the volume group-readable whenever a pod starts,
@@ -151,9 +160,11 @@ fn keep_cookie_mode(snapshot: &Snapshot, changes: &[Change]) -> Option<Change> {
 
 /// Returns a fix for a change that only the user can work out. `what` is the instruction, and
 /// `setting` is the rabbitmq.conf key involved, or an empty string for the whole file.
-pub(super) fn by_hand(snapshot: &Snapshot, what: &str, setting: Option<&str>) -> Text {
+pub(super) fn by_hand(snapshot: &Snapshot, what: &str, setting: Option<&str>) -> Fix {
     match (Owner::of(snapshot), git(snapshot)) {
-        (Owner::Profile, _) => text![what, ", then: ", profile::upgrade(snapshot)],
+        (Owner::Profile, _) => {
+            Fix::manual(what).then(Fix::rollout(mqctl!["upgrade", snapshot.profile.name]))
+        }
         (Owner::MissingProfile, _) => without_profile::restore_profile(snapshot),
         (_, Some(git)) => in_git(snapshot, &git, what),
         (Owner::Helm(source, family), None) => helm::by_hand(snapshot, source, family, what),
@@ -162,36 +173,40 @@ pub(super) fn by_hand(snapshot: &Snapshot, what: &str, setting: Option<&str>) ->
 }
 
 /// Returns a fix that restores the release's objects as its owner defines them.
-pub(super) fn reapply(snapshot: &Snapshot) -> Text {
+pub(super) fn reapply(snapshot: &Snapshot) -> Fix {
     // This also reverts edits to the pod template, so it may replace pods if the workload was ever
     // changed.
     let was_changed = snapshot.set["metadata"]["generation"] != 1;
-    let marked = |command: Command| if was_changed { command.replacing_pods() } else { command };
 
     let Some(discovered) = &snapshot.profile.discovered else {
-        return marked(mqctl!["upgrade", snapshot.profile.name]).into();
+        let upgrade = mqctl!["upgrade", snapshot.profile.name];
+        return if was_changed { Fix::rollout(upgrade) } else { Fix::operation(upgrade) };
     };
 
     if let Some(git) = git(snapshot) {
-        format!("sync {git}").into()
+        Fix::manual(format!("sync {git}"))
     } else if is_scaled_up(snapshot) {
-        "set the current number of brokers in the values and upgrade the Helm release; \
-         otherwise Helm removes the brokers that were added by hand"
-            .into()
-    } else if let Some(release) = snapshot.cluster.release.get() {
+        Fix::manual(
+            "set the current number of brokers in the values and upgrade the Helm release; \
+         otherwise Helm removes the brokers that were added by hand",
+        )
+    } else if let Some(release) = snapshot.cluster.release.get()
+        && let Ok(revision) = release.revision.parse()
+    {
         // This needs no chart, and it keeps generated secrets as they are.
-        let rollback = helm::call(snapshot, &["rollback", &discovered.release, &release.revision]);
-        with_remark(marked(rollback), "reapplies the current revision of the entire release")
+        rollback::with_helm(snapshot, revision, was_changed)
+            .note("reapplies the current revision of the entire release")
     } else if discovered.is_managed {
         without_profile::restore_profile(snapshot)
     } else {
         let apply = snapshot.kubectl(&["apply", "--filename", "FILE"]);
-        with_remark(marked(apply), "replace FILE with the manifests you installed from")
+        let fix = if was_changed { Fix::rollout(apply) } else { Fix::in_place(apply) };
+        fix.placeholder("FILE", "the manifests you installed from")
     }
 }
 
 /// Returns a fix that reverts a failed RabbitMQ upgrade.
-pub(super) fn previous_version(snapshot: &Snapshot, failed: &BrokerSnapshot) -> Text {
+pub(super) fn previous_version(snapshot: &Snapshot, failed: &BrokerSnapshot) -> Fix {
     let source = snapshot.cluster.chart_source.as_ref();
     // Brokers that are still running are a better guide to the previous version than Helm's
     // history.
@@ -203,12 +218,11 @@ pub(super) fn previous_version(snapshot: &Snapshot, failed: &BrokerSnapshot) -> 
         && git(snapshot).is_none()
         && !is_scaled_up(snapshot);
 
-    // The older image may need the older chart too. Never roll back a parent chart, because that
-    // would roll back its applications as well.
-    let is_subchart = source.is_some_and(|source| !source.prefix.is_empty());
-    if let Some((revision, tag)) = recorded.filter(|_| can_roll_back && !is_subchart) {
-        let rollback = helm::rollback(snapshot, *revision);
-        return with_remark(rollback, format!("rolls back to {tag}"));
+    // The older image may need the older chart too.
+    if let Some((revision, tag)) = recorded
+        && let Ok(rollback) = rollback::to_revision(snapshot, *revision)
+    {
+        return rollback.note(format!("rolls back to {tag}"));
     }
 
     let mut tags = running
@@ -318,24 +332,22 @@ fn git(snapshot: &Snapshot) -> Option<String> {
     snapshot.profile.unmanaged().and_then(|_| git_sync::named_by_labels(&snapshot.cluster))
 }
 
-fn in_git(snapshot: &Snapshot, git: &str, what: &str) -> Text {
-    // It's the sync that replaces the pods, but only a command can be marked as doing so.
-    let wait = mqctl!["doctor", snapshot.profile.name, "--wait"].replacing_pods();
-    let commands = delete_stuck_pods(snapshot).into_iter().chain([wait]);
+fn in_git(snapshot: &Snapshot, git: &str, what: &str) -> Fix {
+    // The sync replaces the pods while this command waits.
+    let wait = Fix::rollout(mqctl!["doctor", snapshot.profile.name, "--wait"]);
     let strategy = if objects::has_rolling_update(snapshot) {
         ", and set `strategy: {type: Recreate}` on the Deployment"
     } else {
         ""
     };
-    text![
-        format!("in the Git source of {git}, {what}{strategy}; once that's synced: "),
-        in_sequence(commands)
-    ]
+    Fix::manual(format!("in the Git source of {git}, {what}{strategy}, and sync it"))
+        .then(delete_stuck_pods(snapshot))
+        .then(wait)
 }
 
 /// A StatefulSet waits for a pod that isn't ready instead of replacing it. Pods that are still
 /// serving clients are deleted one at a time.
-fn delete_stuck_pods(snapshot: &Snapshot) -> Option<Command> {
+fn delete_stuck_pods(snapshot: &Snapshot) -> Option<Fix> {
     let is_stuck = |broker: &&BrokerSnapshot| {
         broker.pod.exists() && !matches!(broker.pod.state, PodState::Ready | PodState::Terminating)
     };
@@ -347,25 +359,19 @@ fn delete_stuck_pods(snapshot: &Snapshot) -> Option<Command> {
         return None;
     }
 
-    let delete = snapshot.kubectl(&["delete", "pod", "--ignore-not-found"]);
-    Some(delete.args(stuck.iter().map(|broker| broker.name())))
+    Some(Fix::delete_pods(&snapshot.target, &["--ignore-not-found"], &names(&stuck)))
 }
 
 /// Returns the command that gets a change into the pods, if one is needed. `has_rollout` is true if
 /// the change triggers a rollout by itself.
-fn replace_pods(snapshot: &Snapshot, has_rollout: bool) -> Option<Command> {
+fn replace_pods(snapshot: &Snapshot, has_rollout: bool) -> Option<Fix> {
     if let Some(discovered) = snapshot.profile.unmanaged().filter(|it| it.is_deployment()) {
         let restart = snapshot.kubectl(&["rollout", "restart", &discovered.object()]);
-        return (!has_rollout).then(|| restart.replacing_pods());
+        return (!has_rollout).then(|| Fix::rollout(restart));
     }
 
-    let restart = || mqctl!["restart", snapshot.profile.name].replacing_pods();
+    let restart = || Fix::rollout(mqctl!["restart", snapshot.profile.name]);
     delete_stuck_pods(snapshot).or_else(|| (!has_rollout).then(restart))
-}
-
-/// Joins commands so that a failure skips the rest.
-fn in_sequence(commands: impl IntoIterator<Item = Command>) -> Text {
-    Text::join(commands, " && ")
 }
 
 /// Merges mappings key by key. Any other value replaces the old one.

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Change, configuration, in_sequence, merge, replace_pods};
+use super::{Change, Fix, configuration, merge, replace_pods};
 use crate::chart::settings::{Place, Setting};
 use crate::chart::{self, POLICY};
 use crate::diagnosis::lint::{ChartSetting, INTERNAL_PORTS};
@@ -11,13 +11,13 @@ use crate::kube::operator;
 use crate::profile::discovered::ConfText;
 use crate::system::secret::detector::contains_secret;
 use crate::system::yaml;
-use crate::text::{Command, Text, text, with_remark};
+use crate::text::Command;
 
 /// The RabbitmqCluster field for extra configuration.
 const ADDITIONAL_CONFIG: [&str; 3] = ["spec", "rabbitmq", "additionalConfig"];
 
 /// Returns `None` if one of the changes isn't a field of these objects.
-pub(super) fn apply(snapshot: &Snapshot, changes: &[Change]) -> Option<Text> {
+pub(super) fn apply(snapshot: &Snapshot, changes: &[Change]) -> Option<Fix> {
     let mut commands = Vec::new();
     let mut patch = Patch::default();
     let mut insertions = Vec::new();
@@ -70,33 +70,34 @@ pub(super) fn apply(snapshot: &Snapshot, changes: &[Change]) -> Option<Text> {
         ]));
     }
     commands.extend(insertions);
+
+    let mut rollout = None;
     if needs_new_pods {
-        let last = commands.pop()?;
-        commands.push(last.replacing_pods());
-        commands.extend(replace_pods(snapshot, has_rollout));
+        rollout = Some(Fix::rollout(commands.pop()?).then(replace_pods(snapshot, has_rollout)));
     }
-    Some(with_remark(in_sequence(commands), reminder(snapshot)))
+    let preparation: Fix = commands.into_iter().map(Fix::in_place).collect();
+    Some(preparation.then(rollout).note(reminder(snapshot)))
 }
 
-pub(super) fn by_hand(snapshot: &Snapshot, what: &str, setting: Option<&str>) -> Text {
+pub(super) fn by_hand(snapshot: &Snapshot, what: &str, setting: Option<&str>) -> Fix {
     let texts = configuration(snapshot);
     let text = setting.and_then(|key| configuration::choose(&texts, &[key]));
     let workload = object(snapshot);
     let edited = text.map_or(&workload, |text| &text.object);
 
-    let edit = snapshot.kubectl(&["edit", edited]).replacing_pods();
-    let commands = end_rolling_updates(snapshot)
-        .into_iter()
-        .chain([edit])
-        .chain(replace_pods(snapshot, *edited == workload));
-    with_remark(text![what, ": ", in_sequence(commands)], reminder(snapshot))
+    end_rolling_updates(snapshot)
+        .then(Fix::rollout(snapshot.kubectl(&["edit", edited])))
+        .then(replace_pods(snapshot, *edited == workload))
+        .note(format!("in the editor, {what}"))
+        .note(reminder(snapshot))
 }
 
-pub(super) fn undo_rollout(snapshot: &Snapshot) -> Text {
-    let undo = snapshot.kubectl(&["rollout", "undo", &object(snapshot)]).replacing_pods();
-    let commands =
-        end_rolling_updates(snapshot).into_iter().chain([undo]).chain(replace_pods(snapshot, true));
-    with_remark(in_sequence(commands), reminder(snapshot))
+pub(super) fn undo_rollout(snapshot: &Snapshot) -> Fix {
+    let undo = snapshot.kubectl(&["rollout", "undo", &object(snapshot)]);
+    end_rolling_updates(snapshot)
+        .then(Fix::rollout(undo))
+        .then(replace_pods(snapshot, true))
+        .note(reminder(snapshot))
 }
 
 /// Whether a Deployment would start its new pod while the old one is still running. Two brokers
@@ -109,10 +110,13 @@ fn recreate_strategy() -> Value {
     json!({"type": "Recreate", "rollingUpdate": null})
 }
 
-fn end_rolling_updates(snapshot: &Snapshot) -> Option<Command> {
+fn end_rolling_updates(snapshot: &Snapshot) -> Fix {
+    if !has_rolling_update(snapshot) {
+        return Fix::default();
+    }
+
     let patch = json!({"spec": {"strategy": recreate_strategy()}}).to_string();
-    has_rolling_update(snapshot)
-        .then(|| snapshot.kubectl(&["patch", &object(snapshot), "--patch", &patch]))
+    Fix::in_place(snapshot.kubectl(&["patch", &object(snapshot), "--patch", &patch]))
 }
 
 pub(super) fn describe(snapshot: &Snapshot, change: &Change) -> String {

@@ -2,16 +2,16 @@
 
 use serde_json::Value;
 
-use super::{Change, configuration};
+use super::{Change, Fix, configuration};
 use crate::chart::find_in;
 use crate::chart::settings::{self, Place, Setting};
 use crate::diagnosis::snapshot::Snapshot;
 use crate::live::state::PodState;
 use crate::system::conf;
-use crate::text::{Command, Text, mqctl, text, with_remark};
+use crate::text::mqctl;
 
 /// Returns `None` if the chart has no value for one of the changes.
-pub(super) fn apply(snapshot: &Snapshot, changes: &[Change]) -> Option<Text> {
+pub(super) fn apply(snapshot: &Snapshot, changes: &[Change]) -> Option<Fix> {
     let profile = &snapshot.profile;
     let needs_new_pods = changes.iter().any(Change::needs_new_pods);
 
@@ -22,39 +22,30 @@ pub(super) fn apply(snapshot: &Snapshot, changes: &[Change]) -> Option<Text> {
 
     let mut lines = Vec::new();
     if is_blocked || (recreates && !profile.is_parallel()) {
-        lines.push(Text::setting(profile.parallel_setting()));
+        lines.push(Fix::edit_profile(profile.parallel_setting()));
     }
 
     let mut fields = Vec::new();
     for change in changes.iter().filter(|change| !change.is_immutable()) {
         match change {
             Change::Field(Setting { place: Place::Tag, value: Value::String(tag), .. }) => {
-                lines.push(Text::setting(profile.line_for_tag(tag)));
+                lines.push(Fix::edit_profile(profile.line_for_tag(tag)));
             }
             Change::Field(setting) => fields.push(setting.clone()),
             Change::Chart(setting, number) => {
-                lines.push(Text::setting(setting.line(profile.chart_family(), *number)?));
+                lines.push(Fix::edit_profile(setting.line(profile.chart_family(), *number)?));
             }
             Change::Pod(_) | Change::Prepend { .. } => return None,
             Change::Configuration { .. } => {}
         }
     }
     fields.extend(changed_configuration(snapshot, changes));
-    lines.extend(settings::lines(profile.keys(), &fields).into_iter().map(Text::setting));
+    lines.extend(settings::lines(profile.keys(), &fields).into_iter().map(Fix::edit_profile));
 
-    let mut command =
-        if needs_new_pods { upgrade(snapshot) } else { mqctl!["upgrade", profile.name] };
-    if recreates {
-        command = command.args(["--recreate-statefulset"]);
-    }
-    if lines.is_empty() {
-        return Some(command.into());
-    }
-    Some(text![with_remark(Text::join(lines, " and "), "in the profile"), ", then: ", command])
-}
-
-pub(super) fn upgrade(snapshot: &Snapshot) -> Command {
-    mqctl!["upgrade", snapshot.profile.name].replacing_pods()
+    let upgrade =
+        mqctl!["upgrade", profile.name].args(recreates.then_some("--recreate-statefulset"));
+    let upgrade = if needs_new_pods { Fix::rollout(upgrade) } else { Fix::operation(upgrade) };
+    Some(Fix::from_iter(lines).then(upgrade))
 }
 
 /// The rabbitmq.conf lines in the profile.

@@ -1,75 +1,128 @@
-//! Works out what a fix could lose by replacing pods. A rule only knows the risks of its own
+//! Works out what a fix could lose from its actions. A rule only knows the risks of its own
 //! problem, so this runs on every finding, using the same checks that guard mqctl's operations.
 
-use super::hostname;
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Serialize, Serializer};
+
+use super::action::{Action, Alternative, Impact};
+use super::{Fix, hostname, rollback};
 use crate::diagnosis::data_in_pods::DataInPods;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::rabbitmq::queues::{ClusterQueues, QueueType};
 use crate::system::units::{count, named};
-use crate::text::{Command, mqctl, text};
+use crate::text::mqctl;
 
-pub(crate) fn assess(snapshot: &Snapshot, finding: &mut Finding) {
-    keep_node_name(snapshot, finding);
-
-    let commands = finding.fix.commands();
-    let replaced = snapshot.brokers_where(|broker| {
-        broker.pod.exists() && commands.iter().any(|command| command.replaces(broker.name()))
-    });
-    if replaced.is_empty() {
-        return;
-    }
-
-    let mut risks = Vec::new();
-    match lost_data(snapshot, &replaced) {
-        Some(loss) => risks.push(loss),
-        None => {
-            risks.extend(messages_left_behind(snapshot).or_else(|| restart(snapshot, &replaced)));
-        }
-    }
-    risks.extend(lost_majority(snapshot, &replaced, &commands));
-    if risks.is_empty() {
-        return;
-    }
-
-    risks.extend(remaining_risk(&finding.risk));
-    finding.risk = risks.join("; ");
+/// What a fix could lose, and what to avoid.
+#[derive(Clone, Debug, PartialEq, Eq, JsonSchema)]
+#[schemars(with = "String", inline, description = "")]
+pub struct Risk {
+    losses: Vec<String>,
+    cautions: Vec<String>,
 }
 
-/// Once a fix replaces pods, a rule's "none" no longer holds, but its condition and caveat do.
-fn remaining_risk(risk: &str) -> Option<String> {
-    let Some(rest) = risk.strip_prefix("none") else {
-        return (!risk.is_empty()).then(|| risk.to_owned());
-    };
-    if let Some(condition) = rest.strip_prefix(' ') {
-        return Some(format!("no other risk {condition}"));
+impl Risk {
+    /// Only what [`assess`] derives from the actions.
+    pub(crate) fn of_actions() -> Self {
+        Self { losses: Vec::new(), cautions: Vec::new() }
     }
 
-    let (_, caveat) = rest.split_once("; ")?;
-    Some(caveat.trim_start_matches("but ").to_owned())
+    pub(crate) fn loss(loss: impl Into<String>) -> Self {
+        Self::losses([loss.into()])
+    }
+
+    pub(crate) fn losses(losses: impl IntoIterator<Item = String>) -> Self {
+        Self { losses: Vec::from_iter(losses), cautions: Vec::new() }
+    }
+
+    pub(crate) fn caution(mut self, caution: impl Into<String>) -> Self {
+        self.cautions.push(caution.into());
+        self
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.losses.is_empty() && self.cautions.is_empty()
+    }
+}
+
+impl fmt::Display for Risk {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let losses = self.losses.join("; ");
+        formatter.write_str(if losses.is_empty() { "none" } else { &losses })?;
+        self.cautions.iter().try_for_each(|caution| write!(formatter, "; {caution}"))
+    }
+}
+
+impl Serialize for Risk {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+pub(crate) fn assess(snapshot: &Snapshot, finding: &mut Finding) {
+    add_risks(snapshot, &mut finding.fix, &mut finding.risk);
+    for Alternative { fix, risk } in &mut finding.fix.alternatives {
+        add_risks(snapshot, fix, risk);
+    }
+}
+
+fn add_risks(snapshot: &Snapshot, fix: &mut Fix, risk: &mut Risk) {
+    keep_node_name(snapshot, fix);
+
+    let mut losses = Vec::new();
+    let replaced =
+        snapshot.brokers_where(|broker| broker.pod.exists() && fix.replaces(broker.name()));
+    if !replaced.is_empty() {
+        let worst = lost_data(snapshot, &replaced)
+            .or_else(|| messages_left_behind(snapshot))
+            .or_else(|| restart(snapshot, &replaced, fix));
+        losses.extend(worst);
+        losses.extend(lost_majority(snapshot, &replaced, fix));
+    }
+    losses.extend(fix.commands().filter_map(|(_, impact)| beyond_pods(impact)));
+    risk.losses.splice(..0, losses);
+}
+
+/// The risk of an action apart from the pods that it replaces.
+fn beyond_pods(impact: &Impact) -> Option<String> {
+    match impact {
+        Impact::ReadOnly
+        | Impact::Planned
+        | Impact::InPlace
+        | Impact::DeletesPods(_)
+        | Impact::ReplacesPods => None,
+        Impact::ReusesValues => Some(
+            "Helm reuses its stored values, so check them first if others can edit Secrets in \
+             this namespace"
+                .to_owned(),
+        ),
+        Impact::RollsBack { revision, .. } => {
+            Some(format!("Helm resets all of the release's objects to revision {revision}"))
+        }
+    }
 }
 
 /// Keeps a fix from replacing a Deployment's pod before its hostname is pinned. Setting the
 /// hostname also replaces the pod, so it can stand in for a deletion.
-fn keep_node_name(snapshot: &Snapshot, finding: &mut Finding) {
-    let Some((hostname, broker)) = hostname::needed(snapshot).zip(snapshot.brokers.first()) else {
+fn keep_node_name(snapshot: &Snapshot, fix: &mut Fix) {
+    let Some(broker) = hostname::needed(snapshot).and(snapshot.brokers.first()) else {
         return;
     };
-    let commands = finding.fix.commands();
-    let replaces_pod = commands.iter().any(|command| command.replaces(broker.name()));
-    let printed = finding.fix.to_string().replace(['"', ' '], "");
-    if !replaces_pod || printed.contains(&format!("hostname:{hostname}")) {
+    if !fix.replaces(broker.name()) || fix.pins_hostname {
         return;
     }
 
     let remedy = super::apply(snapshot, &Vec::from_iter(hostname::change(snapshot)));
-    let again = mqctl!["doctor", snapshot.profile.name];
-    finding.fix = if hostname::left_behind(snapshot).is_some() {
-        text!["a new pod would start empty, so fix NODE-NAME first, then: ", again]
-    } else if commands.iter().all(|command| command.deletes(broker.name())) {
-        finding.fix.with_commands(&remedy)
+    let again = Fix::inspect(mqctl!["doctor", snapshot.profile.name]);
+    *fix = if hostname::left_behind(snapshot).is_some() {
+        Fix::manual("a new pod would start empty, so fix NODE-NAME first").then(again)
+    } else if fix.commands().all(|(_, impact)| impact.deletes(broker.name())) {
+        fix.actions.retain(|action| !matches!(action, Action::Run(..)));
+        fix.clone().then(remedy)
     } else {
-        text!["first pin the broker's name: ", remedy, "; then, to see the actual fix: ", again]
+        remedy.then(again).note("pins the broker's name first, then shows the actual fix")
     };
 }
 
@@ -120,7 +173,7 @@ fn messages_left_behind(snapshot: &Snapshot) -> Option<String> {
     ))
 }
 
-fn restart(snapshot: &Snapshot, replaced: &[&BrokerSnapshot]) -> Option<String> {
+fn restart(snapshot: &Snapshot, replaced: &[&BrokerSnapshot], fix: &Fix) -> Option<String> {
     let running = replaced.iter().filter(|broker| broker.runs()).map(|broker| broker.name());
     let running: Vec<&str> = outgoing_pod(snapshot).into_iter().chain(running).collect();
 
@@ -131,21 +184,21 @@ fn restart(snapshot: &Snapshot, replaced: &[&BrokerSnapshot]) -> Option<String> 
         _ => "the brokers restart one at a time".to_owned(),
     };
     let mut risk = format!("{who}, so clients have to reconnect and transient messages are lost");
-    if let Some(missing) = snapshot.missing_references.first() {
+    if let Some(missing) = snapshot.missing_references.first()
+        && rollback::revisions(fix).next().is_none()
+    {
         risk += &format!("; a new pod can't start yet: {missing}");
     }
     Some(risk)
 }
 
 /// mqctl waits until a broker is safe to stop, but Helm and kubectl don't.
-fn lost_majority(
-    snapshot: &Snapshot,
-    replaced: &[&BrokerSnapshot],
-    commands: &[&Command],
-) -> Option<String> {
+fn lost_majority(snapshot: &Snapshot, replaced: &[&BrokerSnapshot], fix: &Fix) -> Option<String> {
     let answers = snapshot.running().filter_map(|broker| broker.probe.queues.as_ref());
     let impaired = &ClusterQueues::mildest(answers)?.queues;
-    let is_unguarded = |pod: &str| commands.iter().any(|it| !it.is_mqctl() && it.replaces(pod));
+    let is_unguarded = |pod: &str| {
+        fix.commands().any(|(command, impact)| !command.is_mqctl() && impact.replaces(pod))
+    };
 
     let mut pods = names(replaced);
     pods.retain(|pod| is_unguarded(pod));
@@ -159,23 +212,4 @@ fn lost_majority(
     (!endangered.is_empty()).then(|| {
         format!("these queues lose their majority during the restart: {}", named(&endangered))
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::remaining_risk;
-
-    #[test]
-    fn keeps_the_condition_and_caveat_of_a_risk() {
-        for (risk, remaining) in [
-            ("none", None),
-            ("none: the volumes are reused", None),
-            ("none; but keep the volumes", Some("keep the volumes")),
-            ("none as long as q-1 is empty", Some("no other risk as long as q-1 is empty")),
-            ("none if it's off; otherwise wait", Some("no other risk if it's off; otherwise wait")),
-            ("messages are lost", Some("messages are lost")),
-        ] {
-            assert_eq!(remaining_risk(risk).as_deref(), remaining);
-        }
-    }
 }

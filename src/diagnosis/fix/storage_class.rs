@@ -3,12 +3,12 @@
 
 use serde_json::json;
 
-use super::{by_hand, git, in_sequence, objects};
-use crate::diagnosis::snapshot::Snapshot;
-use crate::text::{Command, Text, with_remark};
+use super::{Fix, by_hand, git, objects};
+use crate::diagnosis::snapshot::{Snapshot, names};
+use crate::text::Command;
 
 /// Returns `None` for a release with a profile, because `install` checks the class up front.
-pub(crate) fn change(snapshot: &Snapshot, class: &str) -> Option<Text> {
+pub(crate) fn change(snapshot: &Snapshot, class: &str) -> Option<Fix> {
     let live = snapshot.profile.unmanaged()?;
     if git(snapshot).is_some() {
         let what = format!(
@@ -28,9 +28,14 @@ pub(crate) fn change(snapshot: &Snapshot, class: &str) -> Option<Text> {
     let unbound = "(.items // [.])[] | select(.spec.volumeName == null)";
     let set_class = format!(".spec.storageClassName = {}", json!(class));
 
-    let commands = if live.single_claim.is_some() {
+    let fix = if live.single_claim.is_some() {
         let edit = Command::new(["jq", &format!("{unbound} | {set_class}")]);
-        vec![read.pipe(edit).pipe(snapshot.kubectl(&["replace", "--force", "--filename", "-"]))]
+        Fix::in_place(read.pipe(edit).pipe(snapshot.kubectl(&[
+            "replace",
+            "--force",
+            "--filename",
+            "-",
+        ])))
     } else {
         let mut commands = if live.has_operator {
             let patch = json!({"spec": {"persistence": {"storageClassName": class}}}).to_string();
@@ -49,9 +54,8 @@ pub(crate) fn change(snapshot: &Snapshot, class: &str) -> Option<Text> {
         let delete =
             snapshot.kubectl(&["delete", "--interactive=false", "--wait=false", "--filename", "-"]);
         commands.push(read.pipe(Command::new(["jq", unbound])).pipe(delete));
-        let pods = pending.iter().map(|broker| broker.name());
-        commands.push(snapshot.kubectl(&["delete", "pod", "--ignore-not-found"]).args(pods));
-        commands
+        let recreate: Fix = commands.into_iter().map(Fix::in_place).collect();
+        recreate.then(Fix::delete_pods(&snapshot.target, &["--ignore-not-found"], &names(&pending)))
     };
-    Some(with_remark(in_sequence(commands), format!("set this class in {} too", live.source())))
+    Some(fix.note(format!("set this class in {} too", live.source())))
 }

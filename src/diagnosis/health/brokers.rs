@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{ExpectedHealth, Health};
 use crate::diagnosis::finding::{Finding, pods_do};
+use crate::diagnosis::fix::{Fix, Risk};
 use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
 use crate::live::state::PodState;
@@ -12,7 +13,7 @@ use crate::rabbitmq::{BrokerStatus, alarm};
 use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
 use crate::system::units::named;
 use crate::text::printable::one_line;
-use crate::text::{Text, mqctl, text, with_remark};
+use crate::text::{Text, mqctl};
 use crate::ui::output::format_bytes;
 
 impl ExpectedHealth {
@@ -22,8 +23,9 @@ impl ExpectedHealth {
         answer: &BrokerStatus,
         secrets: &SecretStore,
     ) -> Vec<Finding> {
-        let problem =
-            |code, title: String| Finding::error(code, title).fix(mqctl!["doctor", self.profile]);
+        let problem = |code, title: String| {
+            Finding::error(code, title).fix(Fix::inspect(mqctl!["doctor", self.profile]))
+        };
         if answer.running == Some(false) {
             return vec![problem(ErrorCode::NotReady, format!("`{pod}` has not booted"))];
         }
@@ -59,7 +61,7 @@ impl ExpectedHealth {
                  different password",
                 self.username
             );
-            let fix = "put the volumes' original password in the secrets file";
+            let fix = Fix::manual("put the volumes' original password in the secrets file");
             problems.push(problem(ErrorCode::CredMismatch, title).fix(fix));
         }
         problems
@@ -78,7 +80,7 @@ impl<'a> Health<'a> {
         let finding = Finding::error(ErrorCode::AppStopped, title)
             .subjects(pods)
             .evidence("only the Erlang VM is running, probably after `rabbitmqctl stop_app`")
-            .fix(with_remark(mqctl!["recover", self.expected.profile], "starts it again"));
+            .fix(Fix::operation(mqctl!["recover", self.expected.profile]).note("starts it again"));
         Some(finding)
     }
 
@@ -93,10 +95,10 @@ impl<'a> Health<'a> {
         let finding = Finding::error(ErrorCode::Maintenance, title)
             .subjects(pods)
             .evidence("`rabbitmq-upgrade drain` closed the listeners and all connections")
-            .fix(with_remark(
-                mqctl!["recover", self.expected.profile],
-                "turns off maintenance mode",
-            ));
+            .fix(
+                Fix::operation(mqctl!["recover", self.expected.profile])
+                    .note("turns off maintenance mode"),
+            );
         Some(finding)
     }
 
@@ -114,10 +116,11 @@ impl<'a> Health<'a> {
                 format!("{pod}: not listening on configured port {ports}")
             });
         let title = format!("{} refusing connections", pods_do(&pods, "is", "are"));
-        let finding = Finding::error(ErrorCode::Listener, title)
-            .subjects(pods)
-            .evidence_lines(ports)
-            .fix(with_remark(mqctl!["recover", self.expected.profile], "reopens the listeners"));
+        let finding =
+            Finding::error(ErrorCode::Listener, title).subjects(pods).evidence_lines(ports).fix(
+                Fix::operation(mqctl!["recover", self.expected.profile])
+                    .note("reopens the listeners"),
+            );
         Some(finding)
     }
 
@@ -130,13 +133,15 @@ impl<'a> Health<'a> {
         pods.retain(|pod| {
             self.pod(pod).is_some_and(|pod| pod.object.spec.long_running_containers().count() <= 1)
         });
-        let restart = self.target.kubectl(&["delete", "pod", pods.first()?]);
+        let restart = Fix::delete_pods(self.target, &[], &[pods.first()?]);
 
         let title = format!("{} only on localhost", pods_do(&pods, "listens", "listen"));
         let finding = Finding::error(ErrorCode::Loopback, title)
             .subjects(pods)
             .evidence("every AMQP listener is bound to loopback, which other pods can't reach")
-            .fix(text!["remove the address from the brokers' listener settings, then: ", restart])
+            .fix(
+                Fix::manual("remove the address from the brokers' listener settings").then(restart),
+            )
             .risk("transient messages will be lost in the restart");
         Some(finding)
     }
@@ -165,12 +170,11 @@ impl<'a> Health<'a> {
             let title = format!("{pod} cannot read messages in {}", first.owner());
             let losses: BTreeSet<String> =
                 damaged_files.iter().filter_map(DamagedFile::loss).collect();
-            let risk = Vec::from_iter(losses).join("; ");
             let finding = Finding::error(ErrorCode::DamagedData, title)
                 .subjects([pod])
                 .evidence_lines(damaged_files.iter().map(describe))
-                .fix(with_remark(mqctl!["recover", self.expected.profile], "keeps a copy"))
-                .risk(if risk.is_empty() { "none" } else { &risk });
+                .fix(Fix::operation(mqctl!["recover", self.expected.profile]).note("keeps a copy"))
+                .with_risk(Risk::losses(losses));
             findings.push(finding);
         }
         findings
@@ -189,13 +193,20 @@ impl<'a> Health<'a> {
                     "{pod} is ignoring {} of queues and messages on its volume",
                     format_bytes(*bytes)
                 );
-                let risk = "none; only a release with the original name, namespace and chart can \
-                     serve this data";
-                let remark = "sets the data aside; to use it instead, undo what renamed the broker";
+                let risk = "this gives up those queues and messages: their files stay on the \
+                     volume, but no broker will deliver them";
+                let restore = Fix::manual(format!(
+                    "to get the messages back, give the broker its old node name, `{}`",
+                    one_line(name)
+                ));
+                let fix = Fix::in_place(set_aside).note("only sets the data aside").or_risking(
+                    restore,
+                    "the broker leaves behind what it has stored under its current name",
+                );
                 let finding = Finding::error(ErrorCode::OtherData, title)
                     .subjects([pod])
                     .evidence(format!("the data belongs to the node name `{}`", one_line(name)))
-                    .fix(with_remark(set_aside, remark))
+                    .fix(fix)
                     .risk(risk);
                 findings.push(finding);
             }
@@ -221,7 +232,13 @@ impl<'a> Health<'a> {
 /// Source: RabbitMQ documentation, Virtual Hosts, "Limits".
 pub(crate) fn closed_vhosts(target: &Target, pod: &str, serving: &Serving) -> Option<Finding> {
     let closed = &serving.closed_vhosts;
-    let first = closed.first()?;
+    if closed.is_empty() {
+        return None;
+    }
+    let open = |vhost| {
+        let flag = format!("--vhost={vhost}");
+        Fix::in_place(target.exec(pod, &["rabbitmqctl", "clear_vhost_limits", &flag]))
+    };
 
     let names: Vec<String> = closed.iter().map(|vhost| format!("`{}`", one_line(vhost))).collect();
     let title = format!("clients cannot connect to virtual host {}", named(&names));
@@ -229,7 +246,7 @@ pub(crate) fn closed_vhosts(target: &Target, pod: &str, serving: &Serving) -> Op
         .warning_if(closed.len() < serving.vhosts)
         .subjects(closed)
         .evidence("its `max-connections` limit is 0")
-        .fix(target.exec(pod, &["rabbitmqctl", "clear_vhost_limits", &format!("--vhost={first}")]))
+        .fix(closed.iter().map(open).collect())
         .risk("this also clears its `max-queues` limit");
     Some(finding)
 }

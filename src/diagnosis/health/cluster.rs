@@ -3,13 +3,14 @@
 use super::Health;
 use super::queue_faults::{self, QueueFault};
 use crate::diagnosis::finding::{Finding, pods_do};
+use crate::diagnosis::fix::Fix;
 use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
 use crate::rabbitmq::queues::{ClusterQueues, QueueType};
 use crate::rabbitmq::serving::{RaftRole, Serving};
 use crate::rabbitmq::{BrokerStatus, pod_of};
 use crate::system::units::count;
-use crate::text::{mqctl, text, with_remark};
+use crate::text::mqctl;
 
 /// The minimum uptime in seconds. A broker that starts while mqctl is querying the others is
 /// missing from their responses.
@@ -24,11 +25,11 @@ impl<'a> Health<'a> {
         let by_network = self.sides(|answer| answer.reachable.as_ref());
         if by_network.len() > 1 {
             let wait = mqctl!["doctor", self.expected.profile, "--wait"];
-            let risk = "none; until then, don't restart any broker on the majority side";
+            let caution = "until then, don't restart any broker on the majority side";
             let finding = self
                 .partition_finding("a network partition is separating the brokers", &by_network)
-                .fix(text!["restore connectivity between the sides, then: ", wait])
-                .risk(risk);
+                .fix(Fix::manual("restore connectivity between the sides").then(Fix::inspect(wait)))
+                .caution(caution);
             return Some(finding);
         }
 
@@ -50,7 +51,7 @@ impl<'a> Health<'a> {
                 "the brokers are still split after a network partition",
                 &by_metadata,
             )
-            .fix(self.target.kubectl(&["delete", "pod"]).args(&restarted))
+            .fix(Fix::delete_pods(self.target, &[], &restarted))
             .risk(risk);
         Some(finding)
     }
@@ -118,7 +119,9 @@ impl<'a> Health<'a> {
         let finding = Finding::error(ErrorCode::MetadataStore, format!("Khepri {problem}"))
             .subjects(pods)
             .evidence("clients may be unable to declare queues or log in as a new user")
-            .fix(with_remark(mqctl!["recover", self.expected.profile], "starts its members"));
+            .fix(
+                Fix::operation(mqctl!["recover", self.expected.profile]).note("starts its members"),
+            );
         Some(finding)
     }
 
@@ -130,7 +133,10 @@ impl<'a> Health<'a> {
         let finding = Finding::error(ErrorCode::MetadataStore, title)
             .subjects(self.pods_where(|serving| serving.unknown_queues > 0))
             .evidence("its Mnesia copy is incomplete, so it drops messages for these queues")
-            .fix(with_remark(mqctl!["recover", self.expected.profile], "restarts that broker"));
+            .fix(
+                Fix::operation(mqctl!["recover", self.expected.profile])
+                    .note("restarts that broker"),
+            );
         Some(finding)
     }
 
@@ -145,7 +151,9 @@ impl<'a> Health<'a> {
         let finding = Finding::error(ErrorCode::StreamCoordinator, title)
             .subjects(pods)
             .evidence("stream consumers are rejected, and any stream that stops will stay down")
-            .fix(with_remark(mqctl!["recover", self.expected.profile], "starts its members"));
+            .fix(
+                Fix::operation(mqctl!["recover", self.expected.profile]).note("starts its members"),
+            );
         Some(finding)
     }
 
@@ -197,7 +205,7 @@ impl<'a> Health<'a> {
         let mut findings = Vec::new();
         for (code, lines) in problems.into_iter().filter(|(_, lines)| !lines.is_empty()) {
             let finding = Finding::error(code, code.title()).evidence_lines(lines);
-            findings.push(finding.fix(mqctl!["recover", self.expected.profile]));
+            findings.push(finding.fix(Fix::operation(mqctl!["recover", self.expected.profile])));
         }
         findings
     }
@@ -232,6 +240,6 @@ pub(crate) fn frozen(target: &Target, pods: &[&str]) -> Finding {
     let title = format!("{} not responding to mqctl or other brokers", pods_do(pods, "is", "are"));
     Finding::error(ErrorCode::Frozen, title)
         .subjects(pods.iter().copied())
-        .fix(target.kubectl(&["delete", "pod", "--grace-period", "30"]).args(pods))
+        .fix(Fix::delete_pods(target, &["--grace-period", "30"], pods))
         .risk("transient and unconfirmed messages will be lost")
 }

@@ -133,5 +133,5 @@ pub(crate) fn to_failure(problem: &Finding) -> Failure {
 
     let lines: Vec<&str> =
         std::iter::once(&problem.title).chain(&problem.evidence).map(String::as_str).collect();
-    Failure::new(kind, lines.join("\n  ")).hint(problem.fix.clone()).code(problem.code)
+    Failure::new(kind, lines.join("\n  ")).hint(&problem.fix).code(problem.code)
 }

@@ -4,12 +4,13 @@ use serde_json::{Value, json};
 
 use super::Health;
 use crate::diagnosis::finding::{Finding, pods_do};
+use crate::diagnosis::fix::Fix;
 use crate::diagnosis::rules::journal;
 use crate::error::code::ErrorCode;
 use crate::kube::objects::{Service, ServicePort};
 use crate::live::state::{BrokerPod, PodState};
 use crate::system::secret::SecretKind;
-use crate::text::{Command, Text, mqctl, text, with_remark};
+use crate::text::{Text, mqctl};
 
 impl Health<'_> {
     pub(super) fn pod(&self, name: &str) -> Option<&BrokerPod> {
@@ -25,7 +26,9 @@ impl Health<'_> {
             && !is_changing
         {
             let title = format!("the Helm release is {}", release.status);
-            findings.push(Finding::error(ErrorCode::HelmPending, title).fix(doctor.clone()));
+            findings.push(
+                Finding::error(ErrorCode::HelmPending, title).fix(Fix::inspect(doctor.clone())),
+            );
         }
 
         findings.extend(journal::any_unfinished(self));
@@ -33,7 +36,9 @@ impl Health<'_> {
         for claim in &self.state.claims {
             if claim.metadata.deletion_timestamp.is_some() {
                 let title = format!("Kubernetes is deleting {}", claim.metadata.name);
-                findings.push(Finding::error(ErrorCode::Terminating, title).fix(doctor.clone()));
+                findings.push(
+                    Finding::error(ErrorCode::Terminating, title).fix(Fix::inspect(doctor.clone())),
+                );
             }
         }
         findings
@@ -49,7 +54,7 @@ impl Health<'_> {
 
         let title = "the profile and mqctl's Secret have different credentials";
         let verify = mqctl!["credentials", "show", self.expected.profile];
-        differs.then(|| Finding::error(ErrorCode::CredMismatch, title).fix(verify))
+        differs.then(|| Finding::error(ErrorCode::CredMismatch, title).fix(Fix::inspect(verify)))
     }
 
     /// One finding per pod on an unresponsive node. Force-deleting the pod lets it start on another
@@ -71,17 +76,20 @@ impl Health<'_> {
                         "other brokers can still reach {name}, so only the kubelet is \
                          unresponsive"
                     ))
-                    .fix(text![format!("restart the kubelet on {node}, then: "), wait])
-                    .risk("none; don't force-delete the pod while its broker is running")
+                    .fix(
+                        Fix::manual(format!("restart the kubelet on {node}"))
+                            .then(Fix::inspect(wait)),
+                    )
+                    .caution("don't force-delete the pod while its broker is running")
             } else {
                 let delete = ["delete", "pod", name, "--force", "--grace-period", "0"];
                 finding
                     .evidence("Kubernetes won't replace a StatefulSet pod on its own")
-                    .fix(with_remark(self.target.kubectl(&delete), "if the node is powered off"))
-                    .risk(
-                        "none if the node is off; otherwise two brokers may write to the \
-                         same volume",
+                    .fix(
+                        Fix::deleting(self.target.kubectl(&delete), &[name])
+                            .note("only if the node is powered off"),
                     )
+                    .risk("if the node is still running, two brokers may write to the same volume")
             });
         }
         findings
@@ -97,7 +105,7 @@ impl Health<'_> {
 
         let title = format!("{} not ready", pods_do(&pods, "is", "are"));
         let finding = Finding::error(ErrorCode::NotReady, title).subjects(pods);
-        Some(finding.fix(mqctl!["doctor", self.expected.profile]))
+        Some(finding.fix(Fix::inspect(mqctl!["doctor", self.expected.profile])))
     }
 
     /// Computes the endpoints the way Kubernetes does. This needs no extra permissions, and also
@@ -111,7 +119,10 @@ impl Health<'_> {
 
         let name = self.names.client_service();
         let (cause, fix) = match &self.state.client_service {
-            None => ("it does not exist".to_owned(), mqctl!["upgrade", self.expected.profile]),
+            None => (
+                "it does not exist".to_owned(),
+                Fix::operation(mqctl!["upgrade", self.expected.profile]),
+            ),
             Some(service) => {
                 self.wrong_selector(service, &ready).or_else(|| self.wrong_port(service, &ready))?
             }
@@ -121,12 +132,12 @@ impl Health<'_> {
         let finding = Finding::error(ErrorCode::NoEndpoints, title)
             .subjects([name])
             .evidence(cause)
-            .fix(with_remark(fix, "restores the Service"));
+            .fix(fix.note("restores the Service"));
         Some(finding)
     }
 
     /// Returns the cause and the fix.
-    fn wrong_selector(&self, service: &Service, ready: &[&BrokerPod]) -> Option<(String, Command)> {
+    fn wrong_selector(&self, service: &Service, ready: &[&BrokerPod]) -> Option<(String, Fix)> {
         let selector = &service.spec.selector;
         let is_selected = |pod: &&BrokerPod| {
             selector.iter().all(|(key, value)| pod.object.metadata.label(key) == Some(value))
@@ -140,7 +151,7 @@ impl Health<'_> {
         let fix = match &self.state.stateful_set {
             Some(set) => self
                 .patch_service("/spec/selector", &set.manifest["spec"]["selector"]["matchLabels"]),
-            None => mqctl!["doctor", self.expected.profile],
+            None => Fix::inspect(mqctl!["doctor", self.expected.profile]),
         };
         if lacks_selector {
             return Some((
@@ -153,15 +164,17 @@ impl Health<'_> {
         Some((format!("no ready pod matches its selector: {labels}"), fix))
     }
 
-    fn patch_service(&self, field: &str, value: &Value) -> Command {
+    fn patch_service(&self, field: &str, value: &Value) -> Fix {
         // `add` also replaces an existing field.
         let patch = json!([{"op": "add", "path": field, "value": value}]).to_string();
         let name = self.names.client_service();
-        self.target.kubectl(&["patch", "service", name, "--type", "json", "--patch", &patch])
+        Fix::in_place(
+            self.target.kubectl(&["patch", "service", name, "--type", "json", "--patch", &patch]),
+        )
     }
 
     /// Some charts define a TLS port that nothing listens on, so one working AMQP port is enough.
-    fn wrong_port(&self, service: &Service, ready: &[&BrokerPod]) -> Option<(String, Command)> {
+    fn wrong_port(&self, service: &Service, ready: &[&BrokerPod]) -> Option<(String, Fix)> {
         let (pod, serving) = ready.iter().find_map(|pod| {
             let serving = self.answer_of(&pod.name)?.serving.as_ref()?;
             (!serving.amqp_ports.is_empty()).then_some((pod, serving))

@@ -3,8 +3,8 @@
 use serde_json::Value;
 
 use crate::chart::families::hints::{HintValues, LintFixes};
+use crate::diagnosis::fix::Fix;
 use crate::system::yaml;
-use crate::text::Text;
 
 /// A setting that each chart spells differently. See [`LintFixes`] for descriptions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,8 +33,9 @@ pub(crate) enum ChartSetting {
 
 impl ChartSetting {
     /// The profile line if there is one, or an instruction in terms of the Kubernetes field.
-    pub(super) fn fix(self, family: &str, number: u64) -> Text {
-        self.line(family, number).map_or_else(|| self.instruction(number).into(), Text::setting)
+    pub(super) fn fix(self, family: &str, number: u64) -> Fix {
+        self.line(family, number)
+            .map_or_else(|| Fix::manual(self.instruction(number)), Fix::edit_profile)
     }
 
     /// The profile line, with `number` substituted for `#`.

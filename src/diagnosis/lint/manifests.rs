@@ -5,12 +5,12 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
 use super::ChartSetting;
+use crate::diagnosis::fix::Fix;
 use crate::kube::objects::container::Container;
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::stateful_set::StatefulSetSpec;
 use crate::kube::target::Target;
 use crate::rabbitmq::versions::Series;
-use crate::text::Text;
 
 /// A release's objects, and the names that the lint rules need to navigate them.
 #[derive(Clone, Copy, Debug)]
@@ -29,7 +29,7 @@ pub struct Manifests<'a> {
 }
 
 /// Turns a setting and its number into a fix.
-pub(crate) type RenderFix<'a> = &'a dyn Fn(ChartSetting, u64) -> Text;
+pub(crate) type RenderFix<'a> = &'a dyn Fn(ChartSetting, u64) -> Fix;
 
 /// The input to a lint rule: the objects, with their StatefulSet parsed.
 pub(super) struct LintedWorkload<'a> {

@@ -5,12 +5,13 @@
 use serde_json::Value;
 
 use crate::diagnosis::finding::Finding;
+use crate::diagnosis::fix::Fix;
 use crate::error::code::ErrorCode;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::target::Target;
 use crate::live::state::ClusterState;
 use crate::profile::{Release, Warning};
-use crate::text::{Span, Style, Text, mqctl, text};
+use crate::text::{Style, mqctl, text};
 use crate::ui::page::Page;
 use manifests::{LintedWorkload, RenderFix};
 
@@ -47,7 +48,7 @@ pub(crate) fn forecast_with(
                 format!("could not check for risks: {error}"),
             )
             .subjects([format!("StatefulSet/{}", manifests.name)])
-            .fix("correct the value's type under `values`");
+            .fix(Fix::manual("correct the value's type under `values`"));
             return vec![finding];
         }
     };
@@ -75,19 +76,11 @@ pub(crate) fn of_profile(release: &Release, objects: &[Value]) -> Vec<Finding> {
 
     let mut warnings = forecast(&manifests, target);
     for warning in &mut warnings {
-        if let Some(line) = values_line(&warning.fix) {
-            warning.fix = Text::setting(profile.adapt_line(line));
+        if let Some(line) = warning.fix.profile_line().filter(|line| line.starts_with("values:")) {
+            warning.fix = Fix::edit_profile(profile.adapt_line(line));
         }
     }
     warnings
-}
-
-/// Returns the fix if it's just a `values: {…}` line for the profile.
-fn values_line(fix: &Text) -> Option<&str> {
-    match fix.spans() {
-        [Span::Setting(line)] if line.starts_with("values:") => Some(line),
-        _ => None,
-    }
 }
 
 /// Adapts the warnings to the existing cluster.
@@ -116,9 +109,9 @@ pub(crate) fn for_live_cluster(
 
 /// Explains how to switch an existing StatefulSet to parallel pod management. The profile line is
 /// omitted if the profile already has that setting.
-fn recreate_fix(name: &str, line: &Text, is_in_profile: bool) -> Text {
-    let upgrade = mqctl!["upgrade", name, "--recreate-statefulset"];
-    if is_in_profile { upgrade.into() } else { text![line, "     in the profile, then: ", upgrade] }
+fn recreate_fix(name: &str, line: &Fix, is_in_profile: bool) -> Fix {
+    let upgrade = Fix::operation(mqctl!["upgrade", name, "--recreate-statefulset"]);
+    if is_in_profile { upgrade } else { line.clone().then(upgrade) }
 }
 
 /// The profile's warnings, minus the one about an even number of brokers if a lint warning covers

@@ -8,6 +8,7 @@ use super::manifests::LintedWorkload;
 use super::probe::needs_booted_broker;
 use crate::chart;
 use crate::diagnosis::finding::Finding;
+use crate::diagnosis::fix::Fix;
 use crate::diagnosis::probe_failure::ProbeKind;
 use crate::error::code::ErrorCode;
 use crate::kube::objects::container::{Probe, VolumeMount};
@@ -16,7 +17,7 @@ use crate::live::state::pod::{PEER_CHECK, image_parts};
 use crate::rabbitmq::versions::{self, Series};
 use crate::system::secret::SecretKind;
 use crate::system::units::parse_bytes;
-use crate::text::{Text, mqctl, text};
+use crate::text::mqctl;
 use crate::ui::output;
 
 type Rule = fn(&LintedWorkload<'_>) -> Option<Finding>;
@@ -84,7 +85,7 @@ fn other_secret(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let message = format!(
         "the pods read {what} from Secret {other}, so the profile's credentials won't work"
     );
-    let fix = format!("set the chart's value for an existing Secret to `{own}`");
+    let fix = Fix::manual(format!("set the chart's value for an existing Secret to `{own}`"));
     Some(warning(ErrorCode::CredMismatch, workload.stateful_set(), message, fix))
 }
 
@@ -116,8 +117,8 @@ fn changing_node_name(workload: &LintedWorkload<'_>) -> Option<Finding> {
 
     let message = "RABBITMQ_NODENAME contains the pod's IP address, so a new pod will start without \
          the broker's messages, queues and users";
-    let fix = mqctl!["migrate", workload.target.release, "--chart", "builtin"]
-        .comment("moves the messages to brokers with stable names");
+    let fix = Fix::operation(mqctl!["migrate", workload.target.release, "--chart", "builtin"])
+        .note("moves the messages to brokers with stable names");
     Some(warning(ErrorCode::NodeName, workload.stateful_set(), message, fix))
 }
 
@@ -183,7 +184,7 @@ fn harmed_by_blank_member(workload: &LintedWorkload<'_>) -> Option<Finding> {
 
 /// Returns the warning and its fix for a cluster on Khepri, unless its pods or its version protect
 /// it from a member with a blank volume.
-pub(crate) fn blank_member_risk(pod: &PodSpec, version: &str) -> Option<(&'static str, Text)> {
+pub(crate) fn blank_member_risk(pod: &PodSpec, version: &str) -> Option<(&'static str, Fix)> {
     let has_check = pod.init_containers.iter().any(|container| container.name == PEER_CHECK);
     if has_check || !versions::can_mistake_vhost_for_deleted(version) {
         return None;
@@ -191,11 +192,11 @@ pub(crate) fn blank_member_risk(pod: &PodSpec, version: &str) -> Option<(&'stati
 
     let message = "if a broker comes back with a blank volume, this RabbitMQ version can delete \
          messages from classic queues on the other brokers";
-    let fix = text![
+    let fix = Fix::manual(
         "upgrade to RabbitMQ 4.2.7, 4.3.1 or later, and until then never delete a broker's \
-         PVC by hand; see ",
-        mqctl!["explain", "BLANK-VOLUME"].offline()
-    ];
+         PVC by hand",
+    )
+    .note(format!("see `{}`", mqctl!["explain", "BLANK-VOLUME"].offline()));
     Some((message, fix))
 }
 
@@ -205,8 +206,8 @@ fn exposed_internal_ports(workload: &LintedWorkload<'_>) -> Option<Finding> {
 
     let message = "ports 4369 and 25672 are reachable from outside the cluster, so anyone with the \
          Erlang cookie can control the broker";
-    let fix = Text::setting(format!("expose: {{type: {kind}, ports: [amqp]}}"))
-        .comment("and remove `service.type` from `values`");
+    let fix = Fix::edit_profile(format!("expose: {{type: {kind}, ports: [amqp]}}"))
+        .note("and remove `service.type` from `values`");
     Some(warning(ErrorCode::DistOpen, service, message, fix))
 }
 
@@ -271,7 +272,12 @@ fn unpublished_addresses(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let message = "the brokers won't start after a full shutdown: they will wait for each other, but \
          have no DNS names until they are ready";
     let name = service["metadata"]["name"].as_str().unwrap_or_default();
-    Some(warning(ErrorCode::Dns, service, message, workload.target.kubectl(&publishing(name))))
+    Some(warning(
+        ErrorCode::Dns,
+        service,
+        message,
+        Fix::in_place(workload.target.kubectl(&publishing(name))),
+    ))
 }
 
 /// Warns if a probe kills brokers that are waiting for their peers. The startup probe is checked
@@ -366,7 +372,7 @@ fn even_replicas(workload: &LintedWorkload<'_>) -> Option<Finding> {
         "{}: quorum queues stop accepting messages when half the brokers are down",
         survived(brokers)
     );
-    let fix = Text::setting(format!("replicas: {}", brokers + 1));
+    let fix = Fix::edit_profile(format!("replicas: {}", brokers + 1));
     Some(warning(ErrorCode::TwoNodes, workload.stateful_set(), message, fix))
 }
 
@@ -393,7 +399,7 @@ fn disruption_budget(workload: &LintedWorkload<'_>) -> Option<Finding> {
     } else {
         let create = ["create", "poddisruptionbudget", workload.manifests.name];
         let flags = ["--selector", &workload.selector(), "--max-unavailable", "1"];
-        workload.target.kubectl(&create).args(flags).into()
+        Fix::in_place(workload.target.kubectl(&create).args(flags))
     };
     Some(warning(ErrorCode::PdbDrain, workload.stateful_set(), message, fix))
 }
@@ -446,12 +452,7 @@ fn generated_certificate(workload: &LintedWorkload<'_>) -> Option<Finding> {
     Some(warning(ErrorCode::Generated, secret, message, workload.fix(ChartSetting::Certificate)))
 }
 
-fn warning(
-    code: ErrorCode,
-    object: &Value,
-    message: impl Into<String>,
-    fix: impl Into<Text>,
-) -> Finding {
+fn warning(code: ErrorCode, object: &Value, message: impl Into<String>, fix: Fix) -> Finding {
     let kind = object["kind"].as_str().unwrap_or_default();
     let name = object["metadata"]["name"].as_str().unwrap_or_default();
     Finding::forecast(code, message).subjects([format!("{kind}/{name}")]).fix(fix)
@@ -459,7 +460,7 @@ fn warning(
 
 impl LintedWorkload<'_> {
     /// For a setting without a number.
-    fn fix(&self, setting: ChartSetting) -> Text {
+    fn fix(&self, setting: ChartSetting) -> Fix {
         (self.render)(setting, 0)
     }
 

@@ -4,10 +4,11 @@ use super::cluster::is_empty_broker;
 use super::probes;
 use crate::diagnosis::catalog::Name;
 use crate::diagnosis::finding::Finding;
+use crate::diagnosis::fix::Fix;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
 use crate::text::printable::one_line;
-use crate::text::{Command, mqctl, with_remark};
+use crate::text::{Command, mqctl};
 
 /// Symptom: logins fail with `invalid credentials`, 401 or `ACCESS_REFUSED`.
 /// Cause: a broker reads the password only on first boot and stores it on its volume. The password
@@ -31,8 +32,8 @@ pub(super) fn password(snapshot: &Snapshot) -> Option<Finding> {
         .evidence(format!("rejected by {}", pods.join(", ")))
         .evidence_lines(log_line)
         .subjects(pods)
-        .fix(&snapshot.password_fix)
-        .risk("none; never delete the volumes to change the password");
+        .fix(snapshot.password_fix.clone())
+        .caution("never delete the volumes to change the password");
     Some(finding)
 }
 
@@ -43,7 +44,7 @@ pub(super) fn application_passwords(snapshot: &Snapshot) -> Vec<Finding> {
     let finding = |(user, secret): (&String, &String)| {
         Finding::error(ErrorCode::LoginRefused, format!("`{}` cannot log in", one_line(user)))
             .evidence(format!("the brokers reject the password in Secret {}", one_line(secret)))
-            .fix(mqctl!["upgrade", snapshot.profile.name])
+            .fix(Fix::operation(mqctl!["upgrade", snapshot.profile.name]))
             .risk("clients that use a different password for this user will be locked out")
     };
     snapshot.refused_users.iter().map(finding).collect()
@@ -62,9 +63,9 @@ pub(super) fn weak_password(snapshot: &Snapshot) -> Option<Finding> {
     let broker = snapshot.running().find(accepts).filter(|_| snapshot.has_weak_password)?;
 
     let fix = if snapshot.profile.discovered.is_some() {
-        with_remark(change_password(snapshot, broker), "prompts for a new password")
+        Fix::operation(change_password(snapshot, broker)).note("prompts for a new password")
     } else {
-        mqctl!["credentials", "rotate", snapshot.profile.name].into()
+        Fix::operation(mqctl!["credentials", "rotate", snapshot.profile.name])
     };
     let title =
         format!("anyone outside the cluster can guess the password for `{}`", one_line(user));
@@ -97,7 +98,11 @@ fn default_user_password(snapshot: &Snapshot) -> Option<Finding> {
         .warning_if(!fails_probe)
         .evidence("a broker only reads that password on first boot")
         .evidence_lines(fails_probe.then_some("the probes are failing because they log in with it"))
-        .fix(with_remark(change, "prompts for the password; alternatively, correct the Secret"))
+        .fix(
+            Fix::operation(change)
+                .note("prompts for the password")
+                .or(Fix::manual("correct the Secret")),
+        )
         .risk("clients that use the current password will be locked out");
     // People are supposed to change the password for `guest`.
     (user != "guest").then_some(finding)

@@ -5,12 +5,11 @@ use std::collections::BTreeSet;
 use super::applications::usage;
 use super::{disk, memory};
 use crate::diagnosis::finding::Finding;
-use crate::diagnosis::fix::{self, Change};
+use crate::diagnosis::fix::{self, Change, Fix};
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::versions::Series;
 use crate::rabbitmq::{BrokerStatus, wal};
-use crate::text::{Text, text};
 use crate::ui::output::format_bytes;
 
 /// Symptom: publishers hang throughout the cluster.
@@ -37,17 +36,16 @@ fn finding(snapshot: &Snapshot, resource: &str, pods: &BTreeSet<String>) -> Find
 
     let remedy = if is_disk { disk_remedy } else { memory_remedy };
     let fix = brokers.first().and_then(|broker| remedy(snapshot, broker));
-    let fix = fix.unwrap_or_else(|| "let consumers drain the queues".into());
+    let fix = fix.unwrap_or_else(|| Fix::manual("let consumers drain the queues"));
 
     let pods: Vec<&str> = pods.iter().map(String::as_str).collect();
     let title = format!("{resource} alarm on {}: publishers are blocked", pods.join(", "));
     let finding = if is_disk {
-        Finding::error(ErrorCode::DiskAlarm, title).risk(
-            "none; but with a very low disk limit, the disk may fill up and break the next boot",
-        )
+        Finding::error(ErrorCode::DiskAlarm, title)
+            .caution("but with a very low disk limit, the disk may fill up and break the next boot")
     } else {
         Finding::error(ErrorCode::Mem, title)
-            .risk("none; the alarm also clears if consumers drain the queues")
+            .caution("the alarm also clears if consumers drain the queues")
     };
     let mut finding = finding.subjects(pods).evidence_lines(measurements).fix(fix);
     if !is_disk {
@@ -82,7 +80,7 @@ fn blame_write_ahead_log(
             format_bytes(log.limit)
         ));
         let eval = snapshot.target.exec(broker.name(), &["rabbitmqctl", "eval", wal::ROLL_OVER]);
-        roll_overs.push(eval);
+        roll_overs.push(Fix::in_place(eval));
 
         let limit = wal::limit_for(watermark);
         let series = status.version.as_deref().and_then(Series::parse);
@@ -94,15 +92,13 @@ fn blame_write_ahead_log(
         return finding;
     }
 
-    let mut fix = Text::join(roll_overs, "; ");
+    let mut fix = Fix::from_iter(roll_overs);
     if let Some(change) = smaller_log {
-        fix = text![
-            fix,
-            "; then, to keep it from happening again: ",
-            fix::apply(snapshot, &[change])
-        ];
+        fix = fix
+            .then(fix::apply(snapshot, &[change]))
+            .note("the smaller log keeps this from happening again");
     }
-    finding.fix(fix).risk("none; flushing the log to disk clears the alarm without a restart")
+    finding.fix(fix).caution("flushing the log to disk clears the alarm without a restart")
 }
 
 /// Returns whether the log is a large part of the broker's memory, and the broker would be below
@@ -129,7 +125,7 @@ fn measure(status: &BrokerStatus, is_disk: bool) -> Option<String> {
 
 /// Doubles the memory, unless the watermark leaves most of it unused. RabbitMQ's defaults are 0.4
 /// and 0.6.
-fn memory_remedy(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Text> {
+fn memory_remedy(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Fix> {
     let status = broker.probe.answer.as_ref()?;
     let available = status.memory_limit.into_iter().chain(broker.memory_limit()).min()?;
 
@@ -150,7 +146,7 @@ fn memory_remedy(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Text> {
 }
 
 /// Doubles the volume size, unless the limit leaves most of the volume unused.
-fn disk_remedy(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Text> {
+fn disk_remedy(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Fix> {
     let size = broker.claim.as_ref()?.requested_bytes()?;
 
     if broker.probe.answer.as_ref()?.disk_limit.is_some_and(|limit| limit > size / 2) {
@@ -175,8 +171,8 @@ fn set_limit(
     key: &str,
     (form, value): (&str, &str),
     arguments: &[&str],
-) -> Text {
+) -> Fix {
     let immediate = snapshot.target.exec(broker.name(), &["rabbitmqctl", &format!("set_{key}")]);
     let persistent = fix::apply(snapshot, &[Change::configure(&format!("{key}.{form}"), &value)]);
-    text![immediate.args(arguments), "; then ", persistent]
+    Fix::in_place(immediate.args(arguments)).then(persistent)
 }

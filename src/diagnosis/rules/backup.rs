@@ -3,12 +3,12 @@
 use crate::context::operation::OperationKind;
 use crate::diagnosis::causes::Layer;
 use crate::diagnosis::finding::Finding;
+use crate::diagnosis::fix::Fix;
 use crate::diagnosis::snapshot::{Snapshot, duration};
 use crate::error::code::ErrorCode;
 use crate::live::state::backup::{BackupJob, BackupRecord, create_command};
 use crate::live::state::lineage::{CurrentData, DataLoss, LossCause};
 use crate::system::units::count;
-use crate::text::{FixStep, with_remark};
 
 /// How many seconds two machines' clocks may differ by.
 const CLOCK_SKEW: i64 = 30;
@@ -33,7 +33,7 @@ pub(super) fn missing(snapshot: &Snapshot) -> Option<Finding> {
         let pods = format!("--selector=mqctl/backup={}", snapshot.target.release);
         let finding = Finding::warning(ErrorCode::Backup, "the last scheduled backup failed");
         let logs = snapshot.kubectl(&["logs", &pods, "--container", "backup"]);
-        return Some(finding.evidence(evidence).fix(with_remark(logs, "shows why")));
+        return Some(finding.evidence(evidence).fix(Fix::inspect(logs).note("shows why")));
     }
 
     if profile.backup.repository.is_none() && last.is_none() {
@@ -51,8 +51,9 @@ pub(super) fn missing(snapshot: &Snapshot) -> Option<Finding> {
     } else {
         return None;
     };
-    let finding =
-        Finding::warning(ErrorCode::Backup, title).evidence(evidence).fix(create_command(profile));
+    let finding = Finding::warning(ErrorCode::Backup, title)
+        .evidence(evidence)
+        .fix(Fix::operation(create_command(profile)));
     Some(finding.risk("each broker stops while its volume is copied"))
 }
 
@@ -90,12 +91,8 @@ fn recent_loss(snapshot: &Snapshot) -> Option<DataLoss> {
 }
 
 fn advises_import(finding: &Finding) -> bool {
-    let is_import = |step: &FixStep| match step {
-        FixStep::Command(command) => command.of_mqctl() == Some("definitions"),
-        FixStep::Profile(_) => false,
-    };
     matches!(finding.code, ErrorCode::VolumeReplaced | ErrorCode::DataLost)
-        && finding.fix.steps().iter().any(is_import)
+        && finding.fix.runs_any(&["definitions"])
 }
 
 /// The last backup, if it predates the boot during which RabbitMQ discarded a damaged file.
@@ -115,6 +112,6 @@ fn with_restore(finding: Finding, snapshot: &Snapshot, backup: &BackupRecord) ->
         .evidence(format!(
             "the last backup before the loss was taken {age} ago and contains {messages}"
         ))
-        .fix(backup.restore_command(&snapshot.profile.name))
+        .fix(Fix::operation(backup.restore_command(&snapshot.profile.name)))
         .risk("all changes since that backup will be lost")
 }

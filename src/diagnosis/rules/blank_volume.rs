@@ -4,6 +4,7 @@ use super::replaced;
 use crate::chart::ChartRef;
 use crate::diagnosis::catalog::Name;
 use crate::diagnosis::finding::{Finding, pods_do};
+use crate::diagnosis::fix::Fix;
 use crate::diagnosis::lint::blank_member_risk;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::diagnosis::strategy::{Strategy, recommended};
@@ -40,11 +41,18 @@ pub(super) fn members(snapshot: &Snapshot) -> Option<Finding> {
     let is_known = blank.iter().all(|broker| broker.evidence.is_blank());
     Some(match recommended(&options).filter(|_| is_known) {
         Some(best) if best.strategy == Strategy::Replace => finding
-            .fix(mqctl!["recover", name, "--strategy", "replace", "--broker", pods[0]])
+            .fix(Fix::operation(mqctl![
+                "recover",
+                name,
+                "--strategy",
+                "replace",
+                "--broker",
+                pods[0]
+            ]))
             .risk(&best.risk),
-        Some(best) => finding.fix(mqctl!["recover", name]).risk(&best.risk),
+        Some(best) => finding.fix(Fix::operation(mqctl!["recover", name])).risk(&best.risk),
         None => finding
-            .fix(mqctl!["recover", name])
+            .fix(Fix::operation(mqctl!["recover", name]))
             .risk(format!("the classic queues on {} are lost", pods.join(", "))),
     })
 }

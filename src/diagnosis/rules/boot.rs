@@ -9,6 +9,7 @@ use crate::diagnosis::catalog::Name;
 use crate::diagnosis::evidence::broker_reading::MetadataStore;
 use crate::diagnosis::evidence::{Conclusion, last_run};
 use crate::diagnosis::finding::{Finding, pods_do};
+use crate::diagnosis::fix::{Fix, Risk};
 use crate::diagnosis::lint::needs_booted_broker;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, duration, names};
 use crate::diagnosis::strategy::{Strategy, evaluate, recommended};
@@ -44,7 +45,7 @@ pub(super) fn inconsistent(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opti
         && option.details.as_ref().is_ok_and(|details| details.lost.contains(&replaced))
     {
         let recover = mqctl!["recover", snapshot.profile.name];
-        return Some(finding.fix(recover).risk(recovery_risk(&option.risk)));
+        return Some(finding.fix(Fix::operation(recover)).risk(recovery_risk(&option.risk)));
     }
 
     // The cluster is running, but has forgotten a broker that still considers itself a member.
@@ -55,7 +56,7 @@ pub(super) fn inconsistent(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opti
             format!("the cluster has forgotten {peer}, which cannot start with its existing data");
         let name = &snapshot.profile.name;
         let finding = Finding { title, ..finding }
-            .fix(mqctl!["recover", name, "--strategy", "replace", "--broker", peer])
+            .fix(Fix::operation(mqctl!["recover", name, "--strategy", "replace", "--broker", peer]))
             .risk(format!("classic queues on {peer} will be lost, along with their messages"));
         return Some(finding);
     }
@@ -66,7 +67,7 @@ pub(super) fn inconsistent(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opti
         "queues whose only copy was on this broker are already lost; see `{}` first",
         mqctl!["recover"]
     );
-    Some(finding.fix(forget).risk(risk))
+    Some(finding.fix(Fix::in_place(forget)).risk(risk))
 }
 
 /// Symptom: the log repeats `Waiting for Mnesia tables` as the retries count down, then the pod
@@ -186,8 +187,8 @@ fn endless_wait(
             .subjects(pods)
             .evidence(waited)
             .evidence_lines(waiting.iter().copied().find_map(wait_log))
-            .fix(mqctl!["recover", snapshot.profile.name])
-            .risk(wait_risk(snapshot));
+            .fix(Fix::operation(mqctl!["recover", snapshot.profile.name]))
+            .with_risk(wait_risk(snapshot));
     if restarts > 0 {
         finding =
             finding.evidence(format!("restarts: {restarts} (the wait starts over each time)"));
@@ -260,11 +261,11 @@ fn wait_log(broker: &BrokerSnapshot) -> Option<String> {
 }
 
 /// The risk that `mqctl recover` will show before it changes anything.
-fn wait_risk(snapshot: &Snapshot) -> String {
+fn wait_risk(snapshot: &Snapshot) -> Risk {
     match recommended(&snapshot.strategies()) {
-        Some(option) if option.strategy.destroys() => recovery_risk(&option.risk),
-        _ => "none; but deleting a volume or forcing a boot loses queues, users and messages"
-            .to_owned(),
+        Some(option) if option.strategy.destroys() => Risk::loss(recovery_risk(&option.risk)),
+        _ => Risk::of_actions()
+            .caution("but deleting a volume or forcing a boot loses queues, users and messages"),
     }
 }
 

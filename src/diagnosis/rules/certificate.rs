@@ -2,8 +2,10 @@
 //! broker is running.
 
 use crate::diagnosis::finding::Finding;
+use crate::diagnosis::fix::Fix;
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
+use crate::live::credentials::tls_secret::Renewal;
 use crate::live::failed_read::Read;
 use crate::text::mqctl;
 
@@ -19,11 +21,11 @@ pub(super) fn unusable(snapshot: &Snapshot) -> Option<Finding> {
     }
 
     let (defect, fix) = match cluster.tls_secret(name) {
-        Some(secret) => (secret.defect(profile, snapshot.now)?, secret.renewal(profile)),
+        Some(secret) => (secret.defect(profile, snapshot.now)?, renew(secret.renewal(profile))),
         None if snapshot.failed_reads.iter().any(|failed| failed.read == Read::Objects) => {
             return None;
         }
-        None => ("does not exist".to_owned(), mqctl!["upgrade", profile.name].into()),
+        None => ("does not exist".to_owned(), Fix::operation(mqctl!["upgrade", profile.name])),
     };
     let finding = Finding::error(ErrorCode::Certificate, format!("Secret `{name}` {defect}"));
     Some(finding.evidence("the pods mount this Secret").fix(fix).subjects([name]))
@@ -46,8 +48,15 @@ pub(super) fn refused_by_clients(snapshot: &Snapshot) -> Vec<Finding> {
             .warning_if(!problem.affects_all_clients)
             .subjects([secret.name.as_str()])
             .evidence(problem.evidence)
-            .fix(problem.fix);
+            .fix(renew(problem.fix));
         findings.push(finding);
     }
     findings
+}
+
+fn renew(renewal: Renewal) -> Fix {
+    match renewal {
+        Renewal::Rotate(command) => Fix::operation(command),
+        Renewal::Manual(instruction) => Fix::manual(instruction),
+    }
 }

@@ -6,12 +6,12 @@ use crate::chart::settings::Place;
 use crate::diagnosis::evidence::EMPTY_SCHEMA_TABLES;
 use crate::diagnosis::evidence::metadata_repair::MetadataRepair;
 use crate::diagnosis::finding::{Finding, pods_do};
-use crate::diagnosis::fix::{self, Change};
+use crate::diagnosis::fix::{self, Change, Fix};
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
 use crate::live::state::PodState;
 use crate::rabbitmq::BootPhase;
-use crate::text::{Text, mqctl, text, with_remark};
+use crate::text::mqctl;
 
 /// Symptom: every pod is ready, but all users, virtual hosts and queues are gone.
 /// Cause: a RabbitMQ 4.3 pod migrated a Mnesia cluster's metadata and then refused to start,
@@ -34,9 +34,8 @@ pub(super) fn metadata_lost(snapshot: &Snapshot) -> Option<Finding> {
     let finding = Finding::error(ErrorCode::MetadataLost, title)
         .subjects(pods)
         .evidence(format!("Mnesia has only {EMPTY_SCHEMA_TABLES} tables left, out of more than 20"))
-        .fix(mqctl!["recover", snapshot.profile.name])
-        .risk(if can_repair { format!("none; {risk}") } else { risk.to_owned() });
-    Some(finding)
+        .fix(Fix::operation(mqctl!["recover", snapshot.profile.name]));
+    Some(if can_repair { finding.caution(risk) } else { finding.risk(risk) })
 }
 
 /// Symptom: some clients can't find their queues, or the member list changes from one request to
@@ -70,17 +69,20 @@ pub(super) fn split(snapshot: &Snapshot) -> Option<Finding> {
 
     Some(match outside[..] {
         [pod] if largest.len() > 1 => finding
-            .fix(mqctl!["recover", name, "--strategy", "replace", "--broker", pod])
+            .fix(Fix::operation(mqctl!["recover", name, "--strategy", "replace", "--broker", pod]))
             .risk(format!("all queues on {pod} will be lost; let consumers drain them first")),
         _ => finding
-            .fix(with_remark(mqctl!["rebuild", name], "replacing a single broker can't fix this"))
+            .fix(
+                Fix::operation(mqctl!["rebuild", name])
+                    .note("replacing a single broker can't fix this"),
+            )
             .risk("all messages will be lost; drain the queues and export the definitions first"),
     })
 }
 
 /// Returns the commands that join empty brokers to the only cluster with queues, and their risk.
 /// Each command rechecks that its broker is empty.
-fn join_empty_brokers(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Option<(Text, String)> {
+fn join_empty_brokers(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Option<(Fix, String)> {
     const SCRIPT: &str = concat!(
         r#"rabbitmqctl status | grep -qx "Queue count: 0" && rabbitmqctl stop_app"#,
         r#" && { rabbitmqctl join_cluster "$0"; s=$?; rabbitmqctl start_app && exit $s; }"#,
@@ -106,8 +108,9 @@ fn join_empty_brokers(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Optio
     // Pods can't resolve each other's short names, so these brokers can never be a cluster.
     if !node.contains('.') && members.len() == 1 {
         let fix = fix::apply(snapshot, &[Change::field(Place::Replicas, &[], 1)]);
-        let fix = text!["brokers with short node names can't be clustered, so keep one: ", fix];
-        let risk = format!("none as long as there are no queues on {}", pods.join(", "));
+        let fix = fix.note("keeps one broker, because short node names can't be clustered");
+        let risk =
+            format!("any queues created on {} in the meantime will be lost", pods.join(", "));
         return (kept.pod.ordinal() == Some(0)).then_some((fix, risk));
     }
 
@@ -117,7 +120,7 @@ fn join_empty_brokers(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Optio
         pods.join(", "),
         kept.name()
     );
-    Some((Text::join(joins, " && "), risk))
+    Some((joins.map(Fix::in_place).collect(), risk))
 }
 
 /// Whether the broker is on its own with no queues, while another broker belongs to a larger
@@ -183,7 +186,7 @@ pub(super) fn empty_broker(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opti
         .subjects([pod])
         .evidence_lines(created)
         .evidence("it has no peers and no queues")
-        .fix(mqctl!["recover", snapshot.profile.name])
+        .fix(Fix::operation(mqctl!["recover", snapshot.profile.name]))
         .risk("messages published to it will be lost when it rejoins the cluster");
     Some(finding)
 }

@@ -8,14 +8,14 @@ use crate::diagnosis::boot_failure;
 use crate::diagnosis::catalog::Name;
 use crate::diagnosis::evidence::last_run;
 use crate::diagnosis::finding::Finding;
-use crate::diagnosis::fix::{self, COOKIE_FILE, Change};
+use crate::diagnosis::fix::{self, COOKIE_FILE, Change, Fix};
 use crate::diagnosis::snapshot::{BrokerSnapshot, IN_SECRET, Snapshot};
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::log::events;
 use crate::rabbitmq::pod_of;
 use crate::system::secret::Fingerprint;
 use crate::system::timestamp::Timestamp;
-use crate::text::{Text, mqctl};
+use crate::text::mqctl;
 
 /// Symptom: the log contains `rejected. Invalid challenge reply`, and one broker keeps waiting
 /// while the others form a cluster.
@@ -40,9 +40,9 @@ pub(super) fn mismatch(snapshot: &Snapshot) -> Option<Finding> {
         .iter()
         .any(|(place, stored)| *place == IN_SECRET && stored.is(right_cookie));
     let fix = if is_in_secret {
-        snapshot.kubectl(&["delete", "pod", pods[0]])
+        Fix::delete_pods(&snapshot.target, &[], &[pods[0]])
     } else {
-        mqctl!["credentials", "adopt", snapshot.profile.name]
+        Fix::operation(mqctl!["credentials", "adopt", snapshot.profile.name])
     };
 
     Some(wrong_cookie(&pods).evidence_lines(cookies).evidence_lines(rejection).fix(fix))
@@ -72,7 +72,7 @@ fn wrong_cookie(pods: &[&str]) -> Finding {
         format!("{} cannot connect to the other brokers: Erlang cookie mismatch", pods.join(", "));
     Finding::error(ErrorCode::Cookie, title)
         .subjects(pods.iter().copied())
-        .risk("none; do not delete a volume to fix this")
+        .caution("do not delete a volume to fix this")
 }
 
 /// When a cookie can't be read, infers a mismatch from a rejected connection in a broker's log.
@@ -83,7 +83,7 @@ fn rejected_peer(snapshot: &Snapshot) -> Option<Finding> {
 
             let finding = wrong_cookie(&[wrong.name()])
                 .evidence(format!("{} log: {}", broker.name(), events::without_stamp(line)))
-                .fix(mqctl!["credentials", "show", snapshot.profile.name]);
+                .fix(Fix::inspect(mqctl!["credentials", "show", snapshot.profile.name]));
             return Some(finding);
         }
     }
@@ -136,8 +136,8 @@ pub(super) fn unusable_file(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opt
     Some(match protect_cookie(snapshot, broker) {
         Some(fix) => finding.fix(fix),
         None => finding
-            .fix(snapshot.kubectl(&["delete", "pod", pod]))
-            .risk("none; the file is rewritten on startup"),
+            .fix(Fix::delete_pods(&snapshot.target, &[], &[pod]))
+            .caution("the file is rewritten on startup"),
     })
 }
 
@@ -146,7 +146,7 @@ pub(super) fn unusable_file(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opt
 /// already has init containers.
 ///
 /// Source: Kubernetes documentation, Configure a Security Context.
-fn protect_cookie(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Text> {
+fn protect_cookie(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Fix> {
     let has_init_container =
         snapshot.cluster.pod_spec().is_some_and(|template| !template.init_containers.is_empty());
     if has_init_container || snapshot.profile.unmanaged().is_none() {
@@ -203,7 +203,7 @@ pub(super) fn file_changed(snapshot: &Snapshot) -> Option<Finding> {
     let finding = Finding::warning(ErrorCode::Cookie, title)
         .evidence(format!("{in_use}: all running brokers"))
         .evidence_lines(others.iter().map(|(place, cookie)| format!("{}: {place}", cookie.long())))
-        .fix(mqctl!["credentials", "adopt", snapshot.profile.name])
-        .risk("none: the running brokers aren't affected");
+        .fix(Fix::operation(mqctl!["credentials", "adopt", snapshot.profile.name]))
+        .caution("the running brokers aren't affected");
     Some(finding)
 }

@@ -1,6 +1,7 @@
 //! Rules for pods that are stuck terminating, and for volumes that Kubernetes is about to delete.
 
 use crate::diagnosis::finding::Finding;
+use crate::diagnosis::fix::Fix;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, duration};
 use crate::error::code::ErrorCode;
 use crate::live::state::PodState;
@@ -30,12 +31,12 @@ pub(super) fn stuck_pod(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<
              write to the same volume";
         finding
             .evidence(format!("node: {node}"))
-            .fix(snapshot.kubectl(&["get", "node", node]))
+            .fix(Fix::inspect(snapshot.kubectl(&["get", "node", node])))
             .risk(risk)
     } else {
         finding
             .evidence(format!("finalizers: {}", metadata.finalizers.join(", ")))
-            .fix(snapshot.kubectl(&["get", "pod", pod, "--output", "yaml"]))
+            .fix(Fix::inspect(snapshot.kubectl(&["get", "pod", pod, "--output", "yaml"])))
             .risk("if you remove a finalizer, its controller cannot finish its cleanup")
     })
 }
@@ -62,7 +63,13 @@ pub(super) fn deleted_claim(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opt
         .evidence(format!(
             "the claim was deleted at {deleted} and only remains because its pod is using it"
         ))
-        .fix(snapshot.kubectl(&["patch", "persistentvolume", volume, "--patch", RETAIN]))
+        .fix(Fix::in_place(snapshot.kubectl(&[
+            "patch",
+            "persistentvolume",
+            volume,
+            "--patch",
+            RETAIN,
+        ])))
         .risk(format!("until this is fixed, restarting {pod} will lose all data on this volume"));
     Some(finding)
 }

@@ -10,13 +10,12 @@ use regex::Regex;
 use super::rejected::{captured_names, failed_start, quoted, reasons_with};
 use crate::diagnosis::catalog::Name;
 use crate::diagnosis::finding::Finding;
-use crate::diagnosis::fix::{self, Change};
+use crate::diagnosis::fix::{self, Change, Fix};
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::log::events;
 use crate::rabbitmq::versions::Series;
 use crate::system::pattern::pattern;
-use crate::text::Text;
 
 /// A broker logs this as an error if the feature is denied, and as a warning if it is permitted.
 static DENIED_TO_CLIENT: LazyLock<Regex> =
@@ -45,8 +44,8 @@ const HELPED_BY_PERMIT: [(&str, &str); 4] = [
     ),
 ];
 
-const PERMIT_RISK: &str =
-    "none; a later version will remove the feature, so update the clients before then";
+const PERMIT_CAUTION: &str =
+    "a later version will remove the feature, so update the clients before then";
 
 /// Symptom: every start fails with `failed_to_deny_deprecated_features`.
 /// Cause: this version denies a feature that the cluster uses.
@@ -62,13 +61,13 @@ pub(super) fn denied_at_start(snapshot: &Snapshot, broker: &BrokerSnapshot) -> O
     let finding = failed_start(ErrorCode::Deprecated, title, &reasons);
 
     if features.iter().all(|feature| HELPED_BY_PERMIT.iter().any(|(name, _)| name == feature)) {
-        return Some(finding.fix(set_permits(snapshot, features, true)).risk(PERMIT_RISK));
+        return Some(finding.fix(set_permits(snapshot, features, true)).caution(PERMIT_CAUTION));
     }
 
     // The others, such as mirrored queues and RAM nodes, were removed. No setting brings them back.
-    let risk = "none for a broker that never booted with the new version; stop using the feature \
-                before the next upgrade";
-    Some(finding.fix(fix::previous_version(snapshot, broker)).risk(risk))
+    let caution = "only go back if the broker never booted with the new version, and stop using \
+                the feature before the next upgrade";
+    Some(finding.fix(fix::previous_version(snapshot, broker)).caution(caution))
 }
 
 /// Symptom: clients are refused, or don't get the behavior they asked for.
@@ -105,7 +104,7 @@ fn failing_clients(
         .evidence_lines(effects)
         .evidence_lines(denials.quote(example))
         .fix(set_permits(snapshot, names, true))
-        .risk(PERMIT_RISK);
+        .caution(PERMIT_CAUTION);
     Some(finding)
 }
 
@@ -126,15 +125,17 @@ fn refused_global_prefetch(snapshot: &Snapshot) -> Option<Finding> {
             "on all queues, a global prefetch will apply per consumer instead of per channel";
         finding.fix(set_permits(snapshot, [GLOBAL_QOS], false)).risk(risk)
     } else {
-        finding.fix("have these clients call basic.qos without `global`")
+        finding.fix(Fix::manual("have these clients call basic.qos without `global`"))
     })
 }
 
 fn prefetch_per_consumer(denials: &LoggedErrors<'_>) -> Finding {
     let title =
         "clients ask for a global prefetch, which the brokers accept but apply per consumer";
-    let fix = "none needed; if you permit `global_qos`, quorum queues and streams will refuse \
-         these clients";
+    let fix = Fix::manual(
+        "none needed; if you permit `global_qos`, quorum queues and streams will refuse \
+         these clients",
+    );
     Finding::info(ErrorCode::Deprecated, title)
         .subjects(denials.pods.clone())
         .evidence_lines(denials.quote(GLOBAL_QOS))
@@ -171,7 +172,7 @@ fn set_permits<'a>(
     snapshot: &Snapshot,
     features: impl IntoIterator<Item = &'a str>,
     is_permitted: bool,
-) -> Text {
+) -> Fix {
     let changes = features.into_iter().map(|name| {
         Change::configure(&format!("deprecated_features.permit.{name}"), &is_permitted)
     });

@@ -4,10 +4,9 @@ use crate::chart::settings::Place;
 use crate::diagnosis::boot_failure;
 use crate::diagnosis::catalog::Name;
 use crate::diagnosis::finding::Finding;
-use crate::diagnosis::fix::{self, Change};
+use crate::diagnosis::fix::{self, Change, Fix};
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
-use crate::text::{Text, text, with_remark};
 use crate::ui::output;
 
 /// Symptom: the broker crashes with `{error,enospc}` on every boot.
@@ -20,30 +19,30 @@ pub(super) fn full(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Findi
     let finding = Finding::error(ErrorCode::DiskAlarm, title)
         .evidence(format!("log: {event}"))
         .fix(larger_volume(snapshot, broker))
-        .risk("none; never delete files on the volume to free space");
+        .caution("never delete files on the volume to free space");
     Some(finding)
 }
 
 /// Returns a fix that doubles every broker's volume from its current `size` in bytes.
-pub(super) fn larger_volumes(snapshot: &Snapshot, size: u64) -> Text {
+pub(super) fn larger_volumes(snapshot: &Snapshot, size: u64) -> Fix {
     let doubled = Change::field(Place::VolumeSize, &[], format!("{}Mi", size >> 19));
     let fix = fix::apply(snapshot, &[doubled]);
-    text![fix, Text::remark("; the StorageClass must allow expansion")]
+    fix.note("the StorageClass must allow expansion")
 }
 
 /// Returns a command that doubles the claim directly, because an upgrade can't wait for a broker
 /// that is down.
-fn larger_volume(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Text {
+fn larger_volume(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Fix {
     let claim = broker
         .claim
         .as_ref()
         .and_then(|claim| Some((&claim.metadata.name, claim.requested_bytes()?)));
     let Some((name, size)) = claim else {
-        return "expand the volume, if its storage supports that".into();
+        return Fix::manual("expand the volume, if its storage supports that");
     };
 
     let size = output::format_bytes(size * 2);
     let patch = format!(r#"{{"spec":{{"resources":{{"requests":{{"storage":"{size}"}}}}}}}}"#);
     let enlarge = snapshot.kubectl(&["patch", "persistentvolumeclaim", name, "--patch", &patch]);
-    with_remark(enlarge, "if its StorageClass allows expansion")
+    Fix::in_place(enlarge).note("if its StorageClass allows expansion")
 }

@@ -5,14 +5,13 @@ use crate::chart::settings::Place;
 use crate::diagnosis::boot_failure;
 use crate::diagnosis::catalog::Name;
 use crate::diagnosis::finding::Finding;
-use crate::diagnosis::fix::{self, Change};
+use crate::diagnosis::fix::{self, Change, Fix, Risk};
 use crate::diagnosis::lint::publishing;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
 use crate::live::state::{BrokerPod, PodState};
 use crate::system::units::is_dns_name;
-use crate::text::mqctl;
 
 /// How many seconds a new address may take to resolve. The Service lists a pod immediately, but DNS
 /// servers cache answers for 30 s.
@@ -37,24 +36,12 @@ pub(super) fn no_headless_service(snapshot: &Snapshot) -> Option<Finding> {
         ("selects none of the pods", Some(useless_selector(snapshot)?))
     };
 
-    let fix = match snapshot.cluster.release.get() {
-        _ if fix::is_scaled_up(snapshot) => fix::reapply(snapshot),
-        // A rollback to the current revision creates missing objects and changes nothing else.
-        Some(release) if is_missing => {
-            let name = snapshot.profile.release.as_str();
-            snapshot.target.helm(&["rollback", name, release.revision.as_str()]).into()
-        }
-        // With server-side apply, Helm keeps fields that others have set. `mqctl upgrade` reclaims
-        // them first.
-        _ => mqctl!["upgrade", snapshot.profile.name].into(),
-    };
-
     let title = format!("the headless Service {problem}, so the brokers cannot find each other");
     let finding = Finding::error(ErrorCode::Dns, title)
         .warning_if(snapshot.all_brokers_running())
         .subjects(snapshot.not_running().map(BrokerSnapshot::name))
         .evidence_lines(evidence)
-        .fix(fix);
+        .fix(fix::reapply(snapshot));
     Some(finding)
 }
 
@@ -104,8 +91,15 @@ pub(super) fn unresolved_peers(snapshot: &Snapshot) -> Option<Finding> {
     let finding = Finding::error(ErrorCode::Dns, title)
         .subjects(pods)
         .evidence_lines(evidence)
-        .fix(dns.kubectl(&["get", "pods", "--selector", "k8s-app=kube-dns", "--output", "wide"]))
-        .risk("none: the brokers will recover on their own once DNS works again");
+        .fix(Fix::inspect(dns.kubectl(&[
+            "get",
+            "pods",
+            "--selector",
+            "k8s-app=kube-dns",
+            "--output",
+            "wide",
+        ])))
+        .caution("the brokers will recover on their own once DNS works again");
     Some(finding)
 }
 
@@ -145,9 +139,11 @@ pub(super) fn wrong_domain(snapshot: &Snapshot) -> Option<Finding> {
     })?;
 
     let risk = if snapshot.cluster.secret_annotations.booted.is_none() {
-        "none if no broker has ever booted; the change renames the brokers".to_owned()
+        Risk::loss("the change renames the brokers, which is safe if none has ever booted")
     } else {
-        format!("the brokers will only find data that they wrote with `{actual}` in their names")
+        Risk::loss(format!(
+            "the brokers will only find data that they wrote with `{actual}` in their names"
+        ))
     };
     let title = format!("the brokers' names end in {assumed}, but the cluster domain is {actual}");
     let finding = Finding::error(ErrorCode::Dns, title)
@@ -155,7 +151,7 @@ pub(super) fn wrong_domain(snapshot: &Snapshot) -> Option<Finding> {
         .evidence(format!("log: {event}"))
         .evidence(format!("pod search domain: svc.{actual}"))
         .fix(fix::apply(snapshot, &[Change::field(Place::ClusterDomain, &[], actual)]))
-        .risk(risk);
+        .with_risk(risk);
     Some(finding)
 }
 
@@ -189,20 +185,20 @@ pub(super) fn unresolved_host(snapshot: &Snapshot, broker: &BrokerSnapshot) -> O
     let host = Name::UnresolvedHost.pattern().captures(&event)?.name("host");
     let host = host.map_or("a peer's hostname", |host| host.as_str());
 
-    let risk =
-        "none; but change `clusterDomain` only if it is wrong, because that renames the brokers";
+    let caution =
+        "but change `clusterDomain` only if it is wrong, because that renames the brokers";
     let finding =
         Finding::error(ErrorCode::Dns, format!("{} cannot resolve {host}", broker.name()))
             .evidence(format!("log: {event}"))
-            .risk(risk);
+            .caution(caution);
 
     Some(if hides_waiting_pods(snapshot) {
         let service = snapshot.headless["metadata"]["name"].as_str().unwrap_or_default();
         finding
             .evidence("the headless Service publishes only pods that are ready")
-            .fix(snapshot.kubectl(&publishing(service)))
+            .fix(Fix::in_place(snapshot.kubectl(&publishing(service))))
     } else {
-        finding.fix(snapshot.kubectl(&["get", "services,endpointslices"]))
+        finding.fix(Fix::inspect(snapshot.kubectl(&["get", "services,endpointslices"])))
     })
 }
 

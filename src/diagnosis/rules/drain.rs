@@ -1,6 +1,7 @@
 //! Rules for node drains that hang.
 
 use crate::diagnosis::finding::Finding;
+use crate::diagnosis::fix::Fix;
 use crate::diagnosis::health::stop_safety::StopSafety;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, duration};
 use crate::error::code::ErrorCode;
@@ -8,7 +9,7 @@ use crate::kube::objects::disruption_budget::DisruptionBudget;
 use crate::live::nodes::Eviction;
 use crate::live::state::PodState;
 use crate::rabbitmq::queues::ClusterQueues;
-use crate::text::{Text, mqctl, text, with_remark};
+use crate::text::mqctl;
 
 /// A hook with nothing to wait for finishes within this many seconds.
 const USUAL_HOOK: i64 = 20;
@@ -31,7 +32,7 @@ pub(super) fn blocked_eviction(snapshot: &Snapshot, broker: &BrokerSnapshot) -> 
             let delete = snapshot.kubectl(&["delete", "poddisruptionbudget", "NAME"]);
             let finding = Finding::warning(ErrorCode::PdbDrain, title(cause))
                 .evidence(format!("PodDisruptionBudgets: {}", names.join(", ")))
-                .fix(with_remark(delete, "for all but one of them"));
+                .fix(Fix::in_place(delete).placeholder("NAME", "all but one of them"));
             return Some(finding);
         }
     };
@@ -55,7 +56,7 @@ pub(super) fn blocked_eviction(snapshot: &Snapshot, broker: &BrokerSnapshot) -> 
             .kubectl(&["patch", "poddisruptionbudget", name, "--type", "merge", "--patch"])
             .args([ONE_AT_A_TIME]);
         let finding = finding
-            .fix(with_remark(patch, "change it in the chart's values too"))
+            .fix(Fix::in_place(patch).note("change it in the chart's values too"))
             .risk(stop_cost(&stop_safety(snapshot, pod), pod));
         return Some(finding);
     }
@@ -64,8 +65,8 @@ pub(super) fn blocked_eviction(snapshot: &Snapshot, broker: &BrokerSnapshot) -> 
     let finding = finding
         .evidence_lines(unready.iter().map(|other| format!("{}: {}", other.name(), other.state())))
         .fix(wait(snapshot, "the drain will continue once the other brokers are ready"))
-        .risk(format!(
-            "none; if you delete {pod} instead, {}",
+        .caution(format!(
+            "if you delete {pod} instead, {}",
             stop_cost(&stop_safety(snapshot, pod), pod)
         ));
     Some(finding)
@@ -100,17 +101,15 @@ pub(super) fn waiting_hook(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opti
     let stop = snapshot.target.exec(pod, &["rabbitmqctl", "stop"]);
     let cost = stop_cost(&safety, pod);
     Some(match safety {
-        StopSafety::ClusterNeedsIt | StopSafety::QueuesNeedIt { may_recover: true, .. } => {
-            finding.fix(wait(snapshot, "it will stop once the missing members are back")).risk(
-                text!["none; you can end the wait with `", stop, "`, but then ", cost].to_string(),
-            )
-        }
-        _ => finding.fix(stop).risk(cost),
+        StopSafety::ClusterNeedsIt | StopSafety::QueuesNeedIt { may_recover: true, .. } => finding
+            .fix(wait(snapshot, "it will stop once the missing members are back"))
+            .caution(format!("you can end the wait with `{stop}`, but then {cost}")),
+        _ => finding.fix(Fix::in_place(stop)).risk(cost),
     })
 }
 
-fn wait(snapshot: &Snapshot, remark: &str) -> Text {
-    with_remark(mqctl!["doctor", snapshot.profile.name, "--wait"], remark)
+fn wait(snapshot: &Snapshot, remark: &str) -> Fix {
+    Fix::inspect(mqctl!["doctor", snapshot.profile.name, "--wait"]).note(remark)
 }
 
 fn stop_safety(snapshot: &Snapshot, pod: &str) -> StopSafety {

@@ -5,7 +5,7 @@ use crate::chart::ChartRef;
 use crate::diagnosis::catalog::Name;
 use crate::diagnosis::evidence::broker_reading::{BrokerReading, MetadataStore};
 use crate::diagnosis::finding::Finding;
-use crate::diagnosis::fix::{self, Change};
+use crate::diagnosis::fix::{self, Change, Fix};
 use crate::diagnosis::lint::ChartSetting;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
@@ -29,9 +29,9 @@ fn by_file(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
     let path = format!("{}/{}/force_load", snapshot.names.data_dir, reading.node);
 
     let fix = if snapshot.interrupted_recovery().is_some() {
-        mqctl!["recover", snapshot.profile.name]
+        Fix::operation(mqctl!["recover", snapshot.profile.name])
     } else {
-        snapshot.target.exec(broker.name(), &["rm", &path])
+        Fix::in_place(snapshot.target.exec(broker.name(), &["rm", &path]))
     };
     Some(still_enabled(&[broker]).evidence(path).fix(fix))
 }
@@ -58,7 +58,7 @@ fn by_setting(snapshot: &Snapshot) -> Option<Finding> {
     Some(match snapshot.interrupted_recovery() {
         Some(recovery) => finding
             .evidence(format!("a recovery ({}) was interrupted", recovery.strategy.word()))
-            .fix(mqctl!["recover", snapshot.profile.name]),
+            .fix(Fix::operation(mqctl!["recover", snapshot.profile.name])),
         None => finding.fix(fix::apply(snapshot, &[Change::Chart(ChartSetting::NoForceBoot, 0)])),
     })
 }
@@ -106,5 +106,5 @@ fn still_enabled(brokers: &[&BrokerSnapshot]) -> Finding {
     };
     finding
         .subjects(pods)
-        .risk("none; if it stays enabled, newer queues, users and settings can be lost")
+        .caution("if it stays enabled, newer queues, users and settings can be lost")
 }

@@ -2,15 +2,16 @@
 
 use serde_json::Value;
 
-use crate::chart::profile_hint;
+use crate::chart::EmbeddedChart;
 use crate::diagnosis::causes::Layer;
 use crate::diagnosis::finding::{Finding, pods_do};
+use crate::diagnosis::fix::Fix;
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
 use crate::helm::manifest_diff::object_name;
 use crate::live::ownership;
-use crate::text::{mqctl, text, with_remark};
+use crate::text::mqctl;
 
 /// A pending Helm operation counts as interrupted after this many seconds, unless the profile sets
 /// a longer timeout.
@@ -45,7 +46,7 @@ pub(super) fn pending(snapshot: &Snapshot) -> Option<Finding> {
         let title = "Helm may still be changing the release";
         let finding = Finding::info(ErrorCode::HelmPending, title)
             .evidence(evidence)
-            .fix(text!["wait for Helm to finish, then: ", mqctl!["doctor", name]]);
+            .fix(Fix::manual("wait for Helm to finish").then(Fix::inspect(mqctl!["doctor", name])));
         return Some(finding);
     }
 
@@ -56,8 +57,8 @@ pub(super) fn pending(snapshot: &Snapshot) -> Option<Finding> {
     let command = if status == "pending-install" { "install" } else { "upgrade" };
     let finding = Finding::error(ErrorCode::HelmPending, title)
         .evidence(evidence)
-        .fix(mqctl![command, name])
-        .risk("none; but `helm rollback` may start an older broker on newer data");
+        .fix(Fix::operation(mqctl![command, name]))
+        .caution("but `helm rollback` may start an older broker on newer data");
     Some(finding)
 }
 
@@ -82,8 +83,11 @@ pub(super) fn record_api(snapshot: &Snapshot) -> Option<Finding> {
     let finding = Finding::error(ErrorCode::RecordApi, title)
         .warning_if(!is_stuck)
         .evidence(evidence)
-        .fix(unusable.fix(&snapshot.target))
-        .risk("none; but `helm uninstall` would fail and leave the release `uninstalling`");
+        .fix(match unusable.repair(&snapshot.target) {
+            Ok((command, remark)) => Fix::in_place(command).note(remark),
+            Err(instruction) => Fix::manual(instruction),
+        })
+        .caution("but `helm uninstall` would fail and leave the release `uninstalling`");
     Some(finding)
 }
 
@@ -97,12 +101,15 @@ pub(super) fn other_chart(snapshot: &Snapshot) -> Option<Finding> {
         "the release was installed from chart `{chart}`, but the profile uses {}",
         snapshot.profile.chart_title()
     );
-    let risk = "none; do not run `helm uninstall`, which may delete the only copy of the Erlang \
+    let caution = "do not run `helm uninstall`, which may delete the only copy of the Erlang \
                 cookie and the password";
     let finding = Finding::error(ErrorCode::ReleaseTaken, title)
         .evidence("helm: the latest revision uses that chart")
-        .fix(profile_hint(chart))
-        .risk(risk);
+        .fix(match EmbeddedChart::from_title(chart) {
+            Some(chart) => Fix::edit_profile(format!("chart: {}", chart.reference())),
+            None => Fix::manual("set `chart.ref` in the profile to that chart"),
+        })
+        .caution(caution);
     Some(finding)
 }
 
@@ -133,12 +140,12 @@ pub(super) fn other_owner(snapshot: &Snapshot) -> Option<Finding> {
         let risk = "the two releases overwrite each other's changes; don't delete either until you \
              know which one owns the object";
         Finding::warning(ErrorCode::Ownership, format!("{belong} to Helm release `{other}`"))
-            .fix(snapshot.target.helm(&["status", other]))
+            .fix(Fix::inspect(snapshot.target.helm(&["status", other])))
             .risk(risk)
     } else {
         Finding::warning(ErrorCode::Ownership, format!("{belong} to no Helm release"))
-            .fix(mqctl!["install", snapshot.profile.name, "--adopt-objects"])
-            .risk("none: the plan shows all changes first")
+            .fix(Fix::operation(mqctl!["install", snapshot.profile.name, "--adopt-objects"]))
+            .caution("the plan shows all changes first")
     })
 }
 
@@ -159,10 +166,10 @@ pub(super) fn locked(snapshot: &Snapshot) -> Option<Finding> {
     Some(if lease.is_expired {
         let title = format!("an mqctl process was killed while changing the release: {lease}");
         Finding::info(ErrorCode::Locked, title)
-            .fix(with_remark(mqctl!["plan", name], "shows the remaining changes"))
+            .fix(Fix::inspect(mqctl!["plan", name]).note("shows the remaining changes"))
     } else {
         let title = format!("another mqctl process is changing the release: {lease}");
         Finding::info(ErrorCode::Locked, title)
-            .fix(with_remark(mqctl!["abandon", name], "if that process is stuck"))
+            .fix(Fix::operation(mqctl!["abandon", name]).note("if that process is stuck"))
     })
 }

@@ -7,14 +7,14 @@ use regex::Regex;
 use crate::chart::settings::Place;
 use crate::diagnosis::catalog::{self, ComputedFix, Origin};
 use crate::diagnosis::finding::{Finding, pods_do};
-use crate::diagnosis::fix::{self, Change};
+use crate::diagnosis::fix::{self, Change, Fix};
 use crate::diagnosis::remedy;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
 use crate::live::state::PodState;
 use crate::live::state::pod::image_parts;
 use crate::system::pattern::pattern;
-use crate::text::{Text, mqctl, text};
+use crate::text::mqctl;
 
 /// Versioned images with these names moved to a separate, frozen organization in 2025. No registry
 /// has them under the old name.
@@ -103,15 +103,15 @@ pub(super) fn withdrawn(snapshot: &Snapshot) -> Option<Finding> {
 
 /// Running brokers can migrate to the built-in chart, which uses the official image. Otherwise they
 /// need the archived copy first.
-fn replace_withdrawn_image(snapshot: &Snapshot, image: &str) -> Text {
+fn replace_withdrawn_image(snapshot: &Snapshot, image: &str) -> Fix {
     if snapshot.brokers.iter().any(|broker| broker.pod.is_running()) {
-        return mqctl!["migrate", snapshot.profile.name, "--chart", "builtin"].into();
+        return Fix::operation(mqctl!["migrate", snapshot.profile.name, "--chart", "builtin"]);
     }
 
     let (repository, _) = image_parts(image).unwrap_or((image, ""));
     let archived = repository.replace("bitnami/", "bitnamilegacy/");
     let fix = fix::apply(snapshot, &[Change::field(Place::Image, &[], archived)]);
-    text![fix, Text::remark("; this archive gets no updates, so migrate afterward")]
+    fix.note("this archive gets no updates, so migrate afterward")
 }
 
 /// Whether all running brokers are still on an earlier image, so that reverting won't downgrade

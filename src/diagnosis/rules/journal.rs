@@ -2,11 +2,12 @@
 
 use crate::context::operation::OperationKind;
 use crate::diagnosis::finding::Finding;
+use crate::diagnosis::fix::Fix;
 use crate::diagnosis::health::Health;
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 use crate::live::state::{PodState, Unfinished};
-use crate::text::{mqctl, text, with_remark};
+use crate::text::mqctl;
 
 /// Symptom: mqctl refuses every change.
 /// Cause: the journal was edited, or was written by a newer mqctl.
@@ -14,10 +15,11 @@ use crate::text::{mqctl, text, with_remark};
 pub(crate) fn unusable(health: &Health<'_>) -> Option<Finding> {
     let problem = health.state.stored_journal.problem()?;
     let name = &health.names.journal;
+    let (command, remark) = problem.recovery(health.target, name, &health.expected.profile);
 
     let finding = Finding::error(ErrorCode::Journal, problem.describe(health.target))
         .evidence(format!("mqctl won't make any changes while ConfigMap {name} is unusable"))
-        .fix(problem.recovery_hint(health.target, name, &health.expected.profile))
+        .fix(Fix::in_place(command).note(remark))
         .risk("you won't be able to resume an interrupted operation");
     Some(finding)
 }
@@ -35,7 +37,7 @@ pub(super) fn interrupted_recovery(snapshot: &Snapshot) -> Option<Finding> {
     let recover = mqctl!["recover", snapshot.profile.name];
     if let Some(lease) = snapshot.active_lease() {
         let title = format!("a recovery ({strategy}) is in progress: {lease}");
-        let fix = with_remark(recover, "if that process has exited");
+        let fix = Fix::operation(recover).note("if that process has exited");
         return Some(Finding::info(ErrorCode::Recovery, title).fix(fix));
     }
 
@@ -47,7 +49,7 @@ pub(super) fn interrupted_recovery(snapshot: &Snapshot) -> Option<Finding> {
     let finding = Finding::error(ErrorCode::Recovery, title)
         .warning_if(snapshot.all_brokers_running())
         .evidence(evidence)
-        .fix(recover);
+        .fix(Fix::operation(recover));
     Some(finding)
 }
 
@@ -84,9 +86,9 @@ fn finding(unfinished: Unfinished) -> Finding {
 
     // A new backup would stop the brokers again, and needs a repository.
     let fix = if kind == OperationKind::Backup {
-        with_remark(abandon, "starts the brokers that the backup stopped")
+        Fix::operation(abandon).note("starts the brokers that the backup stopped")
     } else {
-        with_remark(finish, text!["or abandon it: ", abandon])
+        Fix::operation(finish).or(Fix::operation(abandon))
     };
 
     let finding = Finding::error(ErrorCode::Unfinished, description)

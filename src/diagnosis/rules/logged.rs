@@ -150,7 +150,7 @@ fn finding(snapshot: &Snapshot, group: &[Occurrence<'_>]) -> Finding {
         .evidence(frequency)
         .evidence_lines(blame(snapshot, "client:", clients.iter().collect()))
         .fix(remedy::fix(found, snapshot, broker))
-        .risk(&message.risk)
+        .with_risk(message.risk.clone())
 }
 
 /// One finding for each known message in the recent events of a broker's node.
@@ -173,7 +173,7 @@ pub(super) fn node_events(snapshot: &Snapshot) -> Vec<Finding> {
                 .subjects(pods)
                 .evidence(format!("Kubernetes, {} ago: {}", duration(age), found.line))
                 .fix(remedy::fix(&found, snapshot, broker))
-                .risk(&found.message.risk);
+                .with_risk(found.message.risk.clone());
             findings.push(finding);
         }
     }

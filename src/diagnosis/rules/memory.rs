@@ -10,14 +10,13 @@ use regex::Regex;
 use crate::chart::settings::Place;
 use crate::diagnosis::evidence::probe_script::Process;
 use crate::diagnosis::finding::{Finding, pods_do};
-use crate::diagnosis::fix::{self, Change};
+use crate::diagnosis::fix::{self, Change, Fix};
 use crate::diagnosis::lint::MIN_MEMORY;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
 use crate::system::pattern::pattern;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::parse_bytes;
-use crate::text::Text;
 use crate::ui::output::{format_age, format_bytes};
 
 const MI: u64 = 1 << 20;
@@ -53,7 +52,7 @@ pub(super) fn shortage(snapshot: &Snapshot) -> Vec<Finding> {
 }
 
 /// The fix that all memory findings share.
-pub(in crate::diagnosis) fn remedy(snapshot: &Snapshot) -> Text {
+pub(in crate::diagnosis) fn remedy(snapshot: &Snapshot) -> Fix {
     let mut budgets = snapshot.brokers.iter().map(|broker| Budget::of(snapshot, broker));
     let mistake = budgets.find_map(|budget| budget.mistake(snapshot));
     let limit = template_limit(snapshot);
@@ -195,8 +194,8 @@ fn hanging_commands(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Find
         .subjects([pod])
         .evidence(format!("extra Erlang VMs, running for: {}", ages.join(", ")))
         .evidence_lines(was_killed.then_some("the container was OOMKilled"))
-        .fix(snapshot.target.exec(pod, &["kill"]).args(pids))
-        .risk("none; about seven hung commands use enough memory to get the broker killed");
+        .fix(Fix::in_place(snapshot.target.exec(pod, &["kill"]).args(pids)))
+        .caution("about seven hung commands use enough memory to get the broker killed");
     Some(finding)
 }
 

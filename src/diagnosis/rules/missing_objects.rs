@@ -5,11 +5,13 @@ use std::sync::LazyLock;
 use regex::Regex;
 
 use crate::diagnosis::finding::Finding;
+use crate::diagnosis::fix::{Fix, rollback};
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
+use crate::live::references::Creation;
 use crate::live::state::PodState;
 use crate::system::pattern::pattern;
-use crate::text::{mqctl, text, with_remark};
+use crate::text::mqctl;
 
 /// How the API server, the scheduler and the kubelet say that an object or a key is missing.
 static MISSING: LazyLock<Regex> = LazyLock::new(|| {
@@ -26,28 +28,40 @@ pub(super) fn referenced(snapshot: &Snapshot) -> Option<Finding> {
     let first = snapshot.missing_references.first()?;
     let pods = names(&waiting_brokers(snapshot));
 
-    let correct = match &snapshot.profile.discovered {
-        Some(discovered) => text!["correct the reference in ", discovered.source()],
-        None => text![
-            "correct the reference in the profile, then: ",
-            mqctl!["upgrade", snapshot.profile.name]
-        ],
-    };
-    let fix = match first.creation(&snapshot.target) {
-        Some(create) => with_remark(create, text!["or ", correct]),
-        None => text!["create the object, or ", correct],
-    };
+    // Each key of a missing Secret is a reference of its own.
+    let mut problems: Vec<String> =
+        snapshot.missing_references.iter().map(|it| format!("also: {it}")).collect();
+    problems.dedup();
 
     let title = format!("{} cannot start: {first}", pods.join(", "));
     let finding = Finding::error(ErrorCode::MissingObject, title)
         .subjects(pods)
-        .evidence_lines(snapshot.missing_references[1..].iter().map(|it| format!("also: {it}")))
+        .evidence_lines(&problems[1..])
         .evidence_lines(snapshot.brokers.iter().find_map(complaint))
-        .fix(fix)
-        .risk(
-            "none; leave the running pods alone, because their replacements couldn't start either",
-        );
+        .fix(remedy(snapshot))
+        .caution("leave the running pods alone, because their replacements couldn't start either");
     Some(finding)
+}
+
+fn remedy(snapshot: &Snapshot) -> Fix {
+    let Creation { commands, placeholders, others } =
+        Creation::of(&snapshot.missing_references, &snapshot.target);
+    let by_hand = others.iter().map(|object| Fix::manual(format!("create {object}")));
+    let mut fix: Fix = commands.into_iter().map(Fix::in_place).chain(by_hand).collect();
+    for (name, description) in placeholders {
+        fix = fix.placeholder(&name, description);
+    }
+
+    if let Some(undo) = rollback::undo_upgrade(snapshot) {
+        fix = fix.or(undo);
+    }
+    fix.or(match &snapshot.profile.discovered {
+        Some(discovered) => {
+            Fix::manual(format!("correct the reference in {}", discovered.source()))
+        }
+        None => Fix::manual("correct the reference in the profile")
+            .then(Fix::operation(mqctl!["upgrade", snapshot.profile.name])),
+    })
 }
 
 /// The brokers for which Kubernetes reports a missing object.

@@ -1,10 +1,11 @@
 //! The `mqctl doctor` rules. Each is a pure function from the snapshot to its findings.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use super::causes::Layer;
 use super::finding::Finding;
-use super::fix::{risk, without_profile};
+use super::fix::{risk, rollback, without_profile};
 use super::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::traffic::{ClientId, QueueTraffic};
@@ -176,8 +177,27 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Deletion, Forecast(&[ErrorCode::Grace, ErrorCode::Retention, ErrorCode::NodeName])),
 ];
 
-/// Runs all rules, then adds findings for broker problems that no rule explains.
+/// All findings, with the fixes that are safe to offer and their risks.
 pub fn findings(snapshot: &Snapshot) -> Vec<(Layer, Finding)> {
+    let mut findings = run_rules(snapshot);
+    for (_, finding) in &mut findings {
+        rollback::withhold_unsafe(snapshot, &mut finding.fix);
+        risk::assess(snapshot, finding);
+    }
+    merge_shared_fixes(findings)
+}
+
+/// The Helm revisions that need a review before [`findings`] can offer them.
+pub(super) fn proposed_rollbacks(snapshot: &Snapshot) -> BTreeSet<u32> {
+    // With a profile, fixes go through mqctl, whose plans include the review.
+    if snapshot.profile.discovered.is_none() || !snapshot.cluster.release.is_present() {
+        return BTreeSet::new();
+    }
+    run_rules(snapshot).iter().flat_map(|(_, finding)| rollback::proposed(&finding.fix)).collect()
+}
+
+/// Runs all rules, then adds findings for broker problems that no rule explains.
+fn run_rules(snapshot: &Snapshot) -> Vec<(Layer, Finding)> {
     let mut findings = Vec::new();
     for (layer, rule) in RULES {
         findings.extend(rule.apply(snapshot).into_iter().map(|finding| (*layer, finding)));
@@ -196,9 +216,8 @@ pub fn findings(snapshot: &Snapshot) -> Vec<(Layer, Finding)> {
     backup::offer_restore(snapshot, &mut findings);
     for (_, finding) in &mut findings {
         without_profile::adapt(snapshot, finding);
-        risk::assess(snapshot, finding);
     }
-    merge_shared_fixes(findings)
+    findings
 }
 
 /// Merges findings that have the same code and are fixed by the same pod change, so that the user
@@ -208,7 +227,7 @@ fn merge_shared_fixes(mut findings: Vec<(Layer, Finding)>) -> Vec<(Layer, Findin
 
     let mut merged: Vec<(Layer, Finding)> = Vec::new();
     for (layer, finding) in findings {
-        let changes_pods = finding.fix.commands().iter().any(|it| it.replaces_all_pods());
+        let changes_pods = finding.fix.replaces_all_pods();
         let first = merged.iter_mut().find(|(_, first)| {
             changes_pods && first.code == finding.code && first.fix == finding.fix
         });

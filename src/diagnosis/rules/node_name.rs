@@ -1,11 +1,11 @@
 //! The rule for a broker in a Deployment, whose node name changes with its pod.
 
 use crate::diagnosis::finding::Finding;
-use crate::diagnosis::fix::{self, hostname};
+use crate::diagnosis::fix::{self, Fix, hostname};
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 use crate::profile::discovered::NodeName;
-use crate::text::{mqctl, with_remark};
+use crate::text::mqctl;
 use crate::ui::output::format_bytes;
 
 /// Symptom: the broker starts empty after each rollout or eviction, although it has a volume.
@@ -21,7 +21,7 @@ pub(super) fn changing(snapshot: &Snapshot) -> Option<Finding> {
         let finding = Finding::warning(ErrorCode::NodeName, TITLE)
             .subjects([pod])
             .evidence("RABBITMQ_NODENAME contains the pod's name or IP address")
-            .fix(with_remark(migrate, "moves its messages to a broker with a stable name"));
+            .fix(Fix::operation(migrate).note("moves its messages to a broker with a stable name"));
         return Some(finding);
     }
 

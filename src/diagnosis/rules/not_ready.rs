@@ -6,6 +6,7 @@ use crate::diagnosis::boot_failure;
 use crate::diagnosis::catalog::{self, Match, Origin};
 use crate::diagnosis::causes::Layer;
 use crate::diagnosis::finding::{Finding, pods_do};
+use crate::diagnosis::fix::{Fix, Risk};
 use crate::diagnosis::remedy::Remedy;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, TYPICAL_START_TIME, names};
 use crate::diagnosis::strategy::{Strategy, evaluate};
@@ -13,7 +14,7 @@ use crate::error::code::ErrorCode;
 use crate::live::state::PodState;
 use crate::rabbitmq::BootPhase;
 use crate::rabbitmq::log::events;
-use crate::text::{Command, mqctl, text};
+use crate::text::{Command, mqctl};
 
 /// How long a StatefulSet may take to create its pods, in seconds.
 const POD_CREATION: i64 = 60;
@@ -90,16 +91,17 @@ fn not_ready(
     remedy: Option<&Remedy>,
 ) -> Finding {
     let goal = if remedy.is_some() { "starting" } else { "becoming ready" };
-    let logs = mqctl!["logs", snapshot.profile.name, "--tail", "100"];
+    let logs = Fix::inspect(mqctl!["logs", snapshot.profile.name, "--tail", "100"]);
     let (code, fix, mut risk) = match (remedy, replacement(snapshot, brokers)) {
         (Some(remedy), _) => (remedy.code, remedy.fix.clone(), remedy.risk.clone()),
         (None, Some((replace, risk))) => {
-            (ErrorCode::NotReady, text![logs, "; if its data is the cause: ", replace], risk)
+            let replace = Fix::operation(replace).note("only if its data is the cause");
+            (ErrorCode::NotReady, logs.or_risking(replace, risk), Risk::of_actions())
         }
-        (None, None) => (ErrorCode::NotReady, logs.into(), "none".to_owned()),
+        (None, None) => (ErrorCode::NotReady, logs, Risk::of_actions()),
     };
     if code != ErrorCode::DamagedData {
-        risk += "; never delete a volume to get a broker to start";
+        risk = risk.caution("never delete a volume to get a broker to start");
     }
 
     let pods = names(brokers);
@@ -108,7 +110,7 @@ fn not_ready(
         .subjects(pods)
         .evidence_lines(evidence(brokers, remedy))
         .fix(fix)
-        .risk(risk)
+        .with_risk(risk)
 }
 
 /// Returns the command that replaces a broker, and what that loses, if the broker fails on every

@@ -1,6 +1,7 @@
 //! Rules for releases managed by the RabbitMQ Cluster Operator.
 
 use crate::diagnosis::finding::Finding;
+use crate::diagnosis::fix::Fix;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
 use crate::kube::objects::rabbitmq_cluster::PAUSE_LABEL;
@@ -27,7 +28,7 @@ pub(super) fn not_reconciled(snapshot: &Snapshot) -> Option<Finding> {
         let title = "the RabbitmqCluster is waiting for the operator to finish deleting it";
         let finding = Finding::error(ErrorCode::Operator, title)
             .evidence(format!("it was deleted at {time}"))
-            .fix(show_pods(&snapshot.target));
+            .fix(Fix::inspect(show_pods(&snapshot.target)));
         return Some(finding);
     }
 
@@ -37,18 +38,18 @@ pub(super) fn not_reconciled(snapshot: &Snapshot) -> Option<Finding> {
         }
         Finding::error(ErrorCode::Operator, "the operator is paused")
             .evidence(format!("label {PAUSE_LABEL}=true"))
-            .fix(mqctl![
+            .fix(Fix::operation(mqctl![
                 if snapshot.profile.discovered.is_some() { "start" } else { "upgrade" },
                 name
-            ])
+            ]))
     } else if let Some(message) = cluster.failure() {
         Finding::error(ErrorCode::Operator, "the operator cannot apply the RabbitmqCluster")
             .evidence(message)
-            .fix(mqctl!["plan", name])
+            .fix(Fix::inspect(mqctl!["plan", name]))
     } else if !state.is_reconciled() {
         Finding::error(ErrorCode::Operator, "the operator has not applied the RabbitmqCluster")
             .evidence("the StatefulSet is missing, or its replicas or values don't match")
-            .fix(show_pods(&snapshot.target))
+            .fix(Fix::inspect(show_pods(&snapshot.target)))
     } else {
         return None;
     };
@@ -67,7 +68,7 @@ pub(super) fn owned_claims(snapshot: &Snapshot) -> Option<Finding> {
     let title = "deleting the RabbitmqCluster would delete volumes";
     let finding = Finding::warning(ErrorCode::Retention, title)
         .evidence(format!("it owns {}", claims.join(", ")))
-        .fix(mqctl!["upgrade", snapshot.profile.name]);
+        .fix(Fix::operation(mqctl!["upgrade", snapshot.profile.name]));
     Some(finding)
 }
 
@@ -88,8 +89,7 @@ pub(super) fn startup_probe(snapshot: &Snapshot) -> Option<Finding> {
     let finding = Finding::error(ErrorCode::ProbeKill, title)
         .subjects(names(&brokers))
         .evidence(format!("older brokers don't serve {STARTUP_CHECK}, so they never become ready"))
-        .fix(snapshot.kubectl(&["annotate", &cluster, "--overwrite", annotation]))
-        .risk("the operator restarts the brokers, one at a time");
+        .fix(Fix::rollout(snapshot.kubectl(&["annotate", &cluster, "--overwrite", annotation])));
     Some(finding)
 }
 

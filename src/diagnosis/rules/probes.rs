@@ -9,7 +9,7 @@ use crate::chart::settings::Place;
 use crate::chart::{ChartRef, LIVENESS_DELAY_SECONDS};
 use crate::diagnosis::catalog::{self, ComputedFix, Match, Name, Origin};
 use crate::diagnosis::finding::Finding;
-use crate::diagnosis::fix::{self, Change};
+use crate::diagnosis::fix::{self, Change, Fix};
 use crate::diagnosis::lint::{self, ChartSetting};
 use crate::diagnosis::probe_failure::ProbeKind;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, TYPICAL_START_TIME, duration};
@@ -17,11 +17,11 @@ use crate::error::code::ErrorCode;
 use crate::live::state::PodState;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::count;
-use crate::text::Text;
 
 /// The recommended probe timeout, in seconds. A probe starts an Erlang VM, which is slow on a busy
 /// node.
 const TIMEOUT: u32 = 20;
+const PROBES: [ProbeKind; 3] = [ProbeKind::Startup, ProbeKind::Liveness, ProbeKind::Readiness];
 /// How long a kill is reported after the broker comes back, in seconds.
 const RECENT: i64 = 3600;
 
@@ -64,7 +64,7 @@ pub(super) fn kill(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Findi
         Finding::error(ErrorCode::ProbeKill, title)
             .evidence(format!("kubelet: {}", kill.message))
             .fix(more_time_to_boot(snapshot, broker, probe)?)
-            .risk("none; each interrupted boot makes the next one longer")
+            .caution("each interrupted boot makes the next one longer")
     };
 
     let started = end.started_at.as_deref().and_then(Timestamp::read);
@@ -167,57 +167,75 @@ fn reason(output: Option<&str>) -> Option<Match> {
 }
 
 /// Raises the probe's timeout if that could help, and otherwise replaces it with a port check.
-fn remedy(snapshot: &Snapshot, broker: &BrokerSnapshot, probe: ProbeKind, found: &Match) -> Text {
-    let timeout = probe.of(&broker.container).and_then(|probe| probe.timeout_seconds).unwrap_or(1);
-    if found.message.computed != Some(ComputedFix::LongerTimeout) || timeout >= TIMEOUT {
+fn remedy(snapshot: &Snapshot, broker: &BrokerSnapshot, probe: ProbeKind, found: &Match) -> Fix {
+    let timeout = |kind: ProbeKind| {
+        kind.of(&broker.container).and_then(|probe| probe.timeout_seconds).unwrap_or(1)
+    };
+    if found.message.computed != Some(ComputedFix::LongerTimeout) || timeout(probe) >= TIMEOUT {
         return check_port(snapshot, broker, probe);
     }
 
-    let place = match probe {
+    let is_hasty = |kind: &ProbeKind| timeout(*kind) < TIMEOUT;
+    let runs_command = |kind| !snapshot.template_field(place(kind).field())["exec"].is_null();
+    let slow = PROBES
+        .into_iter()
+        .filter(|&kind| kind == probe || (runs_command(kind) && runs_command(probe)));
+    let changes =
+        slow.filter(is_hasty).map(|kind| Change::field(place(kind), &["timeoutSeconds"], TIMEOUT));
+    change_probe(snapshot, probe, &changes.collect::<Vec<_>>())
+}
+
+fn place(probe: ProbeKind) -> Place {
+    match probe {
         ProbeKind::Startup => Place::StartupProbe,
         ProbeKind::Liveness => Place::LivenessProbe,
         ProbeKind::Readiness => Place::ReadinessProbe,
-    };
-    change_probe(snapshot, probe, Change::field(place, &["timeoutSeconds"], TIMEOUT))
+    }
 }
 
 /// Connecting to the AMQP port doesn't require a login, a CLI tool or an Erlang VM.
-fn check_port(snapshot: &Snapshot, broker: &BrokerSnapshot, probe: ProbeKind) -> Text {
+fn check_port(snapshot: &Snapshot, broker: &BrokerSnapshot, probe: ProbeKind) -> Fix {
     let serving = broker.probe.answer.as_ref().and_then(|answer| answer.serving.as_ref());
     let port =
         serving.and_then(|serving| serving.amqp_ports.first()).map_or(5672, |it| (*it).into());
 
-    let setting = match probe {
+    let setting = |kind| match kind {
         ProbeKind::Startup => ChartSetting::PortForStartup,
         ProbeKind::Liveness => ChartSetting::PortForLiveness,
         ProbeKind::Readiness => ChartSetting::PortForReadiness,
     };
-    change_probe(snapshot, probe, Change::Chart(setting, port))
+
+    // Another probe with the same check would be the next to fail.
+    let check = |kind| {
+        let definition = snapshot.template_field(place(kind).field());
+        definition.get("exec").or(definition.get("httpGet"))
+    };
+    let failing = PROBES
+        .into_iter()
+        .filter(|&kind| kind == probe || (check(kind).is_some() && check(kind) == check(probe)));
+    let changes: Vec<Change> = failing.map(|kind| Change::Chart(setting(kind), port)).collect();
+    change_probe(snapshot, probe, &changes)
 }
 
 /// The built-in chart has no values for its probes, so someone must have changed them in the
 /// cluster.
-fn change_probe(snapshot: &Snapshot, probe: ProbeKind, change: Change) -> Text {
+fn change_probe(snapshot: &Snapshot, probe: ProbeKind, changes: &[Change]) -> Fix {
     match (&snapshot.profile.chart, probe) {
         (ChartRef::Builtin, ProbeKind::Liveness) => {
             fix::apply(snapshot, &[Change::Chart(ChartSetting::LivenessDelay, 0)])
         }
         (ChartRef::Builtin, _) => fix::reapply(snapshot),
-        _ => fix::apply(snapshot, &[change]),
+        _ => fix::apply(snapshot, changes),
     }
 }
 
 /// Returns `None` if the probe already allows more time than any boot takes.
-fn more_time_to_boot(
-    snapshot: &Snapshot,
-    broker: &BrokerSnapshot,
-    kind: ProbeKind,
-) -> Option<Text> {
+fn more_time_to_boot(snapshot: &Snapshot, broker: &BrokerSnapshot, kind: ProbeKind) -> Option<Fix> {
     let probe = kind.of(&broker.container);
     if probe.is_some_and(|probe| probe.seconds_until_failure() >= LIVENESS_DELAY_SECONDS.into()) {
         return None;
     }
 
     let (setting, number) = lint::tolerant_probe(kind, probe);
-    Some(change_probe(snapshot, kind, Change::Chart(setting, number)))
+    Some(change_probe(snapshot, kind, &[Change::Chart(setting, number)]))
 }

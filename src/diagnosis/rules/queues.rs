@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use crate::diagnosis::finding::Finding;
-use crate::diagnosis::fix;
+use crate::diagnosis::fix::{self, Fix};
 use crate::diagnosis::health::queue_faults::{self, FaultCause, QueueFault, queues_have};
 use crate::diagnosis::snapshot::{Snapshot, TYPICAL_START_TIME};
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queues::{ClusterQueues, QueueType};
-use crate::text::{mqctl, with_remark};
+use crate::text::mqctl;
 
 /// Symptom: clients fail with `timed out consuming from quorum queue`, `process is stopped by
 /// supervisor` or `vhost is down`, although pods and logs may look fine.
@@ -45,7 +45,7 @@ fn leaderless(snapshot: &Snapshot, faults: &[&QueueFault<'_>]) -> Option<Finding
 
     let title = format!("{} no leader", queues_have(faults));
     let finding = error_unless_changing(snapshot, ErrorCode::QqLeaderless, title)
-        .risk("none; but deleting an affected queue loses its messages");
+        .caution("but deleting an affected queue loses its messages");
     Some(with_faults(snapshot, finding, faults))
 }
 
@@ -61,7 +61,7 @@ fn stopped_vhosts(snapshot: &Snapshot, cluster: &ClusterQueues) -> Option<Findin
     let finding = error_unless_changing(snapshot, ErrorCode::StoppedQ, title)
         .subjects(vhosts)
         .evidence_lines(queue_faults::describe_vhosts(cluster))
-        .fix(mqctl!["recover", snapshot.profile.name]);
+        .fix(Fix::operation(mqctl!["recover", snapshot.profile.name]));
     Some(finding)
 }
 
@@ -88,8 +88,8 @@ fn stopped_classic_queues(snapshot: &Snapshot, faults: &[&QueueFault<'_>]) -> Op
     } else {
         finding
             .evidence(format!("empty volume: {blank}"))
-            .fix(mqctl!["recover", snapshot.profile.name])
-            .risk(format!("none; the messages in the classic queues on {blank} are already lost"))
+            .fix(Fix::operation(mqctl!["recover", snapshot.profile.name]))
+            .caution(format!("the messages in the classic queues on {blank} are already lost"))
     })
 }
 
@@ -117,9 +117,8 @@ fn missing_members(snapshot: &Snapshot, mut faults: Vec<&QueueFault<'_>>) -> Opt
         Finding::info(ErrorCode::QqMembers, title)
     };
 
-    let risk =
-        "none; until this is fixed, one more broker failure may take the affected queues down";
-    Some(with_faults(snapshot, finding, &faults).risk(risk))
+    let caution = "until this is fixed, one more broker failure may take the affected queues down";
+    Some(with_faults(snapshot, finding, &faults).caution(caution))
 }
 
 fn error_unless_changing(snapshot: &Snapshot, code: ErrorCode, title: String) -> Finding {
@@ -130,9 +129,9 @@ fn error_unless_changing(snapshot: &Snapshot, code: ErrorCode, title: String) ->
 fn with_faults(snapshot: &Snapshot, finding: Finding, faults: &[&QueueFault<'_>]) -> Finding {
     let name = &snapshot.profile.name;
     let fix = if faults.iter().any(|fault| fault.has(FaultCause::BrokerDown)) {
-        with_remark(mqctl!["status", name], "shows which brokers need to come back")
+        Fix::inspect(mqctl!["status", name]).note("shows which brokers need to come back")
     } else if faults.iter().any(|fault| fault.can_run()) {
-        mqctl!["recover", name].into()
+        Fix::operation(mqctl!["recover", name])
     } else {
         fix::by_hand(snapshot, "if a lost broker's volume still exists, raise `replicas`", None)
     };

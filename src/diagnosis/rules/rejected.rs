@@ -8,11 +8,11 @@ use super::blank_volume;
 use crate::diagnosis::boot_failure;
 use crate::diagnosis::catalog::Name;
 use crate::diagnosis::finding::Finding;
-use crate::diagnosis::fix;
+use crate::diagnosis::fix::{self, Fix};
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::versions::Series;
-use crate::text::{Text, mqctl, text, with_remark};
+use crate::text::mqctl;
 
 /// Symptom: every start fails with `previous_upgrade_failed`.
 /// Cause: a RabbitMQ 3 broker was killed during its first boot or a schema upgrade, and left its
@@ -28,11 +28,11 @@ pub(super) fn upgrade_lock(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opti
         "{} was killed during a schema upgrade, and the leftover lock file keeps it from starting",
         broker.name()
     );
-    let risk = "none on a first boot; after an upgrade, keep the NODE-upgrade-backup directory \
+    let caution = "but after an upgrade, keep the NODE-upgrade-backup directory \
          until all queues are back; if the volume was replaced, `recover` shows what was lost";
     let finding = failed_start(ErrorCode::UpgradeLock, title, &reasons)
-        .fix(mqctl!["recover", snapshot.profile.name])
-        .risk(risk);
+        .fix(Fix::operation(mqctl!["recover", snapshot.profile.name]))
+        .caution(caution);
     Some(finding)
 }
 
@@ -43,7 +43,9 @@ pub(super) fn upgrade_lock(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opti
 /// seen with 4.0.5 and 4.3.6.
 pub(super) fn feature_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
     let finding = missing_flag(snapshot, broker).or_else(|| unsupported_flag(snapshot, broker))?;
-    Some(finding.risk("none for a broker that never booted with the new version; keep the volumes"))
+    Some(finding.caution(
+        "only go back if the broker never booted with the new version, and keep the volumes",
+    ))
 }
 
 fn missing_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
@@ -59,12 +61,11 @@ fn missing_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding>
     let name = &snapshot.profile.name;
     let mut fix = fix::previous_version(snapshot, broker);
     if snapshot.profile.discovered.is_none() {
-        fix = text![fix, "; ", mqctl!["upgrade", name, "--enable-feature-flags"]];
+        fix = fix.then(Fix::operation(mqctl!["upgrade", name, "--enable-feature-flags"]));
     } else {
         let enable = mqctl!["ctl", name, "--", "enable_feature_flag", "all"];
-        let steps =
-            text!["; then upgrade one series at a time, and before each step run: ", enable];
-        fix.push(Text::remark(steps));
+        fix =
+            fix.note(format!("then upgrade one series at a time, running `{enable}` before each"));
     }
 
     Some(failed_start(ErrorCode::VersionStep, title, &reasons).fix(fix))
@@ -90,8 +91,7 @@ fn unsupported_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Find
         && snapshot.profile.discovered.is_none()
     {
         let show_path = mqctl!["upgrade", snapshot.profile.name, "--to", series, "--dry-run"];
-        fix.push("; ");
-        fix.push(with_remark(show_path, "prints the steps"));
+        fix = fix.then(Fix::inspect(show_path)).note("the dry run prints the upgrade path");
     }
 
     Some(failed_start(ErrorCode::VersionStep, title, &reasons).fix(fix))

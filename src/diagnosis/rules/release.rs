@@ -3,12 +3,13 @@
 use super::journal::explaining_operation;
 use crate::chart::settings::Place;
 use crate::diagnosis::finding::{Finding, pods_do};
-use crate::diagnosis::fix::{self, Change};
+use crate::diagnosis::fix::{self, Change, Fix};
 use crate::diagnosis::lint::survived;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
+use crate::live::discovery::Correction;
 use crate::live::state::{PodState, ScaledToZero};
-use crate::text::{Text, mqctl, text, with_remark};
+use crate::text::mqctl;
 
 /// A rollout counts as stalled after this many seconds without a new pod.
 const ROLLOUT_PAUSE: i64 = 600;
@@ -47,18 +48,21 @@ pub(super) fn not_installed(snapshot: &Snapshot) -> Option<Finding> {
         format!("no StatefulSet; existing volumes: {}", volumes.join(", "))
     };
 
-    let install = mqctl!["install", snapshot.profile.name];
+    let install = Fix::operation(mqctl!["install", snapshot.profile.name]);
     let fix = match &snapshot.correction {
-        Some(correction) => {
-            text![correction, Text::remark(text!["; for a new release: ", install])]
+        Some(Correction { setting, flag, remark }) => {
+            let correct = setting
+                .as_ref()
+                .map_or_else(|| Fix::manual(format!("use {flag}")), Fix::edit_profile);
+            correct.note(remark).or(install.note("for a new release"))
         }
-        None => install.into(),
+        None => install,
     };
 
     let finding = Finding::error(ErrorCode::NotInstalled, title)
         .evidence(evidence)
         .fix(fix)
-        .risk(start_risk(snapshot));
+        .caution(start_risk(snapshot));
     Some(finding)
 }
 
@@ -70,7 +74,7 @@ fn stopped(snapshot: &Snapshot) -> Option<Finding> {
     let title = "the cluster was stopped on purpose (scaled to zero)";
     let finding = Finding::info(ErrorCode::ScaledToZero, title)
         .evidence(scaled.to_string())
-        .fix(snapshot.cluster.start_command(&snapshot.profile));
+        .fix(Fix::operation(snapshot.cluster.start_command(&snapshot.profile)));
     Some(finding)
 }
 
@@ -78,11 +82,11 @@ fn stopped(snapshot: &Snapshot) -> Option<Finding> {
 /// stopped last, but only a recovery reads them.
 fn start_risk(snapshot: &Snapshot) -> String {
     if snapshot.cluster.claims.len() < 2 {
-        return "none: existing volumes are reused as is".to_owned();
+        return "existing volumes are reused as is".to_owned();
     }
 
     format!(
-        "none after `{}`; otherwise first find out which broker stopped last: {}",
+        "but unless you ran `{}`, first find out which broker stopped last with `{}`",
         mqctl!["delete"],
         mqctl!["recover", snapshot.profile.name, "--evidence-only"]
     )
@@ -98,7 +102,7 @@ pub(super) fn namespace(snapshot: &Snapshot) -> Option<Finding> {
     let risk = "Kubernetes will also delete the volume claims; only volumes with the Retain reclaim \
          policy will survive";
     let finding = Finding::error(ErrorCode::Namespace, title)
-        .fix(snapshot.kubectl(&["get", "persistentvolumes"]))
+        .fix(Fix::inspect(snapshot.kubectl(&["get", "persistentvolumes"])))
         .risk(risk);
     Some(if reason.is_empty() { finding } else { finding.evidence(reason) })
 }
@@ -129,10 +133,16 @@ pub(super) fn scaled_down(snapshot: &Snapshot) -> Option<Finding> {
         snapshot.running().filter_map(BrokerSnapshot::members).map(|members| members.len()).max();
     let has_profile = snapshot.profile.discovered.is_none();
     let fix = if has_profile && members.is_some_and(|members| members < desired) {
-        mqctl!["upgrade", snapshot.profile.name]
+        Fix::operation(mqctl!["upgrade", snapshot.profile.name])
     } else {
         let set = &snapshot.names.stateful_set;
-        snapshot.kubectl(&["scale", "statefulset", set, "--replicas", &desired.to_string()])
+        Fix::in_place(snapshot.kubectl(&[
+            "scale",
+            "statefulset",
+            set,
+            "--replicas",
+            &desired.to_string(),
+        ]))
     };
 
     let source = if has_profile { "in the profile" } else { "with a volume" };
@@ -189,8 +199,8 @@ pub(super) fn old_template(snapshot: &Snapshot) -> Option<Finding> {
         .evidence(format!(
             "StatefulSet: revision {revision}; no pod was recreated in the last 10 minutes"
         ))
-        .fix(snapshot.kubectl(&["delete", "pod", pods[0]]))
-        .risk("none; wait until all brokers are ready again before deleting the next pod")
+        .fix(Fix::delete_pods(&snapshot.target, &[], &[pods[0]]))
+        .caution("wait until all brokers are ready again before deleting the next pod")
         .subjects(pods);
     Some(finding)
 }
@@ -211,7 +221,7 @@ pub(super) fn pod_management_policy(snapshot: &Snapshot) -> Option<Finding> {
          OrderedReady";
     let finding = Finding::warning(ErrorCode::Immutable, title)
         .evidence("StatefulSet: podManagementPolicy Parallel")
-        .fix(with_remark(Text::setting(snapshot.profile.parallel_setting()), "in the profile"))
-        .risk("none: with Parallel, the brokers start on their own after a full shutdown");
+        .fix(Fix::edit_profile(snapshot.profile.parallel_setting()))
+        .caution("with Parallel, the brokers start on their own after a full shutdown");
     Some(finding)
 }

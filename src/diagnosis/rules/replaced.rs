@@ -3,11 +3,12 @@
 
 use crate::diagnosis::evidence::last_run::LastRun;
 use crate::diagnosis::finding::Finding;
+use crate::diagnosis::fix::Fix;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, duration};
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
 use crate::system::timestamp::Timestamp;
-use crate::text::{mqctl, text};
+use crate::text::mqctl;
 
 /// The most seconds between the creation of two volumes in one install. Each broker may have to
 /// wait for the previous one to become ready.
@@ -37,7 +38,7 @@ pub(super) fn volume(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Fin
         );
         Finding::warning(ErrorCode::VolumeReplaced, title)
             .evidence(replacement_evidence)
-            .fix(ADVICE)
+            .fix(Fix::manual(ADVICE))
     } else if created.0 - oldest.0 <= MAX_CREATION_GAP || was_added(snapshot, created) {
         return None;
     } else {
@@ -47,7 +48,7 @@ pub(super) fn volume(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Fin
              lost"
         );
         Finding::info(ErrorCode::VolumeReplaced, title)
-            .fix(format!("if the volume was replaced, {ADVICE}"))
+            .fix(Fix::manual(format!("if the volume was replaced, {ADVICE}")))
     };
 
     let age = duration(age);
@@ -83,7 +84,11 @@ pub(super) fn all_volumes(snapshot: &Snapshot) -> Option<Finding> {
             duration(age),
             duration(set_age)
         ))
-        .fix(text!["unless you restored a snapshot, import the queues and users: ", import]);
+        .fix(
+            Fix::operation(import)
+                .placeholder("BACKUP", "a definitions file")
+                .note("imports the queues and users; skip this if you restored a snapshot"),
+        );
     Some(finding)
 }
 

@@ -6,13 +6,13 @@ use super::missing_objects;
 use crate::chart::refusal;
 use crate::diagnosis::catalog::Origin;
 use crate::diagnosis::finding::Finding;
-use crate::diagnosis::fix;
+use crate::diagnosis::fix::{self, Fix, Risk};
 use crate::diagnosis::remedy;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::diagnosis::strategy::{self, Strategy};
 use crate::error::code::ErrorCode;
 use crate::live::state::{PodState, VolumeNode};
-use crate::text::{Text, mqctl, text, with_remark};
+use crate::text::mqctl;
 
 /// A pod should be scheduled within this many seconds. It normally takes only a few, even if a
 /// volume has to be created first.
@@ -38,7 +38,7 @@ pub(super) fn admission(snapshot: &Snapshot) -> Option<Finding> {
         let what = if snapshot.profile.discovered.is_some() { FOLLOW_POLICY } else { &advice };
         fix::by_hand(snapshot, what, None)
     } else {
-        "ask an administrator for a larger quota or an exception".into()
+        Fix::manual("ask an administrator for a larger quota or an exception")
     };
 
     let pods = names(&rejected);
@@ -68,12 +68,12 @@ pub(super) fn volume_pending(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Op
             Some(_) => "the claim needs a working StorageClass or a matching PersistentVolume",
             None => "then set `storage: {class: …}` in the profile",
         };
-        with_remark(snapshot.kubectl(&["get", "storageclasses"]), next)
+        Fix::inspect(snapshot.kubectl(&["get", "storageclasses"])).note(next)
     });
     let risk = if claim.spec.volume_name.is_empty() {
-        "none: the claim never had a volume"
+        Risk::of_actions().caution("the claim never had a volume")
     } else {
-        "the claim used to have a volume, so do not delete it"
+        Risk::loss("the claim used to have a volume, so do not delete it")
     };
 
     let finding =
@@ -83,13 +83,13 @@ pub(super) fn volume_pending(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Op
             .evidence_lines(&broker.claim_warning)
             .evidence_lines(scheduler_message(broker))
             .fix(fix)
-            .risk(risk);
+            .with_risk(risk);
     Some(finding)
 }
 
 /// Replaces a nonexistent StorageClass with the cluster's default, or with its first if there's no
 /// default.
-fn use_existing_class(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Text> {
+fn use_existing_class(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Fix> {
     let claim = broker.claim.as_ref()?;
     let classes = &snapshot.storage_classes;
     if !claim.spec.volume_name.is_empty() || classes.contains(&claim.spec.storage_class_name) {
@@ -121,11 +121,14 @@ pub(super) fn volume_on_lost_node(snapshot: &Snapshot, broker: &BrokerSnapshot) 
     Some(if strategy::evaluate(Strategy::Replace, &snapshot.evidence, Some(pod)).details.is_ok() {
         let replace = mqctl!["recover", name, "--strategy", "replace", "--broker", pod];
         finding
-            .fix(with_remark(replace, "if the node isn't coming back"))
+            .fix(Fix::operation(replace).note("if the node isn't coming back"))
             .risk(format!("classic queues on {pod} will be lost, along with their messages"))
     } else {
         finding
-            .fix(text!["bring the node back, then: ", mqctl!["doctor", name, "--wait"]])
+            .fix(
+                Fix::manual("bring the node back")
+                    .then(Fix::inspect(mqctl!["doctor", name, "--wait"])),
+            )
             .risk("too few brokers are running to replace this one; do not delete its claim")
     })
 }
@@ -151,7 +154,7 @@ pub(super) fn unschedulable(snapshot: &Snapshot) -> Option<Finding> {
     });
     let fix = match remedy {
         Some(remedy) => remedy.fix,
-        None => snapshot.kubectl(&["describe", "pod", pods[0]]).into(),
+        None => Fix::inspect(snapshot.kubectl(&["describe", "pod", pods[0]])),
     };
 
     let title = format!("no node can run {}", pods.join(", "));
@@ -159,7 +162,7 @@ pub(super) fn unschedulable(snapshot: &Snapshot) -> Option<Finding> {
         .subjects(pods)
         .evidence(message)
         .fix(fix)
-        .risk("none; the volumes and their data are kept");
+        .caution("the volumes and their data are kept");
     Some(finding)
 }
 
@@ -183,10 +186,8 @@ pub(super) fn ephemeral(snapshot: &Snapshot) -> Option<Finding> {
     let title = "the brokers store their data in their pods, so deleting a pod deletes its data";
     let finding = Finding::warning(ErrorCode::Ephemeral, title)
         .evidence(format!("{} is not on a persistent volume", snapshot.names.data_dir))
-        .fix(with_remark(migrate, "moves the messages to brokers with volumes"))
-        .risk(
-            "none; until this is fixed, a broker loses its messages whenever its pod is replaced",
-        );
+        .fix(Fix::operation(migrate).note("moves the messages to brokers with volumes"))
+        .caution("until this is fixed, a broker loses its messages whenever its pod is replaced");
     Some(finding)
 }
 

@@ -5,7 +5,7 @@ use crate::live::state::ClusterState;
 use crate::profile::Profile;
 use crate::system::certificate::Certificate;
 use crate::system::timestamp::Timestamp;
-use crate::text::{Text, mqctl};
+use crate::text::{Command, mqctl};
 
 #[derive(Debug)]
 pub struct TlsSecret {
@@ -23,8 +23,14 @@ pub struct TlsSecret {
 pub(crate) struct CertificateProblem {
     pub(crate) message: String,
     pub(crate) evidence: String,
-    pub(crate) fix: Text,
+    pub(crate) fix: Renewal,
     pub(crate) affects_all_clients: bool,
+}
+
+/// How to get a working certificate.
+pub(crate) enum Renewal {
+    Rotate(Command),
+    Manual(String),
 }
 
 impl ClusterState {
@@ -90,11 +96,14 @@ impl TlsSecret {
     }
 
     /// How to get a new certificate.
-    pub(crate) fn renewal(&self, profile: &Profile) -> Text {
+    pub(crate) fn renewal(&self, profile: &Profile) -> Renewal {
         if profile.certificate.is_generated {
-            return mqctl!["credentials", "rotate", profile.name, "--certificate"].into();
+            return Renewal::Rotate(mqctl!["credentials", "rotate", profile.name, "--certificate"]);
         }
-        format!("put a new certificate in Secret `{}`; no restart is needed", self.name).into()
+        Renewal::Manual(format!(
+            "put a new certificate in Secret `{}`; no restart is needed",
+            self.name
+        ))
     }
 
     /// Checks the brokers' certificate and its issuers. `ca.crt` may also contain old and unrelated
@@ -116,7 +125,10 @@ impl TlsSecret {
         let (subject, fix) = if due.fingerprint == self.chain[0].fingerprint {
             ("the certificate", self.renewal(profile))
         } else {
-            ("an issuer of the certificate", "replace the issuer, then the certificate".into())
+            (
+                "an issuer of the certificate",
+                Renewal::Manual("replace the issuer, then the certificate".into()),
+            )
         };
         let has_expired = due.not_after < now;
         let expires = if has_expired { "has expired" } else { "expires soon" };
@@ -151,8 +163,8 @@ impl TlsSecret {
             fix: if profile.certificate.is_generated {
                 self.renewal(profile)
             } else {
-                "add the name to the certificate, or list the names that clients use in `tls.names`"
-                    .into()
+                Renewal::Manual("add the name to the certificate, or list the names that clients use in `tls.names`"
+                    .into())
             },
             affects_all_clients: false,
         })
@@ -169,7 +181,7 @@ impl TlsSecret {
         Some(CertificateProblem {
             message: format!("the certificate in Secret `{}` has no chain", self.name),
             evidence: "neither tls.crt nor ca.crt contains its issuer".to_owned(),
-            fix: fix.into(),
+            fix: Renewal::Manual(fix.into()),
             affects_all_clients: false,
         })
     }

@@ -19,7 +19,7 @@ use crate::profile::errors::nearest;
 use crate::profile::{self, OmittedName, ProfileNotFound, Release, draft};
 use crate::system::units::DnsLabel;
 use crate::text::printable::one_line;
-use crate::text::{Command, Text, mqctl, text};
+use crate::text::{Command, Text, mqctl};
 use crate::ui::{output, prompt};
 
 pub(crate) use describe::describe;
@@ -260,24 +260,39 @@ pub(crate) fn require_stateful_set(release: &Release) -> Result<(), Failure> {
 
 /// Suggests a fix for the profile of a release that isn't installed, if there is a release with the
 /// same name in another namespace or a similar name in this one.
-pub(crate) fn correction(context: &Context, target: &Target) -> Option<Text> {
+pub(crate) fn correction(context: &Context, target: &Target) -> Option<Correction> {
     let workloads = Workloads::fetch(context, target, None).ok()?;
-    let (field, workload) = workloads.all.iter().find_map(|workload| {
+    let (setting, workload) = workloads.all.iter().find_map(|workload| {
         let Workload { namespace, release, .. } = workload;
         match (*namespace == target.namespace, *release == target.release) {
             (false, true) if context.globals.namespace.is_none() => {
                 nearest(&target.namespace, &[namespace])?;
-                Some((Text::setting(format!("namespace: {namespace}")), workload))
+                Some((Some(format!("namespace: {namespace}")), workload))
             }
-            (false, true) => Some((format!("--namespace {namespace}").into(), workload)),
+            (false, true) => Some((None, workload)),
             (true, false) => {
                 nearest(&target.release, &[release])?;
-                Some((Text::setting(format!("release: {release}")), workload))
+                Some((Some(format!("release: {release}")), workload))
             }
             _ => None,
         }
     })?;
-    Some(text![field, "     ", Text::remark(format!("if you meant {}", workload.title()))])
+    let flag = format!("--namespace {}", workload.namespace);
+    Some(Correction { setting, flag, remark: format!("if you meant {}", workload.title()) })
+}
+
+/// How to reach the release that the user probably meant.
+pub struct Correction {
+    /// A line for the profile, unless the mistake is in `flag`.
+    pub(crate) setting: Option<String>,
+    pub(crate) flag: String,
+    pub(crate) remark: String,
+}
+
+impl From<Correction> for Text {
+    fn from(Correction { setting, flag, remark }: Correction) -> Self {
+        setting.map_or_else(|| flag.into(), Self::setting).comment(remark)
+    }
 }
 
 /// Inserts the [`correction`] ahead of the hint to install the release.
@@ -286,7 +301,7 @@ pub(crate) fn advise(context: &Context, mut error: anyhow::Error) -> anyhow::Err
         && failure.code == Some(ErrorCode::NotInstalled)
         && let Some(hint) = context.loaded.get().and_then(|target| correction(context, target))
     {
-        failure.hints.insert(0, hint);
+        failure.hints.insert(0, hint.into());
     }
     error
 }

@@ -9,7 +9,7 @@ use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
 use crate::text::printable::one_line;
-use crate::text::{Text, mqctl, with_remark};
+use crate::text::{Command, Text, mqctl};
 
 /// The format version. mqctl rejects newer versions, because its next write would drop anything it
 /// doesn't understand.
@@ -181,21 +181,30 @@ impl Problem {
         format!("the journal for `{}` {self}", target.release)
     }
 
-    pub(crate) fn recovery_hint(&self, target: &Target, name: &str, profile: &str) -> Text {
+    /// The command that resolves the problem, and a remark about it.
+    pub(crate) fn recovery(
+        &self,
+        target: &Target,
+        name: &str,
+        profile: &str,
+    ) -> (Command, &'static str) {
         let abandon = mqctl!["abandon", profile];
         match self {
-            Self::Damaged(_) => with_remark(abandon, "starts a new journal"),
-            Self::Newer(_) => {
-                with_remark(abandon, "starts a new journal, if you can't upgrade mqctl")
+            Self::Damaged(_) => (abandon, "starts a new journal"),
+            Self::Newer(_) => (abandon, "starts a new journal, if you can't upgrade mqctl"),
+            Self::Foreign => {
+                (target.kubectl(&["delete", "configmap", name]), "if nothing else needs it")
             }
-            Self::Foreign => with_remark(
-                target.kubectl(&["delete", "configmap", name]),
-                "if nothing else needs it",
+            Self::Unverified(_) => (
+                target.kubectl(&["auth", "can-i", "list", "controllerrevisions"]),
+                "checks the permission that mqctl needs",
             ),
-            Self::Unverified(_) => {
-                target.kubectl(&["auth", "can-i", "list", "controllerrevisions"]).into()
-            }
         }
+    }
+
+    pub(crate) fn recovery_hint(&self, target: &Target, name: &str, profile: &str) -> Text {
+        let (command, remark) = self.recovery(target, name, profile);
+        command.comment(remark)
     }
 }
 

@@ -174,9 +174,9 @@ fn has_key(object: &Value, reference: &Reference) -> bool {
 }
 
 impl ReferenceReport {
-    /// An error that lists every missing reference, with a fix for the first.
+    /// An error that lists every missing reference, with a command that creates them.
     pub(crate) fn refusal(&self, release: &Release) -> Option<Failure> {
-        let first = self.missing.first()?;
+        self.missing.first()?;
         let problems: Vec<String> = self.missing.iter().map(ToString::to_string).collect();
         let message = format!("new pods would fail to start: {}", problems.join("; "));
 
@@ -186,7 +186,8 @@ impl ReferenceReport {
         };
         let failure = Failure::before_changes(ErrorKind::Mismatch, message);
         let failure = failure.code(ErrorCode::MissingObject).hint(correction);
-        Some(match first.creation(&release.target) {
+        let commands = Creation::of(&self.missing, &release.target).commands;
+        Some(match commands.into_iter().reduce(|all, next| all.and(&next)) {
             Some(command) => failure.hint(command.comment("if the reference is correct")),
             None => failure,
         })
@@ -200,36 +201,95 @@ impl ReferenceReport {
     }
 }
 
-impl MissingReference {
-    /// The command that creates the missing object or key. Uppercase words are placeholders.
-    pub(crate) fn creation(&self, target: &Target) -> Option<Command> {
-        let Reference { kind, name, key, .. } = &self.reference;
+/// The commands that create missing objects and keys, one for each object.
+#[derive(Default)]
+pub(crate) struct Creation {
+    pub(crate) commands: Vec<Command>,
+    /// The words that the user has to replace, each with its meaning.
+    pub(crate) placeholders: Vec<(String, String)>,
+    /// The objects that no simple command creates.
+    pub(crate) others: Vec<String>,
+}
+
+impl Creation {
+    pub(crate) fn of(missing: &[MissingReference], target: &Target) -> Self {
+        let mut creation = Self::default();
+        let objects: BTreeSet<String> = missing.iter().map(|it| it.reference.object()).collect();
+        for object in objects {
+            let uses: Vec<_> =
+                missing.iter().filter(|it| it.reference.object() == object).collect();
+            match creation.command(&uses, target) {
+                Some(command) => creation.commands.push(command),
+                None => creation.others.push(object),
+            }
+        }
+        creation
+    }
+
+    fn command(&mut self, uses: &[&MissingReference], target: &Target) -> Option<Command> {
+        let MissingReference { reference: Reference { kind, name, .. }, problem } = uses.first()?;
+        let keys: BTreeSet<&str> =
+            uses.iter().filter_map(|it| it.reference.key.as_deref()).collect();
 
         // kubectl would parse this as a flag, and it isn't a valid object name anyway.
         if name.starts_with('-') {
             return None;
         }
 
-        let file = format!("--from-file={}=FILE", key.as_deref().unwrap_or("KEY"));
-        let add_key = |resource: &str, field: &str| {
-            let patch = serde_json::json!({field: {key.as_deref()?: "VALUE"}}).to_string();
-            Some(target.kubectl(&["patch", resource, name, "--patch", &patch]))
-        };
-
-        match (self.problem, kind) {
+        Some(match (problem, kind) {
             (Problem::NoObject, ReferencedKind::Secret) => {
-                Some(target.kubectl(&["create", "secret", "generic", name, &file]))
+                target.kubectl(&["create", "secret", "generic", name]).args(self.files(&keys))
             }
             (Problem::NoObject, ReferencedKind::ConfigMap) => {
-                Some(target.kubectl(&["create", "configmap", name, &file]))
+                target.kubectl(&["create", "configmap", name]).args(self.files(&keys))
             }
             (Problem::NoObject, ReferencedKind::ServiceAccount) => {
-                Some(target.kubectl(&["create", "serviceaccount", name]))
+                target.kubectl(&["create", "serviceaccount", name])
             }
-            (Problem::NoKey, ReferencedKind::Secret) => add_key("secret", "stringData"),
-            (Problem::NoKey, ReferencedKind::ConfigMap) => add_key("configmap", "data"),
-            _ => None,
+            (Problem::NoKey, ReferencedKind::Secret) => target.kubectl(&[
+                "patch",
+                "secret",
+                name,
+                "--patch",
+                &self.patch("stringData", &keys),
+            ]),
+            (Problem::NoKey, ReferencedKind::ConfigMap) => {
+                target.kubectl(&["patch", "configmap", name, "--patch", &self.patch("data", &keys)])
+            }
+            _ => return None,
+        })
+    }
+
+    fn files(&mut self, keys: &BTreeSet<&str>) -> Vec<String> {
+        let mut keys: Vec<String> = keys.iter().map(|&key| key.to_owned()).collect();
+        if keys.is_empty() {
+            keys.push(self.placeholder("KEY", "the key that the pod expects".to_owned()));
         }
+
+        let flag = |key| {
+            let file = self.placeholder("FILE", format!("the file for `{key}`"));
+            format!("--from-file={key}={file}")
+        };
+        keys.iter().map(flag).collect()
+    }
+
+    fn patch(&mut self, field: &str, keys: &BTreeSet<&str>) -> String {
+        let mut patch = Value::Null;
+        for key in keys {
+            patch[field][key] = self.placeholder("VALUE", format!("the value for `{key}`")).into();
+        }
+        patch.to_string()
+    }
+
+    /// Returns `FILE`, then `FILE2` and so on.
+    fn placeholder(&mut self, word: &str, meaning: String) -> String {
+        let name = match self.placeholders.iter().filter(|(name, _)| name.starts_with(word)).count()
+        {
+            0 => word.to_owned(),
+            earlier => format!("{word}{}", earlier + 1),
+        };
+        self.placeholders.push((name.clone(), meaning));
+        name
     }
 }
 

@@ -33,13 +33,21 @@ pub struct UnusableRecord {
 impl UnusableRecord {
     /// How to make the record usable again.
     pub(crate) fn fix(&self, target: &Target) -> Text {
+        match self.repair(target) {
+            Ok((command, remark)) => command.comment(remark),
+            Err(instruction) => instruction.into(),
+        }
+    }
+
+    /// The command that repairs the record and a remark about it, or else what to do by hand.
+    pub(crate) fn repair(&self, target: &Target) -> Result<(Command, String), String> {
         // The plugin only knows Kubernetes' own APIs.
         if let Some(custom) = self.removed.iter().find(|removed| removed.is_custom_resource()) {
-            return format!("reinstall the CustomResourceDefinitions for {}", custom.api).into();
+            return Err(format!("reinstall the CustomResourceDefinitions for {}", custom.api));
         }
 
         let install = Command::new(["helm", "plugin", "install", MAPKUBEAPIS]);
-        target.helm(&["mapkubeapis", &target.release]).comment(format!("needs a plugin: {install}"))
+        Ok((target.helm(&["mapkubeapis", &target.release]), format!("needs a plugin: {install}")))
     }
 }
 

@@ -85,7 +85,7 @@ pub(crate) fn fetch(tools: &Tools, target: &Target) -> Result<ReleaseSnapshot> {
     let Some(release) = releases.iter().find(|release| release.name == target.release) else {
         return Err(refusals::not_found(target, &releases, &sets).into());
     };
-    refusals::require_idle(target, release)?;
+    refusals::require_idle(tools, target, release)?;
 
     let history = helm::read_history(&replies[1])?;
     let Some((revision, failed)) = deployed(&history) else {
@@ -113,7 +113,9 @@ fn fetch_revision(
     let objects = yaml::parse_documents(&manifest);
     let rendered = refusals::require_one_stateful_set(target, &revision, &objects)?;
     let Some(live) = StatefulSet::find(live_sets, &rendered.metadata.name)? else {
-        return Err(refusals::missing_stateful_set(target, &rendered.metadata.name).into());
+        return Err(
+            refusals::missing_stateful_set(tools, target, number, &rendered.metadata.name).into()
+        );
     };
 
     Ok(ReleaseSnapshot {

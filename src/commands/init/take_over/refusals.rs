@@ -5,12 +5,13 @@ use serde_json::Value;
 use crate::chart::EmbeddedChart;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
-use crate::helm::{HelmRelease, Revision};
+use crate::helm::{HelmRelease, Revision, review};
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::objects::{self, rabbitmq_cluster};
 use crate::kube::target::Target;
+use crate::kube::tools::Tools;
 use crate::live::ownership;
-use crate::text::{Command, mqctl, printable, text};
+use crate::text::{Command, Text, mqctl, printable};
 
 /// The error for a missing Helm release. If the brokers exist but were deployed some other way, it
 /// says so. Otherwise it lists the releases that do exist.
@@ -74,7 +75,11 @@ pub(crate) fn unmanageable(target: &Target, cause: &str) -> Failure {
 }
 
 /// Rejects a release with a pending Helm operation, whether Helm is still running or was killed.
-pub(super) fn require_idle(target: &Target, release: &HelmRelease) -> Result<(), Failure> {
+pub(super) fn require_idle(
+    tools: &Tools,
+    target: &Target,
+    release: &HelmRelease,
+) -> Result<(), Failure> {
     if !release.pending() {
         return Ok(());
     }
@@ -90,9 +95,11 @@ pub(super) fn require_idle(target: &Target, release: &HelmRelease) -> Result<(),
     let mut failure = Failure::before_changes(ErrorKind::TimedOut, message)
         .hint("try again once Helm has finished")
         .code(ErrorCode::HelmPending);
-    if release.is_interrupted_upgrade() {
-        let rollback = target.helm(&["rollback", name]);
-        failure = failure.hint(rollback.comment("if Helm is no longer running"));
+    if release.is_interrupted_upgrade()
+        && let Ok(pending @ 2..) = revision.parse::<u64>()
+    {
+        failure =
+            failure.hint(rollback_hint(tools, target, pending - 1, "if Helm is no longer running"));
     }
     Err(failure)
 }
@@ -136,10 +143,24 @@ pub(super) fn require_one_stateful_set(
 }
 
 /// The error for a StatefulSet that was deleted outside Helm.
-pub(super) fn missing_stateful_set(target: &Target, name: &str) -> Failure {
+pub(super) fn missing_stateful_set(
+    tools: &Tools,
+    target: &Target,
+    revision: u64,
+    name: &str,
+) -> Failure {
     let release = &target.release;
     refusal(format!("StatefulSet `{name}` of release `{release}` no longer exists"))
-        .hint(text!["restore it first: ", target.helm(&["rollback", release])])
+        .hint(rollback_hint(tools, target, revision, "restores it"))
+}
+
+fn rollback_hint(tools: &Tools, target: &Target, revision: u64, comment: &str) -> Text {
+    match review::check_rollback(tools, target, revision) {
+        Ok(()) => {
+            target.helm(&["rollback", &target.release, &revision.to_string()]).comment(comment)
+        }
+        Err(warning) => warning.into(),
+    }
 }
 
 pub(crate) fn refusal(message: String) -> Failure {

@@ -2,13 +2,13 @@
 
 use super::{blame, consumers};
 use crate::diagnosis::finding::Finding;
+use crate::diagnosis::fix::Fix;
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::queues::QueueName;
 use crate::rabbitmq::queues::QueueType;
 use crate::rabbitmq::traffic::{Flow, QueueTraffic};
 use crate::system::units::{approximate, format_number, format_rate, named, whole};
-use crate::text::{text, with_remark};
 use crate::ui::output::format_age;
 
 /// A queue is reported at this length, or at a tenth of it if it's growing with no consumer.
@@ -46,7 +46,7 @@ pub(crate) fn no_consumer(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<F
         .evidence(outlook(snapshot, queue))
         .evidence_lines(blame(snapshot, "published by", queue.clients(Flow::is_publisher)))
         .evidence_lines((!is_urgent).then_some("that's normal if its consumers run on a schedule"))
-        .fix(text!["start its consumers if they should be running, then check: ", show]);
+        .fix(Fix::manual("start its consumers if they should be running").then(Fix::inspect(show)));
     Some(finding)
 }
 
@@ -71,10 +71,10 @@ pub(crate) fn dead_letters(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<
         .evidence(format!("dead letters can reach it from {}", named(&names)))
         .evidence(outlook(snapshot, queue))
         .evidence_lines(blame(snapshot, "rejected by", rejecting))
-        .fix(with_remark(
-            queue.id.command("peek", name, &[]),
-            text!["shows why; once that's fixed: ", send_back],
-        ));
+        .fix(
+            Fix::inspect(queue.id.command("peek", name, &[]))
+                .note(format!("shows why; once that's fixed, run `{send_back}`")),
+        );
     Some(finding)
 }
 
@@ -109,7 +109,10 @@ pub(crate) fn slow_consumers(snapshot: &Snapshot, queue: &QueueTraffic) -> Optio
         .evidence_lines(blame(snapshot, "consumed by", queue.clients(Flow::is_consumer)))
         .evidence_lines(blame(snapshot, "published by", queue.clients(Flow::is_publisher)))
         .evidence_lines((!is_urgent).then_some("that's normal during a burst"))
-        .fix(text!["if it keeps growing, add consumers or raise their prefetch: ", show]);
+        .fix(
+            Fix::manual("if it keeps growing, add consumers or raise their prefetch")
+                .then(Fix::inspect(show)),
+        );
     Some(finding)
 }
 

@@ -4,12 +4,13 @@ use std::cmp::Reverse;
 
 use super::{close_command, first_few, in_window};
 use crate::diagnosis::finding::Finding;
+use crate::diagnosis::fix::Fix;
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 use crate::live::applications::Source;
 use crate::rabbitmq::traffic::{ClientId, Counter};
 use crate::system::units::{count, format_number};
-use crate::text::{Text, mqctl, text, with_remark};
+use crate::text::mqctl;
 
 /// Client libraries pool up to a few dozen idle connections or channels.
 const LEAKED_CONNECTIONS: usize = 100;
@@ -69,7 +70,7 @@ pub(crate) fn leak(snapshot: &Snapshot, clients: &[&ClientId]) -> Option<Finding
     let finding = Finding::warning(ErrorCode::Leak, title)
         .evidence(format!("opened by {}", applications.describe_group(&leaking)))
         .evidence(idle)
-        .fix(with_remark(close, "a stopgap; the application needs to close what it opens"))
+        .fix(Fix::operation(close).note("a stopgap; the application needs to close what it opens"))
         .risk("its active connections will be closed too");
     Some(finding)
 }
@@ -116,7 +117,7 @@ pub(crate) fn earlier_churn(snapshot: &Snapshot) -> Option<Finding> {
         format!("{} connections have closed since the brokers started", format_number(closed));
     let finding = Finding::info(ErrorCode::Churn, title)
         .evidence("that's more than one per second, but no application stands out right now")
-        .fix(with_remark(mqctl!["logs", snapshot.profile.name], "shows their addresses"));
+        .fix(Fix::inspect(mqctl!["logs", snapshot.profile.name]).note("shows their addresses"));
     Some(finding)
 }
 
@@ -155,6 +156,6 @@ pub(crate) fn refused_logins(snapshot: &Snapshot, clients: &[&ClientId]) -> Opti
     Some(finding)
 }
 
-fn then_list(snapshot: &Snapshot, remedy: &str) -> Text {
-    text![remedy, ", then check: ", mqctl!["clients", "list", snapshot.profile.name]]
+fn then_list(snapshot: &Snapshot, remedy: &str) -> Fix {
+    Fix::manual(remedy).then(Fix::inspect(mqctl!["clients", "list", snapshot.profile.name]))
 }

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use super::{REDELIVERY_RISK, backlog, blame, close_command, in_window};
 use crate::diagnosis::finding::Finding;
+use crate::diagnosis::fix::Fix;
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::traffic::{ClientId, Count, Flow, QueueTraffic};
 use crate::system::units::{count, format_number};
-use crate::text::{Text, text, with_remark};
 use crate::ui::output::format_age;
 
 /// Waiting fewer seconds than this for an acknowledgment isn't worth reporting.
@@ -50,12 +50,12 @@ pub(crate) fn unacknowledged(snapshot: &Snapshot, queue: &QueueTraffic) -> Optio
         let watch = queue.id.command("show", &snapshot.profile.name, &["--sample=60s"]);
         let finding = finding
             .evidence("that's normal for long jobs or batched acknowledgments")
-            .fix(with_remark(watch, "shows whether the consumers are making progress"));
+            .fix(Fix::inspect(watch).note("shows whether the consumers are making progress"));
         return Some(finding);
     }
 
     let groups = snapshot.applications.group(clients).into_values();
-    let close = Text::join(groups.map(|group| close_command(snapshot, &group)), "; ");
+    let close: Fix = groups.map(|group| Fix::operation(close_command(snapshot, &group))).collect();
     let remark = if has_overdue {
         "requeues them; if jobs really take this long, raise `consumer_timeout` instead"
     } else {
@@ -66,7 +66,7 @@ pub(crate) fn unacknowledged(snapshot: &Snapshot, queue: &QueueTraffic) -> Optio
     } else {
         REDELIVERY_RISK
     };
-    Some(finding.warning_if(true).fix(with_remark(close, remark)).risk(risk))
+    Some(finding.warning_if(true).fix(close.note(remark)).risk(risk))
 }
 
 fn is_stalled(flow: &Flow) -> bool {
@@ -104,7 +104,7 @@ pub(crate) fn redelivery(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<Fi
     let mut finding = Finding::warning(ErrorCode::Redelivery, title)
         .evidence(format!("{recent} redeliveries {}, {total} total", in_window(snapshot)))
         .evidence_lines(blame(snapshot, "requeued by", by_client.into_keys().collect()))
-        .fix(text!["have the consumer reject with requeue=false, then check: ", show]);
+        .fix(Fix::manual("have the consumer reject with requeue=false").then(Fix::inspect(show)));
     if queue.text("dead-letter-exchange").is_none() {
         finding = finding.risk(
             "rejected messages will be lost unless you give the queue a dead-letter exchange",

@@ -4,12 +4,13 @@ use serde_json::{Value, json};
 
 use super::backlog::has_consumer;
 use crate::diagnosis::finding::Finding;
+use crate::diagnosis::fix::Fix;
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::dead_letters::AtMostOnce;
 use crate::rabbitmq::queues::QueueType;
 use crate::rabbitmq::traffic::QueueTraffic;
-use crate::text::{Command, mqctl, text};
+use crate::text::{Command, mqctl};
 
 /// Symptom: delayed messages and retries are missing after a restart.
 /// Cause: they expired while their target was unavailable, and the queue uses at-most-once
@@ -44,17 +45,16 @@ pub(crate) fn at_most_once(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<
             "x-dead-letter-strategy": "at-least-once",
             "x-overflow": "reject-publish",
         });
-        let fix = text![
-            "have the application use a new queue that also has these arguments: ",
-            arguments.to_string()
-        ];
+        let fix = Fix::manual(format!(
+            "have the application use a new queue that also has these arguments: {arguments}"
+        ));
         return Some(finding.fix(fix).risk(risk));
     }
 
     if obstacles.policy_priority.is_some() {
         risk += "; the new policy copies and overrides the queue's current one";
     }
-    Some(finding.fix(set_policy(snapshot, queue, obstacles)).risk(risk))
+    Some(finding.fix(Fix::operation(set_policy(snapshot, queue, obstacles))).risk(risk))
 }
 
 /// Only one policy applies to a queue, so the new one must outrank the current one and repeat its

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use super::first_few;
 use crate::diagnosis::finding::Finding;
+use crate::diagnosis::fix::Fix;
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::traffic::{Link, LinkKind};
-use crate::text::{mqctl, text};
+use crate::text::mqctl;
 
 /// Symptom: messages do not arrive in the other cluster.
 /// Cause: the link can't reach its peer, log in, or find its queue, and keeps retrying silently.
@@ -43,6 +44,10 @@ fn finding(snapshot: &Snapshot, reports: &[&Link]) -> Option<Finding> {
         .evidence(state)
         .evidence_lines(source.iter().map(|source| format!("it carries messages from `{source}`")))
         .evidence_lines(peers.iter().map(|peer| format!("it connects to {peer}")))
-        .fix(text!["check its address, credentials and queue; for the full error: ", logs]);
+        .fix(
+            Fix::manual("check its address, credentials and queue")
+                .then(Fix::inspect(logs))
+                .note("shows the full error"),
+        );
     Some(finding)
 }

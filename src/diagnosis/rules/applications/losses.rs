@@ -3,13 +3,14 @@
 
 use super::{blame, first_few, in_window, queues};
 use crate::diagnosis::finding::Finding;
+use crate::diagnosis::fix::Fix;
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::queues::QueueType;
 use crate::rabbitmq::traffic::{ClientId, Count, Counter, Flow, QueueTraffic};
 use crate::rabbitmq::versions::Series;
 use crate::system::units::{count, format_number, named};
-use crate::text::{mqctl, text, with_remark};
+use crate::text::mqctl;
 
 /// A publisher that is still connected is reported once it has lost this many messages.
 const MANY_UNROUTABLE: u64 = 100;
@@ -54,7 +55,7 @@ pub(crate) fn length_limit(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<
                     .then(|| format!("across all queues: {}", tally(snapshot, dropped))),
             )
             .evidence_lines(blame(snapshot, "published by", queue.clients(Flow::is_publisher)))
-            .fix(text!["add consumers or raise the limit, then check: ", show])
+            .fix(Fix::manual("add consumers or raise the limit").then(Fix::inspect(show)))
             .risk("a longer queue needs more disk space");
     Some(finding)
 }
@@ -95,7 +96,10 @@ pub(crate) fn delivery_limit(snapshot: &Snapshot) -> Option<Finding> {
         .subjects(suspects.iter().map(|queue| &queue.id.name))
         .evidence(tally(snapshot, dropped))
         .evidence_lines(blame(snapshot, "requeued by", clients))
-        .fix(text!["set `dead-letter-exchange` in a policy to keep them, then check: ", show]);
+        .fix(
+            Fix::manual("set `dead-letter-exchange` in a policy to keep them")
+                .then(Fix::inspect(show)),
+        );
     Some(finding)
 }
 
@@ -138,7 +142,7 @@ pub(crate) fn unroutable(snapshot: &Snapshot) -> Vec<Finding> {
                 .evidence(tally(snapshot, dropped))
                 .evidence_lines(doubt)
                 .evidence_lines(blame(snapshot, "published by", publishers))
-                .fix(text![remedy, ", then check: ", list]),
+                .fix(Fix::manual(remedy).then(Fix::inspect(list))),
         );
     }
     first_few(findings)
@@ -213,7 +217,7 @@ fn counted(snapshot: &Snapshot, counter: Counter, reason: &str) -> Option<Findin
     let finding = Finding::info(code, title)
         .warning_if(dropped.recent > 0)
         .evidence(format!("{} {}; the client is unknown", dropped.recent, in_window(snapshot)))
-        .fix(with_remark(list, "shows who is connected"));
+        .fix(Fix::inspect(list).note("shows who is connected"));
     Some(finding)
 }
 

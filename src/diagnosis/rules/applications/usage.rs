@@ -4,11 +4,11 @@ use std::cmp::Reverse;
 
 use super::{REDELIVERY_RISK, blame, close_command};
 use crate::diagnosis::finding::Finding;
+use crate::diagnosis::fix::Fix;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
 use crate::rabbitmq::queues::QueueType;
 use crate::rabbitmq::traffic::{Flow, QueueTraffic};
 use crate::system::units::count;
-use crate::text::{text, with_remark};
 use crate::ui::output::{format_age, format_bytes};
 
 /// A queue or client is listed if it accounts for at least a tenth of the broker's usage.
@@ -87,9 +87,11 @@ fn add_pinned_log(
 
     let close = close_command(snapshot, &[client]);
     let fix = if missing_space(broker).is_some_and(|missing| missing < pinned) {
-        with_remark(close, "requeues the message so a consumer can acknowledge it")
+        Fix::operation(close).note("requeues the message so a consumer can acknowledge it")
     } else {
-        text![close, "; that alone won't clear the alarm, so also: ", finding.fix.clone()]
+        Fix::operation(close)
+            .note("closing the client alone won't clear the alarm")
+            .then(finding.fix.clone())
     };
 
     let role = format!("that message has been held for {} by", format_age(holder.oldest));
@@ -117,7 +119,7 @@ fn add_transaction(finding: Finding, snapshot: &Snapshot, notable: u64) -> Findi
     finding
         .evidence(format!("an open transaction uses {size} for {messages}"))
         .evidence_lines(blame(snapshot, "opened by", vec![id]))
-        .fix(with_remark(close, "aborts the transaction"))
+        .fix(Fix::operation(close).note("aborts the transaction"))
         .risk("its messages will be discarded; the publisher will see that they weren't committed")
 }
 

@@ -5,6 +5,7 @@ use anyhow::Result;
 use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::diagnosis::finding::Finding;
+use crate::diagnosis::fix::Fix;
 use crate::diagnosis::health::fetch::{HealthQuery, HealthReport};
 use crate::diagnosis::health::{self, queue_faults};
 use crate::engine::execution::Execution;
@@ -67,13 +68,13 @@ fn missing_members(release: &Release, report: &HealthReport) -> Option<Finding> 
     let title = queue_faults::describe_missing_copies(&too_small);
     let finding = Finding::error(ErrorCode::QqMembers, title)
         .evidence_lines(queue_faults::describe(too_small))
-        .fix(mqctl!["recover", release.profile.name]);
+        .fix(Fix::operation(mqctl!["recover", release.profile.name]));
     Some(finding)
 }
 
 fn refusal(mut problem: Finding) -> Failure {
     problem.title = format!("a backup needs a healthy release: {}", problem.title);
-    if problem.risk != "none" {
+    if !problem.risk.is_empty() {
         problem.evidence.push(format!("risk of the fix: {}", problem.risk));
     }
     Failure { kind: ErrorKind::Mismatch, unchanged: true, ..health::to_failure(&problem) }

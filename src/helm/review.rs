@@ -1,0 +1,163 @@
+//! Reviews what a Helm operation would run, grant and delete, both for plans and for advice.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::hooks::{self, Hook, Operation, RevisionHooks};
+use super::manifest_diff::object_name;
+use super::privileges::{self, Privilege, PrivilegeKind};
+use crate::kube::objects;
+use crate::kube::target::Target;
+use crate::kube::tools::Tools;
+use crate::system::{parallel, yaml};
+use crate::text::printable::one_line;
+
+pub(crate) const UNREVIEWED: &str = "mqctl couldn't review Helm's record of it";
+
+/// What a reviewer needs to know about one Helm operation.
+pub(crate) struct Review {
+    pub(crate) operation: Operation,
+    pub(crate) hooks: Vec<Hook>,
+    /// Helm recreates hooks on every run, so their privileges always need a review.
+    pub(crate) hook_privileges: BTreeSet<Privilege>,
+    pub(crate) object_privileges: BTreeSet<Privilege>,
+    /// Why objects that Helm deletes are, or may be, outside the namespace.
+    pub(crate) deletions: BTreeSet<Privilege>,
+}
+
+impl Review {
+    pub(crate) fn new(
+        operation: Operation,
+        hooks: &[Value],
+        manifest: &str,
+        target: &Target,
+    ) -> Self {
+        let mut running = hooks.to_vec();
+        running.retain(|hook| !operation.events_of(hook).is_empty());
+
+        // The hook's own line already lists its images.
+        let mut hook_privileges = privileges::in_objects(&running, &target.namespace);
+        hook_privileges.retain(|privilege| privilege.kind != PrivilegeKind::Image);
+
+        let object_privileges = privileges::in_manifest(manifest, &target.namespace);
+        let hooks = operation.hooks(&running);
+        Self { operation, hooks, hook_privileges, object_privileges, deletions: BTreeSet::new() }
+    }
+
+    /// Helm deletes whatever the last revision lists and the next one doesn't, and that record is
+    /// only a Secret in the namespace.
+    pub(crate) fn add_deletions(&mut self, last: &BTreeSet<Privilege>) {
+        for old in last {
+            let may_be_outside = old.is_outside_namespace() || old.kind == PrivilegeKind::Unknown;
+            let is_same = |new: &Privilege| new.object == old.object && new.detail == old.detail;
+            if may_be_outside && !self.object_privileges.iter().any(is_same) {
+                self.deletions.insert(old.clone());
+            }
+        }
+    }
+
+    pub(crate) fn of_revision(
+        operation: Operation,
+        revision: &RevisionHooks,
+        target: &Target,
+    ) -> Self {
+        Self::new(operation, &revision.objects, &revision.manifest, target)
+    }
+
+    pub(crate) fn of_rollback(
+        last: &RevisionHooks,
+        record: &RevisionHooks,
+        target: &Target,
+    ) -> Self {
+        let mut review = Self::of_revision(Operation::Rollback, record, target);
+        review.add_deletions(&privileges::in_manifest(&last.manifest, &target.namespace));
+        review
+    }
+
+    /// Warns if rendering with the real secrets turns up more to review. That output must never be
+    /// quoted.
+    pub(crate) fn warn_unless_covering(&mut self, real: Option<&Self>) {
+        let covers = real.is_some_and(|real| {
+            real.hooks.iter().all(|hook| self.hooks.contains(hook))
+                && real.hook_privileges.is_subset(&self.hook_privileges)
+                && real.object_privileges.is_subset(&self.object_privileges)
+        });
+        if !covers {
+            let why = "has additional hooks or privileges when rendered with the real secrets, so \
+                 they can't be shown";
+            self.hook_privileges.insert(Privilege::unknown(why));
+        }
+    }
+}
+
+/// Checks a `helm rollback` before mqctl suggests it. Helm reads the records itself, because a
+/// forged one could look different to another parser. The replies contain secrets.
+///
+/// # Errors
+/// Returns a warning for the user if the rollback can't be reviewed, or does more than someone who
+/// can edit the namespace could do alone.
+pub(crate) fn check_rollback(tools: &Tools, target: &Target, revision: u64) -> Result<(), String> {
+    let fetch = |revision| RevisionHooks::parse(&tools.run(&hooks::status(target, revision)).ok()?);
+    let (Some(last), Some(record)) = parallel::both(|| fetch(None), || fetch(Some(revision)))
+    else {
+        return Err(warn_against_rollback(revision, UNREVIEWED));
+    };
+    let review = Review::of_rollback(&last, &record, target);
+
+    // Whoever can forge the record can already edit the StatefulSet and run any image.
+    let brokers = format!("StatefulSet/{}", target.stateful_set);
+    let privileges = review.object_privileges.iter().filter(|it| {
+        it.kind != PrivilegeKind::Image && (it.object != brokers || it.is_outside_namespace())
+    });
+
+    let mut concerns: Vec<String> = privileges.map(ToString::to_string).collect();
+    concerns.extend(review.hooks.iter().map(|hook| format!("it runs the hook {hook}")));
+    concerns.extend(
+        review.deletions.iter().map(|it| format!("it deletes {}, which {}", it.object, it.detail)),
+    );
+    concerns.extend(unusual_grants(&yaml::parse_documents(&record.manifest)));
+    if concerns.is_empty() {
+        return Ok(());
+    }
+    Err(warn_against_rollback(revision, &concerns.join("; ")))
+}
+
+pub(crate) fn warn_against_rollback(revision: u64, reason: &str) -> String {
+    format!("don't roll back to revision {revision} without checking it: {}", one_line(reason))
+}
+
+/// With no profile to compare them to, roles may only allow peer discovery, and bindings may only
+/// refer to those roles.
+fn unusual_grants(all: &[Value]) -> Vec<String> {
+    let is_for_discovery = |rule: &Value| {
+        let has_only = |field: &str, allowed: &[&str]| {
+            rule[field]
+                .as_array()
+                .is_some_and(|list| list.iter().all(|it| allowed.iter().any(|word| it == word)))
+        };
+        has_only("resources", &["events"]) || has_only("verbs", &["get", "list", "watch"])
+    };
+    let is_usual_role = |object: &Value| {
+        objects::kind(object) == "Role"
+            && object["rules"].as_array().is_some_and(|rules| rules.iter().all(is_for_discovery))
+    };
+
+    let mut concerns = Vec::new();
+    for object in all {
+        let is_usual = match objects::kind(object) {
+            "Role" => is_usual_role(object),
+            "RoleBinding" => all.iter().any(|role| {
+                is_usual_role(role) && object["roleRef"]["name"] == objects::name(role)
+            }),
+            _ => true,
+        };
+        if !is_usual {
+            concerns.push(format!("{} may grant more than peer discovery", object_name(object)));
+        }
+        if let Some(items) = object["items"].as_array() {
+            concerns.extend(unusual_grants(items));
+        }
+    }
+    concerns
+}
