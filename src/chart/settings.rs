@@ -21,6 +21,8 @@ pub(crate) enum Place {
     /// The container security context.
     Container,
     Resources,
+    /// The broker container's environment variables.
+    Variables,
     Labels,
     Annotations,
     StartupProbe,
@@ -50,6 +52,7 @@ impl Place {
             Self::Configuration => "rabbitmq.conf",
             Self::User | Self::Pod | Self::Container => "securityContext",
             Self::Resources => "resources",
+            Self::Variables => "env",
             Self::Labels => "labels",
             Self::Annotations => "annotations",
             Self::StartupProbe => "startupProbe",
@@ -180,6 +183,7 @@ fn path_in_profile(keys: ProfileKeys, place: Place) -> Option<Vec<&'static str>>
         // Values whose names vary by family.
         Place::Configuration => ShortcutValues::of_family(keys.family)?.configuration,
         Place::User => family?.user,
+        Place::Variables => return Some(vec!["values", family?.variables?]),
         Place::Pod => family?.pod_security_context,
         Place::Container => family?.container_security_context?,
         Place::PullSecrets => family?.pull_secrets,

@@ -6,6 +6,7 @@ use serde::Serialize;
 use super::fix::{Fix, Risk};
 use crate::error::code::ErrorCode;
 use crate::text::{Style, Text};
+use crate::ui::page::Page;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
@@ -39,6 +40,9 @@ pub struct Finding {
     pub title: String,
     /// The observations that support the finding.
     pub evidence: Vec<String>,
+    /// What may be behind the problem, if the evidence fits several causes. None is confirmed.
+    #[serde(rename = "possibleCauses", default, skip_serializing_if = "Vec::is_empty")]
+    pub possible_causes: Vec<String>,
     #[serde(flatten)]
     pub fix: Fix,
     /// The data that this fix, or another obvious one, would lose.
@@ -54,6 +58,7 @@ impl Finding {
             subjects: Vec::new(),
             title: title.into(),
             evidence: Vec::new(),
+            possible_causes: Vec::new(),
             fix: Fix::default(),
             risk: Risk::of_actions(),
         }
@@ -126,6 +131,15 @@ impl Finding {
     }
 
     #[must_use]
+    pub(crate) fn possible_causes<S: Into<String>>(
+        mut self,
+        causes: impl IntoIterator<Item = S>,
+    ) -> Self {
+        self.possible_causes.extend(causes.into_iter().map(Into::into));
+        self
+    }
+
+    #[must_use]
     pub fn fix(mut self, fix: Fix) -> Self {
         self.fix = fix;
         self
@@ -153,4 +167,15 @@ impl Finding {
 pub(crate) fn pods_do(pods: &[&str], singular: &str, plural: &str) -> String {
     let verb = if pods.len() == 1 { singular } else { plural };
     format!("{} {verb}", pods.join(", "))
+}
+
+pub(crate) fn list_possible_causes(causes: &[String]) -> Page {
+    let mut page = Page::new();
+    if !causes.is_empty() {
+        page.line("possible causes:");
+    }
+    for cause in causes {
+        page.fact("  - ", cause);
+    }
+    page
 }

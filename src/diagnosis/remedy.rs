@@ -20,6 +20,7 @@ use crate::text::{Command, mqctl};
 pub(super) struct Remedy {
     pub(super) code: ErrorCode,
     pub(super) cause: String,
+    pub(super) possible_causes: Vec<String>,
     /// The full line that states the cause.
     pub(super) line: String,
     pub(super) fix: Fix,
@@ -28,9 +29,15 @@ pub(super) struct Remedy {
 
 impl Remedy {
     pub(super) fn new(found: Match, snapshot: &Snapshot, broker: &BrokerSnapshot) -> Self {
+        let is_confirmed = found.message.computed == Some(ComputedFix::WritableRoot)
+            && is_on_read_only_root(broker, &found.line);
+        let possible_causes =
+            if is_confirmed { Vec::new() } else { found.message.possible_causes.clone() };
+
         Self {
             code: found.message.code,
             cause: found.cause(),
+            possible_causes,
             fix: fix(&found, snapshot, broker),
             risk: found.message.risk.clone(),
             line: found.line,
@@ -67,11 +74,16 @@ pub(super) fn fix(found: &Match, snapshot: &Snapshot, broker: &BrokerSnapshot) -
             .set(Place::Affinity, &[], json!({}))
             .note("lets brokers share a node")
             .or(Fix::manual("add a node")),
-        ComputedFix::AnyZone => case.set(Place::Spread, &[], json!([])),
+        ComputedFix::AnyZone => {
+            case.set(Place::Spread, &[], json!([])).note("only if you can't add or label a node")
+        }
         ComputedFix::DescribeVolume => Fix::inspect(case.describe_volume()),
         ComputedFix::DetachVolume => detach_volume(&case),
         ComputedFix::LabelNode => label_node(&case).unwrap_or_else(|| found.fix(subject)),
-        ComputedFix::MoreMemory => memory::remedy(snapshot),
+        ComputedFix::MoreMemory => {
+            memory::remedy(snapshot).note("only if the requested size is plausible")
+        }
+        ComputedFix::MoreOpenFiles => fix::open_files::raise(snapshot, broker),
         ComputedFix::NodeOfVolume => make_room_near_volume(&case),
         ComputedFix::NumericUser => case.set(Place::User, &["runAsUser"], case.user_id()),
         ComputedFix::OpenFiles => fix::apply(snapshot, &[Change::Chart(ChartSetting::NoUlimit, 0)]),
@@ -79,11 +91,12 @@ pub(super) fn fix(found: &Match, snapshot: &Snapshot, broker: &BrokerSnapshot) -
             let name = snapshot.profile.image.repository.rsplit('/').next().unwrap_or_default();
             case.set(Place::Image, &[], format!("REGISTRY/{name}"))
                 .placeholder("REGISTRY", "a registry that the nodes can reach")
+                .note("only if the nodes have no access to the current registry")
         }
         ComputedFix::OwnFiles => own_files(&case),
         ComputedFix::OwnUser => add_user(&case),
         ComputedFix::PullPolicy => case.set(Place::PullPolicy, &[], "IfNotPresent"),
-        ComputedFix::PullSecret => add_pull_secret(&case),
+        ComputedFix::PullSecret => add_pull_secret(&case).note("only if the image is private"),
         ComputedFix::Reapply => fix::reapply(snapshot),
         ComputedFix::RecoverDamaged => recover_damaged(snapshot),
         ComputedFix::RemoveSetting if fix::is_configured(snapshot, key) => {
@@ -98,6 +111,7 @@ pub(super) fn fix(found: &Match, snapshot: &Snapshot, broker: &BrokerSnapshot) -
         ComputedFix::RestoreSecret => restore_secret(&case),
         ComputedFix::SmallerRequest => make_pod_fit(&case),
         ComputedFix::Toleration => add_toleration(&case),
+        ComputedFix::WritableRoot if !is_on_read_only_root(broker, &found.line) => by_hand(None),
         ComputedFix::WritableRoot => case.set(Place::Container, &["readOnlyRootFilesystem"], false),
         ComputedFix::WritableVolume => make_volume_writable(&case),
     }
@@ -263,6 +277,15 @@ fn allow_peer_discovery(case: &Case<'_>) -> Fix {
         .kubectl(&["create", "rolebinding", &role, "--role", &role])
         .args(["--serviceaccount", &account]);
     Fix::in_place(create).then(Fix::in_place(bind))
+}
+
+/// Whether the last path in the line is on the container's root file system, and that is read-only.
+/// An earlier path is usually the script that failed.
+fn is_on_read_only_root(broker: &BrokerSnapshot, line: &str) -> bool {
+    let container = &broker.container;
+    let path = line.rsplit([' ', ':', '"', '\'', '‘', '’']).find(|word| word.starts_with('/'));
+    container.has_read_only_root()
+        && path.is_some_and(|path| !container.volume_mounts.iter().any(|it| it.contains(path)))
 }
 
 fn make_volume_writable(case: &Case<'_>) -> Fix {

@@ -212,6 +212,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
             discovery_role: Some("rbac: {create: true}"),
             no_force_boot: Some("clustering: {forceBoot: false}"),
             no_ulimit: Some("ulimitNofiles: \"\""),
+            open_files: Some("ulimitNofiles: \"#\""),
             port_for_liveness: Some(
                 "customLivenessProbe: {tcpSocket: {port: #}, initialDelaySeconds: 600}",
             ),

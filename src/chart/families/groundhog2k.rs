@@ -170,6 +170,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
             discovery_role: Some("rbac: {create: true}"),
             no_force_boot: None,
             no_ulimit: None,
+            open_files: None,
             port_for_liveness: None,
             port_for_readiness: None,
         },

@@ -56,6 +56,7 @@ pub(crate) struct LintFixes {
     pub(crate) no_force_boot: Option<&'static str>,
     /// Keeps the node's open file limit.
     pub(crate) no_ulimit: Option<&'static str>,
+    pub(crate) open_files: Option<&'static str>,
     /// Replaces the probe with one that only connects to a port.
     pub(crate) port_for_liveness: Option<&'static str>,
     pub(crate) port_for_readiness: Option<&'static str>,
@@ -89,6 +90,7 @@ pub(crate) const BUILTIN_HINTS: HintValues = HintValues {
         discovery_role: None,
         no_force_boot: None,
         no_ulimit: None,
+        open_files: None,
         port_for_liveness: None,
         port_for_readiness: None,
     },

@@ -152,6 +152,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
             discovery_role: Some("rbacEnabled: true"),
             no_force_boot: Some("forceBoot: {enabled: false}"),
             no_ulimit: Some("rabbitmq: {setUlimitNofiles: false}"),
+            open_files: None,
             port_for_liveness: None,
             port_for_readiness: None,
         },

@@ -5,7 +5,7 @@ use serde::Serialize;
 use strum::VariantArray as _;
 
 use crate::diagnosis::causes::{FindingGroup, Layer, group_by_cause};
-use crate::diagnosis::finding::{Finding, Severity};
+use crate::diagnosis::finding::{Finding, Severity, list_possible_causes};
 use crate::diagnosis::rules::{RULES, findings};
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
 use crate::diagnosis::verdict::Verdict;
@@ -384,6 +384,7 @@ fn add_finding(page: &mut Page, group: &FindingGroup) {
     page.fact(text!["  ", severity.mark(), format!(" {code}  ")], title);
     page.lines(evidence.iter().map(|line| text![INDENT, line]));
 
+    page.append(list_possible_causes(&group.finding.possible_causes).indent(INDENT.len()));
     if !group.consequences.is_empty() {
         let consequences =
             group.consequences.iter().map(|finding| format!("{} {}", finding.code, finding.title));

@@ -13,6 +13,7 @@ use serde::Serialize;
 use super::known_failures;
 use crate::context::Context;
 use crate::diagnosis::catalog::{Match, Origin, Subject};
+use crate::diagnosis::finding::list_possible_causes;
 use crate::diagnosis::fix::{Fix, Risk};
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
@@ -88,6 +89,9 @@ struct KnownFailure {
     title: &'static str,
     cause: String,
     evidence: String,
+    /// What may be behind the message, if it has several causes.
+    #[serde(rename = "possibleCauses", default, skip_serializing_if = "Vec::is_empty")]
+    possible_causes: Vec<String>,
     #[serde(flatten)]
     fix: Fix,
     risk: &'static Risk,
@@ -111,6 +115,7 @@ impl KnownFailure {
             title: message.code.title(),
             cause,
             evidence: quote(&found.line),
+            possible_causes: message.possible_causes.clone(),
             fix: found.fix(&Subject::UNKNOWN),
             risk: &message.risk,
             source: &message.source,
@@ -179,12 +184,14 @@ impl Explanation {
             // Decoded text may span several lines.
             page.append(format!("decoded: {text}"));
         }
-        for KnownFailure { code, cause, evidence, fix, risk, .. } in &self.failures {
+        for KnownFailure { code, cause, evidence, possible_causes, fix, risk, .. } in &self.failures
+        {
             page.fact(format!("{code}  "), cause);
             if !self.decoded.iter().any(|line| line.ends_with(evidence)) {
                 page.line(format!("  {evidence}"));
             }
             page.lines(relevant_line.clone());
+            page.append(list_possible_causes(possible_causes).indent(2));
             page.append(fix.page(risk).indent(2));
         }
 

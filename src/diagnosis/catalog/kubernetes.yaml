@@ -34,6 +34,16 @@
   source: Kubernetes documentation, Authorization
   example: 'pods is forbidden: User "ann" cannot list resource "pods" in API group ""'
 
+- cause: the API server rejected your credentials
+  code: RIGHTS
+  origin: pasted
+  patterns:
+    - You must be logged in to the server
+  fix: log in to the cluster again
+  risk: none
+  source: Kubernetes documentation, Troubleshooting kubectl
+  example: 'error: You must be logged in to the server (Unauthorized)'
+
 - cause: the chart's Role grants a permission that you don't have yourself
   code: RIGHTS
   origin: pasted
@@ -93,9 +103,30 @@
     - another operation \(install/upgrade/rollback\) is in progress
     - has no deployed releases
   run: mqctl abandon {name}
+  remark: only if no other Helm command is running
   risk: a rollback may restart pods
   source: helm/helm issues 4558, 7476
   example: 'Error: UPGRADE FAILED: another operation (install/upgrade/rollback) is in progress'
+
+- cause: a Helm release with this name already exists
+  code: RELEASE-TAKEN
+  origin: pasted
+  patterns:
+    - cannot re-?use a name that is still in use
+  fix: upgrade that release, or choose another name
+  risk: none
+  source: Helm, `pkg/action`
+  example: 'Error: INSTALLATION FAILED: cannot re-use a name that is still in use'
+
+- cause: the RabbitMQ Cluster Operator's resource definition isn't installed
+  code: OPERATOR
+  origin: pasted
+  patterns:
+    - no matches for kind \W+RabbitmqCluster
+  fix: install the operator
+  risk: none
+  source: RabbitMQ documentation, Installing the Cluster Operator
+  example: no matches for kind "RabbitmqCluster" in version "rabbitmq.com/v1beta1"
 
 - cause: the chart cannot find the existing password or Erlang cookie
   code: HELM-PASSWORDS
@@ -147,7 +178,10 @@
   source: bitnami/charts issue 30850
   example: 'ERROR: Original containers have been substituted for unrecognized ones.'
 
-- cause: a node cannot be drained while another broker is not ready
+- cause: a disruption budget is blocking an eviction
+  possible_causes:
+    - another broker isn't ready
+    - the budget never allows a disruption
   code: PDB-DRAIN
   origin: pasted
   patterns:
@@ -166,6 +200,16 @@
   risk: none
   source: Kubernetes documentation, Storage Classes
   example: storageclass.storage.k8s.io "fast" not found
+
+- cause: the volume's StorageClass doesn't allow expansion
+  code: VOLUMES
+  origin: pasted
+  patterns:
+    - only dynamically provisioned pvc can be resized
+  run: kubectl get storageclasses
+  risk: none
+  source: Kubernetes documentation, Persistent Volumes
+  example: 'persistentvolumeclaims "data-q-0" is forbidden: only dynamically provisioned pvc can be resized'
 
 - cause: no volume is available for a claim
   code: PVC-PENDING
@@ -268,7 +312,7 @@
   source: Kubernetes, `pkg/scheduler/framework/plugins`, until kubernetes/kubernetes pull request 134740
   example: '0/3 nodes are available: 3 node(s) had untolerated taint {node.kubernetes.io/disk-pressure: }.'
 
-- cause: each broker requires its own node
+- cause: anti-affinity rules keep the pod off the remaining nodes
   code: UNSCHEDULABLE
   origin: scheduler
   patterns:
@@ -279,12 +323,15 @@
   source: Kubernetes, `pkg/scheduler/framework/plugins`
   example: '0/3 nodes are available: 3 node(s) didn''t match pod anti-affinity rules.'
 
-- cause: a zone has no node for the pod
+- cause: no node satisfies the topology spread constraints
+  possible_causes:
+    - a zone has no usable node
+    - the nodes don't have the topology label
   code: UNSCHEDULABLE
   origin: scheduler
   patterns:
     - topology spread constraints
-  fix: add a node to the missing zone, or stop spreading the brokers
+  fix: if you can't add or label a node, stop spreading the brokers
   computed: any-zone
   risk: brokers in the same zone fail together
   source: Kubernetes, `pkg/scheduler/framework/plugins`
@@ -336,22 +383,15 @@
   source: Kubernetes, `pkg/scheduler/framework/plugins`
   example: '0/3 nodes are available: persistentvolumeclaim "data-q-0" not found.'
 
-- cause: the pod cannot be scheduled on any node
-  code: UNSCHEDULABLE
-  origin: scheduler
-  patterns:
-    - 'nodes are available: '
-  run: kubectl describe pod {pod}
-  risk: none
-  source: Kubernetes, `pkg/scheduler/framework/types.go`
-  example: '0/3 nodes are available: 3 node(s) had untolerated taint(s).'
-
-- cause: the storage backend has no room for the volume
+- cause: the storage backend refused to create the volume
+  possible_causes:
+    - it's out of space or over its quota
+    - it doesn't offer volumes of this size
   code: PVC-PENDING
   origin: claim
   patterns:
-    - '(?i:resourceexhausted|not enough|insufficient|no space|quota|capacity)'
-  fix: free up space in the storage backend, or delete the pending claim and use a smaller `storage.size`
+    - (?i:resourceexhausted|(not enough|insufficient|no) (free )?(space|storage)|quota|capacity)
+  fix: if it's out of space, free up space in the storage backend, or delete the pending claim and use a smaller `storage.size`
   computed: edit
   risk: none
   source: kubernetes-csi/external-provisioner pull request 675; kadalu/kadalu issue 1066
@@ -386,20 +426,37 @@
   code: IMG
   origin: registry
   patterns:
-    - x509
-    - certificate
+    - certificate signed by unknown authority
   fix: add the registry's CA certificate to the container runtime on each node
   risk: none
   source: Go, `crypto/x509`, in the container runtime
   example: 'Failed to pull image "rabbitmq:4": x509: certificate signed by unknown authority'
 
+- cause: the node rejects the registry's certificate
+  possible_causes:
+    - the certificate has expired or is for another hostname
+    - the node's clock is wrong
+    - a proxy is intercepting the connection
+  code: IMG
+  origin: registry
+  patterns:
+    - x509
+  fix: check the registry's certificate from the node
+  risk: none
+  source: Go, `crypto/x509`, in the container runtime
+  example: 'Failed to pull image "rabbitmq:4": x509: certificate has expired or is not yet valid'
+
 - cause: the node cannot reach the registry
+  possible_causes:
+    - a firewall or proxy is blocking the node
+    - the registry's hostname is misspelled
+    - the registry or the node's DNS server is down
   code: IMG
   origin: registry
   patterns:
     - no such host|i/o timeout|deadline exceeded|TLS handshake timeout
     - connection refused|no route to host|connection reset
-  fix: pull the image from a registry that the nodes can reach
+  fix: if the nodes have no access to this registry, pull the image from a registry that the nodes can reach
   computed: other-registry
   risk: none
   source: Go, `net` and `net/http`, in the container runtime
@@ -427,26 +484,33 @@
   source: Linux, `ENOSPC`, in the container runtime
   example: 'Failed to pull image "rabbitmq:4": write /var/lib/containerd/data: no space left on device'
 
-- cause: the registry requires a login
+- cause: the registry denied access to the image
+  possible_causes:
+    - the image is private, and the pull Secret is missing or has expired
+    - the repository is misspelled or doesn't exist
   code: IMG
   origin: registry
   patterns:
     - '(?i:unauthorized|authentication required|no basic auth credentials|403 forbidden)'
     - '(?i:access (to the resource is )?denied|authorization failed)'
-  fix: add a pull Secret
+  fix: if the image is private, add a pull Secret
   computed: pull-secret
   risk: none
   source: containerd, `remotes/docker`; Kubernetes documentation, Images
   example: 'Failed to pull image "rabbitmq:4": unexpected status from HEAD request to https://hub.example.com/v2/rabbitmq/manifests/4: 401 Unauthorized'
 
 - cause: the image cannot be pulled
+  possible_causes:
+    - its name or tag is wrong
+    - the registry requires a login
+    - the node cannot reach the registry
   code: IMG
   origin: pasted
+  symptom: true
   patterns:
     - ImagePullBackOff|ErrImagePull|Failed to pull image
     - Back-off pulling image
-  fix: correct the image name and tag
-  computed: edit
+  run: mqctl doctor {name}
   risk: none
   source: kubelet, `pkg/kubelet/images`
   example: 'Failed to pull image "rabbitmq:4": not found'
@@ -501,12 +565,22 @@
   origin: pod
   patterns:
     - secret "(?<secret>[^"]+)" not found
-    - references non-existent secret key
   fix: restore the Secret
   computed: restore-secret
   risk: none
   source: kubelet, `pkg/kubelet/kubelet_pods.go` and `pkg/volume/secret`
   example: 'Error: secret "q-rabbitmq" not found'
+
+- cause: a mounted Secret is missing a key
+  code: NOT-READY
+  origin: pod
+  patterns:
+    - references non-existent secret key
+  fix: restore the key
+  computed: restore-secret
+  risk: none
+  source: kubelet, `pkg/volume/secret`
+  example: 'MountVolume.SetUp failed for volume "tls" : references non-existent secret key: ca.crt'
 
 - cause: the Secret {secret} has no key `{key}`
   code: NOT-READY
@@ -565,6 +639,10 @@
   example: 'MountVolume.MountDevice failed for volume "pvc-1" : driver name rbd.csi.ceph.com not found in the list of registered CSI drivers'
 
 - cause: mounting its volumes timed out
+  possible_causes:
+    - the volume is still attached to another node
+    - a mounted Secret or ConfigMap is missing
+    - the storage driver is down, or is still applying `fsGroup` to a large volume
   code: NOT-READY
   origin: pod
   patterns:
@@ -585,7 +663,11 @@
   source: mqctl, from the pod's `status.initContainerStatuses`
   example: 'init container chown failed: Error, exit code 1'
 
-- cause: networking is broken on its node
+- cause: its node cannot create the pod sandbox
+  possible_causes:
+    - the network plugin is down or has run out of IP addresses
+    - the node cannot pull the pause image
+    - the container runtime rejects a pod setting, such as a sysctl or a tiny memory limit
   code: NOT-READY
   origin: pod
   patterns:
@@ -596,13 +678,17 @@
   source: kubelet, `pkg/kubelet/kuberuntime`; containerd, `internal/cri/server`
   example: 'Failed to create pod sandbox: rpc error: code = Unknown desc = failed to setup network for sandbox'
 
-- cause: its image does not contain the program that the chart runs
+- cause: its container cannot run its command
+  possible_causes:
+    - the image wasn't built for this chart
+    - the command is misspelled or isn't executable
+    - a volume is mounted over the program
   code: NOT-READY
   origin: pod
   patterns:
     - OCI runtime create failed.* exec
     - 'executable file (`[^`]+` )?not found'
-  fix: use an `image` built for this chart
+  fix: if the image doesn't match the chart, use an `image` built for this chart
   computed: edit
   risk: none
   source: containerd, `cmd/containerd-shim-runc-v2`; opencontainers/runc issue 4713; containers/crun issue 1664
@@ -641,9 +727,9 @@
   source: kubernetes/kubernetes issue 70618
   example: 'Node didn''t have enough resource: ephemeral-storage, requested: 10485760, used: 0, capacity: 0'
 
-- cause: its node has no inotify instances left
+- cause: a node has run out of inotify instances or file descriptors
   code: NOT-READY
-  origin: pod
+  origin: pasted
   patterns:
     - failed to create fsnotify watcher
   fix: raise `fs.inotify.max_user_instances` on the node
@@ -709,24 +795,32 @@
   source: kubernetes/node-problem-detector, `config`
   example: 'EXT4-fs (sda1): Remounting filesystem read-only'
 
-- cause: a broker was killed because it used too much memory
+- cause: a container ran out of memory and was killed
+  possible_causes:
+    - its memory limit is too low for the load
+    - the broker doesn't know its limit, so it blocks publishers too late
+    - the node itself ran out of memory
+    - if it never logged anything, an older image sized Erlang's port table for a huge open file limit
   code: MEM
   origin: pasted
   patterns:
     - OOMKilled
-  fix: raise the memory limit
+    - '[Oo]ut of memory: Kill(ed)? process|invoked oom-killer|oom-kill:constraint|oom_reaper: reaped'
   run: mqctl doctor {name}
   risk: unconfirmed messages are lost each time
-  source: Kubernetes documentation, Resource Management
+  source: Kubernetes documentation, Resource Management; Linux, `mm/oom_kill.c`
   example: 'Reason: OOMKilled'
 
 - cause: the {probe} probe is restarting the broker
+  possible_causes:
+    - the probe doesn't allow enough time for a boot
+    - the broker is stuck or overloaded
+    - the probe's command, path or password is wrong
   code: PROBE-KILL
   origin: pasted
   name: killed-by-probe
   patterns:
     - Container (?<container>\S+) failed (?<probe>liveness|startup) probe
-  fix: give the probe enough time for the broker to boot
   run: mqctl doctor {name}
   risk: none
   source: kubelet, `pkg/kubelet/kuberuntime`

@@ -36,7 +36,11 @@ pub static MESSAGES: LazyLock<Vec<KnownMessage>> = LazyLock::new(|| {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct KnownMessage {
+    /// Only what the message proves.
     cause: String,
+    /// What may be behind it, most common first. A fix for only one of them has to say so.
+    #[serde(default)]
+    pub(crate) possible_causes: Vec<String>,
     #[serde(deserialize_with = "code")]
     pub code: ErrorCode,
     pub origin: Origin,
@@ -132,8 +136,12 @@ pub(crate) enum Name {
 
 impl Name {
     #[expect(clippy::expect_used, reason = "the rule tests cover every name")]
+    pub(crate) fn message(self) -> &'static KnownMessage {
+        MESSAGES.iter().find(|message| message.name == Some(self)).expect("a known name")
+    }
+
     pub(crate) fn pattern(self) -> &'static Regex {
-        MESSAGES.iter().find(|message| message.name == Some(self)).expect("a known name").regex()
+        self.message().regex()
     }
 }
 
@@ -153,6 +161,7 @@ pub(crate) enum ComputedFix {
     LabelNode,
     LongerTimeout,
     MoreMemory,
+    MoreOpenFiles,
     NodeOfVolume,
     NumericUser,
     OpenFiles,

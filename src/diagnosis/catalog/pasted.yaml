@@ -15,11 +15,125 @@
   patterns:
     - failed_to_prepare_configuration
     - Error preparing configuration in phase
+    - failed_to_(parse|read)_(advanced_)?configuration_file
   fix: look for the rejected setting just above `BOOT FAILED` in the log
   run: mqctl doctor {name}
   risk: none
   source: bitnami/containers issue 50258
   example: 'Error during startup: {error,failed_to_prepare_configuration}'
+
+- cause: the Raft log of a quorum queue or the metadata store is damaged
+  code: DAMAGED-DATA
+  origin: pasted
+  symptom: true
+  patterns:
+    - wal_checksum_validation_failure|unknown_wal_file_format
+    - ra_log_segment_(crc_check_failure|unexpected_eof)|missing_segment_header|invalid_segment_format
+    - \{ok,<<>>\}\},\s*\[\{ra_log_wal,
+  run: mqctl doctor {name}
+  remark: identifies the file
+  risk: none; but deleting the file or the volume loses messages
+  source: rabbitmq-server issue 2816; rabbitmq/ra issues 170, 175
+  example: '{failed_to_start_child,ra_log_wal,wal_checksum_validation_failure}'
+
+- cause: a process has too many open files
+  possible_causes:
+    - the open file limit is too low for the load
+    - an application is leaking connections
+  code: BROKER-WARNING
+  origin: pasted
+  symptom: true
+  patterns:
+    - (?i:\bemfile\b|too many open files)
+    - Please increase max open file handles limit
+  run: mqctl doctor {name}
+  risk: none
+  source: docker-library/rabbitmq issue 752
+  example: '{error,emfile}'
+
+- cause: the Erlang VM has reached one of its limits
+  possible_causes:
+    - an application is leaking connections, channels or queues
+    - the process, port or atom limit is too low for the load
+  code: BROKER-WARNING
+  origin: pasted
+  symptom: true
+  patterns:
+    - \bsystem_limit\b|Too many processes|no more index entries in atom_tab
+  run: mqctl doctor {name}
+  risk: none
+  source: RabbitMQ documentation, Runtime Tuning
+  example: '{error,system_limit}'
+
+- cause: the Erlang VM cannot create a thread
+  possible_causes:
+    - the pod or its node has reached its process limit
+    - an old container runtime blocks a system call that the image needs
+  code: NOT-READY
+  origin: pasted
+  symptom: true
+  patterns:
+    - Failed to create [a-z ]*thread
+  run: mqctl doctor {name}
+  risk: none
+  source: docker-library/rabbitmq issue 595
+  example: Failed to create poll thread
+
+- cause: reading or writing a file failed with an I/O error
+  possible_causes:
+    - the node lost its connection to the storage backend
+    - the disk or its file system is damaged
+  code: NODE-WARNING
+  origin: pasted
+  symptom: true
+  patterns:
+    - \{error,\s*(eio|estale)\}|Input/output error|Stale file handle
+  run: mqctl doctor {name}
+  risk: none
+  source: Erlang/OTP, `file`
+  example: '{error,eio}'
+
+- cause: a process was denied access to a file or port
+  possible_causes:
+    - the container runs as a different user than its image expects
+    - a mounted file has the wrong owner or mode
+    - a security policy or a missing capability forbids it
+  code: NOT-READY
+  origin: pasted
+  symptom: true
+  patterns:
+    - \beacces\b
+    - '/.*: ([Pp]ermission denied|Operation not permitted)'
+  run: mqctl doctor {name}
+  risk: none
+  source: Erlang/OTP, `file`
+  example: 'sh: /etc/rabbitmq/enabled_plugins: Permission denied'
+
+- cause: a broker cannot load a Raft log
+  possible_causes:
+    - a crash or a full disk left a damaged file
+    - the volume is full or isn't writable
+  code: DAMAGED-DATA
+  origin: pasted
+  symptom: true
+  patterns:
+    - failed_to_start_child,\s*ra_log_|\{ra_log_wal,\s*recover|pre_init failed in system
+  run: mqctl doctor {name}
+  risk: none; but deleting the file or the volume loses messages
+  source: rabbitmq-server issue 11789; rabbitmq/ra issue 170
+  example: '{failed_to_start_child,ra_log_wal,{badmatch,eof}}'
+
+- cause: one side uses long node names and the other uses short ones
+  code: DNS
+  origin: pasted
+  symptom: true
+  patterns:
+    - System (NOT )?running to use fully qualified hostnames
+  fix: give the brokers and CLI tools the same `RABBITMQ_USE_LONGNAME`
+  run: mqctl doctor {name}
+  risk: none
+  source: RabbitMQ documentation, Clustering Guide
+  example: '** System NOT running to use fully qualified hostnames **'
 
 - cause: a broker cannot start because Erlang failed to set up its node name or distribution port
   code: NOT-READY
@@ -46,15 +160,48 @@
     - Application rabbit\w* exited with reason:\s*\{
     - \{rabbit,start,\[normal,
     - Crash dump is being written
+    - Couldn't start RabbitMQ in background
   run: mqctl doctor {name}
   remark: searches the whole log
   risk: none; don't delete the volume to make the broker start
   source: bitnami/charts issue 5564; rabbitmq-server, `rabbit_prelaunch_errors`
   example: 'Crash dump is being written to: erl_crash.dump...done'
 
+- cause: a new broker could not join its peers
+  possible_causes:
+    - they hadn't started yet
+    - DNS or a NetworkPolicy keeps it from reaching them
+    - their Erlang cookies differ
+  code: SPLIT
+  origin: pasted
+  symptom: true
+  patterns:
+    - Could not auto-cluster with|could not discover and join another node
+  run: mqctl doctor {name}
+  risk: none
+  source: RabbitMQ documentation, Cluster Formation and Peer Discovery
+  example: 'Could not auto-cluster with node rabbit@mq-0: {badrpc,nodedown}'
+
+- cause: a broker is waiting for a metadata store leader
+  possible_causes:
+    - fewer than a majority of the brokers are running
+    - the brokers cannot reach each other
+  code: KHEPRI-LEADER
+  origin: pasted
+  symptom: true
+  patterns:
+    - Waiting for Khepri leader for [0-9]+ ms, [0-8] retries left
+  run: mqctl doctor {name}
+  risk: none
+  source: RabbitMQ documentation, Metadata Store
+  example: Waiting for Khepri leader for 30000 ms, 8 retries left
+
 # Pod statuses, probes and RabbitMQ's command line tools
 
-- cause: a container was killed (exit code 137), usually at its memory limit or after a failed probe
+- cause: a container was killed (exit code 137)
+  possible_causes:
+    - it ran out of memory
+    - it didn't stop in time after a failed probe or a deletion
   code: NOT-READY
   origin: pasted
   symptom: true
@@ -130,7 +277,11 @@
   source: bitnami/charts issue 5564; rabbitmq-server, `rabbitmq_cli`
   example: 'Error: this command requires the ''rabbit'' app to be running on the target node.'
 
-- cause: a RabbitMQ command cannot reach the broker, which is down or has a different node name or Erlang cookie
+- cause: a RabbitMQ command cannot reach the broker
+  possible_causes:
+    - the broker is down or still starting
+    - the command uses a different node name or Erlang cookie
+    - the broker's hostname doesn't resolve
   code: NOT-READY
   origin: pasted
   symptom: true
@@ -145,7 +296,10 @@
   source: bitnami/bitnami-docker-rabbitmq issues 98, 158
   example: 'Error: unable to perform an operation on node ''rabbit@mq-0''. Please see diagnostics information and suggestions below.'
 
-- cause: a probe is failing because the broker is still booting, overloaded or unhealthy
+- cause: a probe is failing
+  possible_causes:
+    - the broker is still booting, overloaded or unhealthy
+    - the probe's command, port or path is wrong
   code: NOT-READY
   origin: pasted
   symptom: true
@@ -157,13 +311,18 @@
   source: bitnami/charts issues 4404, 17359
   example: 'Readiness probe failed: dial tcp 10.0.0.7:5672: connect: connection refused'
 
-- cause: a pod is pending, usually because no node has room for it or its claim has no volume
+- cause: a pod is pending
+  possible_causes:
+    - no node has room for it
+    - taints, node selectors or affinity rules exclude every node
+    - its claim has no volume
   code: UNSCHEDULABLE
   origin: pasted
   symptom: true
   patterns:
     - (^|\b[0-9]+/[0-9]+\s+|Status:\s+)Pending(\s*$|\s+[0-9])
     - FailedScheduling
+    - 'nodes are available: '
   run: mqctl doctor {name}
   risk: none
   source: Kubernetes documentation, Debug Pods
@@ -182,7 +341,11 @@
   source: Kubernetes documentation, Persistent Volumes
   example: data-mq-0   Pending                       standard   9m
 
-- cause: a pod is being deleted; it may be waiting for its preStop hook, a finalizer or its node
+- cause: a pod is still terminating
+  possible_causes:
+    - its preStop hook is waiting
+    - a finalizer is holding it
+    - its node is unreachable
   code: TERMINATING
   origin: pasted
   symptom: true
@@ -208,6 +371,20 @@
   source: Kubernetes documentation, Debug Pods
   example: mq-0   0/1   Running   0   9m
 
+- cause: Helm timed out waiting for the release
+  possible_causes:
+    - a pod or hook cannot start
+    - the rollout takes longer than `--timeout`
+  code: NOT-READY
+  origin: pasted
+  symptom: true
+  patterns:
+    - '(UPGRADE|INSTALLATION) FAILED: .*(timed out waiting for the condition|context deadline exceeded)'
+  run: mqctl doctor {name}
+  risk: none
+  source: Helm documentation, Using Helm
+  example: 'Error: UPGRADE FAILED: timed out waiting for the condition'
+
 # Otherwise, the network errors below would blame a broker for this.
 
 - cause: a program cannot reach the Kubernetes API server
@@ -223,18 +400,108 @@
   source: Kubernetes documentation, Troubleshooting kubectl
   example: 'Get "https://10.0.0.1:6443/version": dial tcp 10.0.0.1:6443: connect: connection refused'
 
-# Crash reports from a running broker
+# Messages from a running broker
 
-- cause: a broker is responding too slowly, usually because of insufficient CPU or a slow disk
+- cause: a broker is responding too slowly
+  possible_causes:
+    - it isn't getting enough CPU
+    - its disk or its link to another broker is saturated
   code: BROKER-WARNING
   origin: pasted
   symptom: true
   patterns:
     - \{timeout,\s*\{gen_server,call,
+    - Mnesia is overloaded|busy_dist_port
   run: mqctl doctor {name}
   risk: none
   source: bitnami/charts issue 11181
   example: '{timeout,{gen_server,call,[aten_sink,get_failure_probabilities]}}'
+
+- cause: a broker lost contact with another broker
+  possible_causes:
+    - the other broker or its node went down
+    - the network between them failed
+    - one of them was frozen or starved of CPU
+  code: PARTITION
+  origin: pasted
+  symptom: true
+  patterns:
+    - net_tick_timeout|\*\* Node \S+ not responding
+    - Cluster minority(/secondary)? status detected
+  run: mqctl doctor {name}
+  risk: none
+  source: RabbitMQ documentation, Net Tick Time
+  example: 'node ''rabbit@mq-1'' down: net_tick_timeout'
+
+- cause: a broker entered maintenance mode, in which it refuses clients
+  possible_causes:
+    - its preStop hook drained it, which is normal before a restart
+    - someone drained it and didn't revive it
+  code: MAINTENANCE
+  origin: pasted
+  symptom: true
+  patterns:
+    - being put into maintenance|\bMarking the node as undergoing maintenance
+    - '(?i:is (currently )?(in|under) maintenance|status: under maintenance)|Will put node \S+ into maintenance'
+  run: mqctl doctor {name}
+  remark: shows whether it still is
+  risk: none
+  source: RabbitMQ documentation, Upgrading RabbitMQ, "Maintenance Mode"
+  example: This node is being put into maintenance (drain) mode
+
+- cause: a shovel or federation link cannot connect
+  possible_causes:
+    - the other broker is down or unreachable
+    - the URI has the wrong host, login or virtual host
+  code: LINK-DOWN
+  origin: pasted
+  symptom: true
+  patterns:
+    - Shovel '.*' failed to connect|Federation (exchange|queue) .* did not connect
+  run: mqctl doctor {name}
+  risk: none
+  source: RabbitMQ documentation, Shovel Plugin
+  example: 'Shovel ''orders'' failed to connect (URI: amqp://upstream): connection to host was refused'
+
+- cause: a policy uses classic queue mirroring, which this broker no longer allows
+  code: DEPRECATED
+  origin: pasted
+  symptom: true
+  patterns:
+    - ha-(mode|params|sync-mode).* not recognised policy settings
+  fix: remove the `ha-` keys, and use quorum queues for replication
+  risk: none
+  source: RabbitMQ documentation, Deprecated Features
+  example: '[{<<"ha-mode">>,<<"all">>}] are not recognised policy settings'
+
+- cause: something connected to a broker but didn't finish the handshake
+  possible_causes:
+    - it's a health check or port scan, which is harmless
+    - the client is blocked or its network is slow
+  code: NO-CONNECTION
+  origin: pasted
+  symptom: true
+  patterns:
+    - \{handshake_timeout,
+  run: mqctl doctor {name}
+  risk: none
+  source: RabbitMQ documentation, Networking
+  example: '{handshake_timeout,frame_header}'
+
+- cause: the HTTP API refused a login
+  possible_causes:
+    - the username or password is wrong
+    - the user has no management tag
+    - the user can only log in from localhost
+  code: LOGIN-REFUSED
+  origin: pasted
+  symptom: true
+  patterns:
+    - error\W+not_authori[sz]ed
+  run: mqctl doctor {name}
+  risk: none
+  source: RabbitMQ documentation, Management Plugin
+  example: '{"error":"not_authorised","reason":"Login failed"}'
 
 # Client libraries: the broker responded
 
@@ -328,7 +595,11 @@
   source: RabbitMQ documentation, Consumer Acknowledgements and Publisher Confirms
   example: 'pika.exceptions.NackError: 0 message(s) NACKed'
 
-- cause: the broker refused access to a virtual host; it is missing or at a limit, or the user has no permissions in it
+- cause: the broker refused access to a virtual host
+  possible_causes:
+    - the virtual host doesn't exist
+    - the user has no permissions in it
+    - it has reached its connection limit
   code: CLIENT-REFUSED
   origin: pasted
   symptom: true
@@ -405,7 +676,11 @@
   source: streadway/amqp issues 384, 533; rabbitmq/cluster-operator issue 796
   example: 'x509: certificate signed by unknown authority'
 
-- cause: the TLS handshake failed; the port may not use TLS, or the two sides have no version or cipher in common
+- cause: the TLS handshake failed
+  possible_causes:
+    - the port doesn't use TLS
+    - the two sides have no TLS version or cipher in common
+    - the broker requires a client certificate
   code: NO-CONNECTION
   origin: pasted
   symptom: true
@@ -448,7 +723,11 @@
   source: ruby-amqp/amqp issue 226; kobotoolbox/kobo-docker issue 31
   example: 'com.rabbitmq.client.PossibleAuthenticationFailureException: Possibly caused by authentication failure'
 
-- cause: the connection was closed during the AMQP handshake; the port may expect TLS, or a proxy has no broker behind it
+- cause: the connection was closed during the AMQP handshake
+  possible_causes:
+    - the port expects TLS
+    - a proxy has no broker behind it
+    - the broker rejects the client's frame size
   code: NO-CONNECTION
   origin: pasted
   symptom: true
@@ -477,7 +756,10 @@
   source: langgenius/dify issue 14810; amqp-node/amqplib issue 382
   example: 'Error: connect ECONNREFUSED 127.0.0.1:5672'
 
-- cause: a client's connection was refused; no broker is ready, or the host or port is wrong
+- cause: a client's connection was refused
+  possible_causes:
+    - no broker is ready
+    - the host or port is wrong
   code: NO-CONNECTION
   origin: pasted
   symptom: true
@@ -518,7 +800,11 @@
   source: RabbitMQ documentation, Logging, "Connection Lifecycle Events"
   example: client unexpectedly closed TCP connection
 
-- cause: a connection was dropped because of a broker restart, missed heartbeats or a proxy's idle timeout
+- cause: a connection was dropped
+  possible_causes:
+    - the broker restarted
+    - heartbeats were missed
+    - a proxy closed it after an idle timeout
   code: DISCONNECTED
   origin: pasted
   symptom: true
@@ -528,6 +814,7 @@
     - (?i:socket closed|end ?of ?stream)|Unexpected close|unexpectedly closed
     - Exception \(501\)|initiated by Library, code=541|Error (reading|sending) data
     - a (socket|SSL) error occurred
+    - \{inet_error,\s*\w+\}|\{writer,\s*send_failed,
   fix: make sure that the client sends heartbeats and reconnects
   run: mqctl doctor {name}
   risk: unacknowledged messages are redelivered, and unconfirmed ones may be lost
@@ -536,7 +823,11 @@
 
 # Client libraries: generic errors
 
-- cause: a client is getting no response; a network policy or firewall may be dropping its traffic, or the broker is overloaded
+- cause: a client is getting no response
+  possible_causes:
+    - a network policy or firewall is dropping its traffic
+    - the host or port is wrong
+    - the broker is overloaded
   code: NO-CONNECTION
   origin: pasted
   symptom: true

@@ -19,6 +19,7 @@
   patterns:
     - low on memory|Memory alarm on node
     - memory resource limit alarm set
+    - vm_memory_high_watermark set\. Memory used
   run: mqctl doctor {name}
   risk: none
   source: RabbitMQ documentation, Memory and Disk Alarms
@@ -46,7 +47,10 @@
   source: seen with RabbitMQ 4.3.6
   example: 'operation basic.consume caused a connection exception not_implemented: "queue ''q'' in vhost ''/'' does not support global qos"'
 
-- cause: the metadata store has no majority
+- cause: a metadata store operation timed out
+  possible_causes:
+    - a majority of the brokers are down or unreachable
+    - the brokers or their disks are overloaded
   code: KHEPRI-LEADER
   origin: pasted
   patterns:
@@ -68,7 +72,10 @@
   source: rabbitmq-server issues 9366, 13828
   example: 'Cannot declare quorum queue ''q'' in vhost ''/'' on node ''rabbit@q-0'' with leader on node ''rabbit@q-0'': cluster_not_formed'
 
-- cause: a quorum queue has no leader
+- cause: a quorum queue is not responding
+  possible_causes:
+    - it has no leader because most of its members are down
+    - its leader is overloaded
   code: QQ-LEADERLESS
   origin: pasted
   patterns:
@@ -109,7 +116,10 @@
   source: rabbitmq-server, `rabbit_amqqueue`, `rabbit_reader`
   example: NOT_FOUND - queue 'c' in vhost '/' process is stopped by supervisor
 
-- cause: a queue is not responding; its broker may be down or unreachable
+- cause: a queue is not responding
+  possible_causes:
+    - its broker is down or unreachable
+    - the queue is overloaded or still recovering
   code: STOPPED-Q
   origin: pasted
   patterns:
@@ -225,21 +235,31 @@
   example: pre_init failed to read config file for UId '2F_Q1', Err {0,erl_parse,[]}
 
 - cause: a broker is out of file descriptors and cannot accept connections
+  possible_causes:
+    - the open file limit is too low for the load
+    - an application is leaking connections
   code: BROKER-WARNING
   origin: broker
   patterns:
     - 'Ranch acceptor reducing accept rate: out of file descriptors'
-  fix: find the clients that are leaking connections, or raise the open file limit
+    - file descriptor limit alarm set
+  fix: if this many connections are expected, raise the open file limit
+  computed: more-open-files
   risk: none
   source: rabbitmq-server issue 1670
   example: 'Ranch acceptor reducing accept rate: out of file descriptors'
 
 - cause: a classic queue crashed
+  possible_causes:
+    - the broker ran out of disk space or file descriptors
+    - one of the queue's files is damaged
+    - a bug in RabbitMQ
   code: BROKER-WARNING
   origin: broker
   patterns:
     - Restarting crashed queue
-  fix: check the free disk space and the open file limit
+  run: mqctl logs {name}
+  remark: shows the crash report
   risk: transient messages are lost in each crash
   source: rabbitmq-server issue 1670
   example: Restarting crashed queue 'c' in vhost '/'.
@@ -276,11 +296,14 @@
   example: Deleting invalid v2 segment file /var/lib/rabbitmq/mnesia/rabbit@q-0/msg_stores/vhosts/6/queues/6/0.qi (file has invalid header)
 
 - cause: a broker cannot measure free disk space, so it won't raise a disk alarm
+  possible_causes:
+    - the image has no `df`
+    - '`df` hangs or prints something unexpected for this volume'
   code: BROKER-WARNING
   origin: broker
   patterns:
     - Free disk space monitor failed to start
-  fix: use an image that contains `df`
+  fix: check that `df` works in the broker's container
   risk: none
   source: rabbitmq-server, `rabbit_disk_monitor`
   example: Free disk space monitor failed to start!
@@ -355,7 +378,7 @@
   source: seen with RabbitMQ 4.2.5
   example: invalid property 'auto-delete' for queue 'q' in vhost '/'
 
-- cause: consumers are acknowledging messages twice or on the wrong channel
+- cause: consumers are acknowledging messages twice, on the wrong channel or in auto-ack mode
   code: CLIENT-REFUSED
   origin: client
   patterns:
@@ -377,6 +400,9 @@
   example: no exchange 'nope' in vhost '/'
 
 - cause: clients are using a queue that does not exist
+  possible_causes:
+    - it was never declared in this virtual host
+    - it expired, or was exclusive or auto-delete
   code: CLIENT-REFUSED
   origin: client
   patterns:
@@ -387,12 +413,15 @@
   source: seen with RabbitMQ 4.2.5
   example: no queue 'nope' in vhost '/'
 
-- cause: clients are declaring an exchange whose plugin is not enabled
+- cause: clients are declaring an exchange of an unknown type
+  possible_causes:
+    - its plugin isn't enabled
+    - the type is misspelled
   code: CLIENT-REFUSED
   origin: client
   patterns:
     - '(unknown|invalid) exchange type '''
-  fix: enable the plugin for this exchange type
+  fix: if the type is spelled correctly, enable the plugin for this exchange type
   risk: none
   source: seen with RabbitMQ 4.2.5
   example: unknown exchange type 'x-delayed-message'
@@ -603,6 +632,17 @@
   source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
   example: 'PLAIN login refused: user ''guest'' can only connect via localhost'
 
+- cause: a user isn't allowed to use the management UI or HTTP API
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - 'HTTP access denied: user ''[^'']*'' - (Not \w+ user|User can only log in via localhost)'
+  fix: log in as a user other than `guest` that has the required tag, such as `management`
+  minor: true
+  risk: none
+  source: RabbitMQ documentation, Management Plugin
+  example: 'HTTP access denied: user ''app'' - Not management user'
+
 - cause: clients are requesting more channels than the broker allows
   code: CLIENT-REFUSED
   origin: client
@@ -615,6 +655,10 @@
   example: 'failed to negotiate connection parameters: negotiated channel_max = 0 (no limit) is higher than the maximum allowed value (2047)'
 
 - cause: connections are being closed because clients missed heartbeats
+  possible_causes:
+    - long-running work is blocking the connection's thread
+    - the client was suspended or starved of CPU
+    - the network or a proxy dropped the connection
   code: CLIENT-REFUSED
   origin: client
   patterns:
@@ -650,6 +694,9 @@
   example: HTTP GET request detected on AMQP port. Ensure the client is connecting to the correct port.
 
 - cause: clients are logging in with the wrong username or password
+  possible_causes:
+    - the client has an old or mistyped password
+    - the user doesn't exist on the brokers
   code: CRED-PVC
   origin: client
   name: wrong-password

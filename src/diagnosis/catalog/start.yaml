@@ -25,14 +25,16 @@
   source: seen with RabbitMQ 4.0.5 and 4.3.6
   example: 'Reason for termination = exit:{ra_log_segment_crc_check_failure,2,{1,747953,6222,1043541355},"/data/rabbit@q-0/quorum/rabbit@q-0/2F_Q1/00000001.segment"}'
 
-- cause: a broker's volume is full
+- cause: a broker has run out of disk space
+  possible_causes:
+    - its data volume is full or out of inodes
+    - an `emptyDir` or the node's disk is full
   code: DISK-ALARM
   origin: rule
   name: volume-full
   patterns:
     - '\benospc\b'
     - '[Nn]o space left on device'
-  fix: expand the volume
   run: mqctl doctor {name}
   risk: none; never delete files on the volume to free space
   source: seen with RabbitMQ 4.0.5
@@ -181,21 +183,27 @@
   source: RabbitMQ documentation, Clustering Guide
   example: '** Connection attempt from node ''rabbit@q-2'' rejected. Invalid challenge reply. **'
 
-- cause: a CLI tool or peer has a different Erlang cookie from the broker
+- cause: a broker rejected a connection from a CLI tool or peer
+  possible_causes:
+    - their Erlang cookies differ
+    - they disagree on the node name, or only one uses long names
+    - only one uses TLS between brokers
   code: COOKIE
   origin: rule
   patterns:
     - Invalid challenge reply
     - TCP connection succeeded but Erlang distribution failed
-  fix: give the brokers and the CLI tool the same cookie
   run: mqctl doctor {name}
-  remark: prints the exact fix
   risk: none
   transient: true
   source: RabbitMQ documentation, Clustering Guide
   example: '* TCP connection succeeded but Erlang distribution failed'
 
 - cause: a broker cannot use its cookie file
+  possible_causes:
+    - '`fsGroup` makes the file group-readable in every new pod'
+    - the file or its directory belongs to another user
+    - the file is empty or holds an old cookie
   code: COOKIE
   origin: rule
   name: cookie-unusable
@@ -205,14 +213,17 @@
     - 'Failed to create cookie file ''[^'']+'': \w+'
     - Too short cookie string
     - contents do not match RABBITMQ_ERLANG_COOKIE
-  fix: set the file's mode to 400 in an init container (the usual cause is `fsGroup`, which makes it group-readable in every new pod)
   run: mqctl doctor {name}
   remark: prints the exact fix
   risk: none
   source: docker-library/rabbitmq issues 318, 571
   example: Cookie file /var/lib/rabbitmq/.erlang.cookie must be accessible by owner only
 
-- cause: a broker cannot resolve a hostname
+- cause: a broker cannot resolve or reach a host
+  possible_causes:
+    - the headless Service is missing or doesn't publish unready pods
+    - the node name has the wrong Service or cluster domain
+    - a NetworkPolicy or service mesh blocks DNS or port 4369
   code: DNS
   origin: rule
   name: unresolved-host
@@ -274,7 +285,10 @@
   source: RabbitMQ documentation, Feature Flags
   example: 'Feature flags: `amqp_filter_set_bug`: unsupported; aborting'
 
-- cause: a broker was reset or replaced, but a peer still lists it as a member
+- cause: two brokers disagree on whether they are in the same cluster
+  possible_causes:
+    - one was reset or lost its volume
+    - one was removed from the cluster while it was down
   code: INCONSISTENT
   origin: rule
   name: inconsistent
@@ -287,6 +301,10 @@
   example: Node 'rabbit@q-0' thinks it's clustered with node 'rabbit@q-2', but 'rabbit@q-2' disagrees
 
 - cause: its RabbitMQ version doesn't recognize the setting `{key}`
+  possible_causes:
+    - the setting is misspelled
+    - it belongs to a plugin that isn't enabled
+    - it only exists in other RabbitMQ versions
   code: NOT-READY
   origin: start
   patterns:
@@ -308,7 +326,10 @@
   source: rabbitmq-server, `rabbit_prelaunch_conf`; cuttlefish, `cuttlefish_error`
   example: 'Error transforming datatype for: log.console.use_colors'
 
-- cause: the file specified by `{key}` is not in the container
+- cause: it cannot read the file specified by `{key}`
+  possible_causes:
+    - the path is wrong, or nothing is mounted there
+    - the broker's user has no permission to read it
   code: NOT-READY
   origin: start
   patterns:
@@ -352,17 +373,6 @@
   source: rabbitmq-server, `rabbit_prelaunch_conf`; cuttlefish, `cuttlefish_error`
   example: Syntax error in /etc/rabbitmq/rabbitmq.conf after line 3 column 1, parsing incomplete
 
-- cause: RabbitMQ cannot read its configuration
-  code: NOT-READY
-  origin: start
-  patterns:
-    - failed_to_(parse|read)_(advanced_)?configuration_file
-  fix: correct {conf}
-  computed: edit-configuration
-  risk: none
-  source: rabbitmq-server, `rabbit_prelaunch_conf`; cuttlefish, `cuttlefish_error`
-  example: 'Error during startup: {error,failed_to_parse_configuration_file}'
-
 - cause: the definitions file is not valid JSON
   code: NOT-READY
   origin: start
@@ -401,7 +411,7 @@
   origin: start
   patterns:
     - '[{,]precondition_failed'
-    - '(importing|parsing) definitions'
+    - (?i:error|fail).*(importing|parsing) definitions
   fix: correct the `load_definitions` file
   computed: edit
   minor: true
@@ -442,12 +452,16 @@
   source: docker-library/rabbitmq, `docker-entrypoint.sh`
   example: 'error: RABBITMQ_VM_MEMORY_HIGH_WATERMARK is set but deprecated'
 
-- cause: its image was built for a different CPU architecture
+- cause: its node cannot execute its startup program
+  possible_causes:
+    - the image was built for a different CPU architecture
+    - a startup script has no `#!` line
+    - the node's copy of the image is damaged
   code: NOT-READY
   origin: start
   patterns:
     - exec format error
-  fix: use an image built for the nodes' architecture
+  fix: if the architecture is wrong, use an image built for the nodes' architecture
   computed: edit
   risk: none
   source: Linux, `execve`, the error ENOEXEC
@@ -464,7 +478,11 @@
   source: rabbitmq-server, `rabbit_prelaunch_errors`
   example: Error while decrypting key 'default_pass'. Please check encrypted value, passphrase, and encryption configuration
 
-- cause: another process is using one of its ports
+- cause: one of its ports is already in use
+  possible_causes:
+    - two listeners are configured with the same port
+    - a sidecar uses it or, with `hostNetwork`, a process on the node does
+    - a startup script has already started RabbitMQ
   code: NOT-READY
   origin: start
   patterns:
@@ -512,7 +530,10 @@
   source: seen with RabbitMQ 4.3.6
   example: 'Error during startup: {error,{khepri_mnesia_migration_ex,all_mnesia_nodes_must_run,#{}}}'
 
-- cause: it timed out enabling feature flags, which is typical of a member with a blank volume
+- cause: it timed out enabling feature flags
+  possible_causes:
+    - its volume is blank, but the cluster still counts it as a member
+    - another broker is unreachable or overloaded
   code: BLANK-VOLUME
   origin: start
   name: blank-member
@@ -570,24 +591,33 @@
   source: RabbitMQ documentation, Cluster Formation and Peer Discovery
   example: 'Failed to fetch a list of nodes from Kubernetes API: 404'
 
-- cause: peer discovery cannot reach the Kubernetes API
+- cause: its peer discovery request to the Kubernetes API failed
+  possible_causes:
+    - a NetworkPolicy or service mesh blocks the request
+    - the pod cannot resolve `cluster_formation.k8s.host`
+    - the service account's token or CA certificate is missing or invalid
   code: NOT-READY
   origin: start
   patterns:
     - '(Failed to fetch a list of nodes from Kubernetes API|Failed to get nodes from k8s)\s*[:-]\s*"?'
+    - failed_connect,\[\{to_address,\{\W+kubernetes\.default
   fix: check that NetworkPolicies and the service mesh let the pods reach the API server
   risk: none
   transient: true
   source: RabbitMQ documentation, Cluster Formation and Peer Discovery
   example: 'Failed to fetch a list of nodes from Kubernetes API: 503'
 
-- cause: its root file system is read-only
+- cause: it tried to write to a read-only file system
+  possible_causes:
+    - the path is on a ConfigMap, a Secret or another read-only mount
+    - the container has `readOnlyRootFilesystem`
+    - the node remounted the volume as read-only after a disk error
   code: NOT-READY
   origin: start
   patterns:
     - Read-only file system
     - '\berofs\b'
-  fix: turn off `readOnlyRootFilesystem`, or don't mount a ConfigMap over that directory
+  fix: if the pod's spec makes that path read-only, mount a writable volume there
   computed: writable-root
   minor: true
   risk: none
@@ -595,11 +625,15 @@
   example: 'touch: cannot touch ''/etc/rabbitmq/rabbitmq.conf'': Read-only file system'
 
 - cause: the Erlang VM cannot allocate enough memory
+  possible_causes:
+    - the broker needs more memory than it can get
+    - an older image sized Erlang's port table for a huge open file limit
+    - a damaged file made it request an absurd amount
   code: MEM
   origin: start
   patterns:
     - Cannot (re)?allocate [0-9]+ bytes
-  fix: raise the memory limit
+  fix: if the requested size is plausible, raise the memory limit
   computed: more-memory
   risk: none
   source: Erlang/OTP, `erl_alloc`
@@ -617,13 +651,24 @@
   source: bitnami/charts issues 19294, 27048
   example: 'ulimit: open files: cannot modify limit: Operation not permitted'
 
+- cause: it has too many open files
+  code: NOT-READY
+  origin: start
+  patterns:
+    - (during startup|exited with reason).*(\bemfile\b|too many open files)
+  fix: raise the open file limit
+  computed: more-open-files
+  risk: none
+  source: docker-library/rabbitmq issue 752
+  example: 'Error during startup: {error,emfile}'
+
 - cause: it has no permission to write to its volume
   code: NOT-READY
   origin: start
   patterns:
-    - cannot_create_\w+_dir|could_not_write_file|Failed to write PID file
+    - (cannot_create_\w+_dir|Failed to write PID file).*(eacces|[Pp]ermission denied)
     - Ra could not create its data directory
-    - '[Pp]ermission denied|\beacces\b|Operation not permitted'
+    - ([\s'"‘]/(var/lib|bitnami)/rabbitmq|/mnesia)\b.*([Pp]ermission denied|\beacces\b|Operation not permitted)
   fix: set `fsGroup` to the broker's group
   computed: writable-volume
   minor: true
@@ -677,7 +722,10 @@
   source: RabbitMQ documentation, Clustering Guide
   example: Waiting for Mnesia tables for 30000 ms, 7 retries left
 
-- cause: too few brokers are running to elect a metadata store leader
+- cause: the metadata store has no leader
+  possible_causes:
+    - fewer than a majority of the brokers are running
+    - the brokers cannot reach each other
   code: KHEPRI-LEADER
   origin: rule
   name: no-leader

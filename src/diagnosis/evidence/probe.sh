@@ -85,6 +85,16 @@ for stat in /proc/[0-9]*/stat; do
   case $line in *'(beam.smp)'*) set -- ${line##*) } && echo "$((${up%.*} - ${20} / 100)) ${line%% *}" ;; esac
 done
 
+# Each VM's open file limit, the container's hard limit (which this shell inherits), and the VM's PID.
+section open-files
+for process in /proc/[0-9]*; do
+  read -r line <"$process/comm" && [ "$line" = beam.smp ] || continue
+  while read -r _ _ kind limit _; do
+    # shellcheck disable=SC3045  # dash, bash and BusyBox all support it
+    if [ "$kind" = files ]; then echo "$limit $(ulimit -Hn) ${process##*/}"; fi
+  done <"$process/limits"
+done 2>/dev/null
+
 # Mnesia's own log records when the broker saw each peer go down. This VM counts against the broker container's memory, so its heaps are
 # capped at 8 million words.
 peers() {

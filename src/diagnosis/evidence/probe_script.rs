@@ -41,6 +41,7 @@ pub struct ProbeResult {
     pub cookie_mode: Option<String>,
     /// The container's Erlang VMs, starting with the broker's.
     pub vms: Vec<Process>,
+    pub open_files: Option<OpenFileLimits>,
     /// Peer host names that the broker can't resolve.
     pub unresolved_peers: Vec<String>,
     /// The `search …` line from the container's `resolv.conf`.
@@ -77,6 +78,24 @@ impl Process {
     }
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OpenFileLimits {
+    /// The limit that the broker is running with.
+    pub current: u64,
+    /// The highest limit that its container may set.
+    pub hard: u64,
+}
+
+impl OpenFileLimits {
+    /// Finds the VM's line, such as `1024 524288 4711`.
+    fn of(vm: &Process, section: &str) -> Option<Self> {
+        let pid = format!(" {}", vm.pid);
+        let (current, hard) =
+            section.lines().find_map(|line| line.strip_suffix(&pid))?.split_once(' ')?;
+        Some(Self { current: current.parse().ok()?, hard: hard.parse().ok()? })
+    }
+}
+
 impl ProbeResult {
     pub fn read(text: &str) -> Self {
         let sections = sections(text);
@@ -97,6 +116,7 @@ impl ProbeResult {
             queues,
             traffic: sections.get("traffic").map(|answer| read_traffic(answer)),
             cookie_mode: section("cookie-mode").split_whitespace().next().map(str::to_owned),
+            open_files: vms.first().and_then(|vm| OpenFileLimits::of(vm, section("open-files"))),
             vms,
             search_domains: section("resolver").to_owned(),
             unresolved_peers: unresolved_peers.map(str::to_owned).collect(),

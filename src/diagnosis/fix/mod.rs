@@ -5,10 +5,11 @@
 //! change in Git. The result is a [`Fix`]. `rollback` and `risk` judge it by its actions, and
 //! only `render` turns it into text.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::lint::ChartSetting;
 use super::snapshot::{BrokerSnapshot, Snapshot, names};
+use crate::chart::families::hints::HintValues;
 use crate::chart::settings::{self, Place, ProfileKeys, Setting};
 use crate::chart::{ChartFamily, find_in};
 use crate::live::observe::git_sync;
@@ -25,6 +26,7 @@ mod configuration;
 mod helm;
 pub(super) mod hostname;
 mod objects;
+pub(super) mod open_files;
 mod profile;
 mod render;
 pub(super) mod risk;
@@ -134,6 +136,29 @@ pub(super) fn apply(snapshot: &Snapshot, changes: &[Change]) -> Fix {
         .unwrap_or_else(|| by_hand(snapshot, &describe(snapshot, changes), None));
     let pins_hostname = hostname::change(snapshot).is_some_and(|pin| changes.contains(&pin));
     Fix { pins_hostname, ..fix }
+}
+
+/// Returns a fix that sets an environment variable in the broker's container.
+pub(super) fn set_variable(snapshot: &Snapshot, name: &str, value: u64) -> Fix {
+    // Helm and the operator replace the whole list. Its other entries may be secrets, so a fix
+    // can't repeat them.
+    let key = HintValues::of_family(keys(snapshot).family).and_then(|family| family.variables);
+    let would_replace_others = match Owner::of(snapshot) {
+        Owner::Profile | Owner::MissingProfile => {
+            key.is_none_or(|key| find_in(&snapshot.profile.values, &[key]).is_some())
+        }
+        Owner::Helm(source, _) => key.is_some_and(|key| source.has_value(key)),
+        Owner::Objects => snapshot.cluster.rabbitmq_cluster.as_ref().is_some_and(|cluster| {
+            cluster.spec.pointer("/override/statefulSet/spec/template").is_some()
+        }),
+    };
+    if would_replace_others || git(snapshot).is_some() {
+        let what = format!("set `{name}` to \"{value}\" in the brokers' environment");
+        return by_hand(snapshot, &what, None);
+    }
+
+    let variables = json!([{"name": name, "value": value.to_string()}]);
+    apply(snapshot, &[Change::field(Place::Variables, &[], variables)])
 }
 
 /// With `fsGroup`, Kubernetes makes every file on the volume group-readable whenever a pod starts,

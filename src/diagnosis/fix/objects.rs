@@ -230,6 +230,7 @@ impl Patch {
             | Place::Spread => &mut self.pod,
             Place::User
             | Place::Container
+            | Place::Variables
             | Place::Resources
             | Place::StartupProbe
             | Place::LivenessProbe

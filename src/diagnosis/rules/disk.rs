@@ -15,10 +15,20 @@ use crate::ui::output;
 pub(super) fn full(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
     let event = boot_failure::stopped_broker_event(broker, Name::VolumeFull.pattern())?;
 
-    let title = format!("{} cannot boot because its volume is full", broker.name());
-    let finding = Finding::error(ErrorCode::DiskAlarm, title)
+    // Without a path, the error could be about any of the container's file systems.
+    let fix = larger_volume(snapshot, broker);
+    let finding = if event.contains(&snapshot.names.data_dir) {
+        let title = format!("{} cannot boot because its volume is full", broker.name());
+        Finding::error(ErrorCode::DiskAlarm, title).fix(fix)
+    } else {
+        let title = format!("{} cannot boot because it ran out of disk space", broker.name());
+        Finding::error(ErrorCode::DiskAlarm, title)
+            .possible_causes(&Name::VolumeFull.message().possible_causes)
+            .fix(fix.note("only if it's the data volume that is full"))
+    };
+
+    let finding = finding
         .evidence(format!("log: {event}"))
-        .fix(larger_volume(snapshot, broker))
         .caution("never delete files on the volume to free space");
     Some(finding)
 }

@@ -72,11 +72,14 @@ fn no_image(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Finding {
         // Only fixes for the node or the whole pod apply. The others change the broker's image.
         let known = catalog::find(&[Origin::Registry], &messages)
             .filter(|found| matches!(found.message.computed, None | Some(ComputedFix::PullSecret)));
-        finding.fix(known.map_or(replace, |found| remedy::fix(&found, snapshot, first)))
+        let causes = known.iter().flat_map(|found| &found.message.possible_causes);
+        finding
+            .possible_causes(causes)
+            .fix(known.map_or(replace, |found| remedy::fix(&found, snapshot, first)))
     } else if WITHDRAWN.is_match(image) {
         finding.evidence(WITHDRAWN_IN).fix(replace_withdrawn_image(snapshot, image))
     } else if let Some(remedy) = remedy::find(Origin::Registry, &messages, snapshot, first) {
-        finding.fix(remedy.fix)
+        finding.possible_causes(remedy.possible_causes).fix(remedy.fix)
     } else if is_rolling_out(snapshot, image) {
         finding.fix(fix::previous_version(snapshot, first))
     } else {

@@ -148,6 +148,7 @@ fn finding(snapshot: &Snapshot, group: &[Occurrence<'_>]) -> Finding {
         .subjects(pods)
         .evidence(format!("{} log: {quote}", broker.name()))
         .evidence(frequency)
+        .possible_causes(&message.possible_causes)
         .evidence_lines(blame(snapshot, "client:", clients.iter().collect()))
         .fix(remedy::fix(found, snapshot, broker))
         .with_risk(message.risk.clone())

@@ -14,6 +14,7 @@ use crate::diagnosis::fix::{self, Change, Fix};
 use crate::diagnosis::lint::MIN_MEMORY;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
+use crate::live::failed_read::Read;
 use crate::system::pattern::pattern;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::parse_bytes;
@@ -25,6 +26,13 @@ const RECENT: i64 = 3600;
 /// A CLI command counts as hung after this many seconds. No command should take this long, and
 /// mqctl's own time out sooner.
 const HANG_SECONDS: u64 = 120;
+/// A broker logs its first line within this many seconds.
+const FIRST_LINE_SECONDS: i64 = 60;
+/// The size of Erlang's port table. Without this variable, it's as large as the open file limit.
+const MAX_PORTS: &str = "ERL_MAX_PORTS";
+const USUAL_PORTS: u64 = 65_536;
+/// A port table of this size takes up hundreds of megabytes.
+const HUGE_PORTS: u64 = 1 << 24;
 const OVERRIDE: &str = "total_memory_available_override_value";
 
 /// A broker logs this during boot, so it's available even if the broker no longer responds.
@@ -210,18 +218,90 @@ fn killed(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
     let mistake = Budget::of(snapshot, broker).mistake(snapshot);
     let cause = mistake.filter(|mistake| !matches!(mistake, Mistake::AssumesLess { .. }));
 
-    let title = match cause {
-        Some(cause) => format!("{pod} was killed because {}", cause.describe(&["it"])),
-        None => format!("{pod} was killed because it used too much memory"),
+    let finding = if let Some(cause) = cause {
+        let title = format!("{pod} was killed because {}", cause.describe(&["it"]));
+        Finding::error(ErrorCode::Mem, title).fix(remedy(snapshot))
+    } else if was_killed_before_logging(snapshot, broker) {
+        killed_at_launch(snapshot, broker)
+    } else {
+        killed_under_load(snapshot, broker)
     };
-    let finding = Finding::error(ErrorCode::Mem, title)
+
+    let finding = finding
         .warning_if(broker.runs())
         .subjects([pod])
         .evidence(format!("OOMKilled at {time}; limit {limit}"))
         .evidence_lines(cause.map(Mistake::evidence))
-        .fix(remedy(snapshot))
         .risk("unconfirmed messages are lost each time the broker is killed");
     Some(finding)
+}
+
+fn killed_under_load(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Finding {
+    let title = format!("{} ran out of memory and was killed", broker.name());
+    let finding = Finding::error(ErrorCode::Mem, title);
+
+    // With a tiny limit, or none to protect it from the node's other pods, the fix is clear.
+    if broker.memory_limit().is_none_or(|limit| limit < MIN_MEMORY) {
+        return finding.fix(remedy(snapshot));
+    }
+    finding
+        .possible_causes([
+            "its limit is too low for its queues and connections",
+            "other processes in the container, such as probes, used up the rest",
+            "the node itself ran out of memory",
+        ])
+        .fix(remedy(snapshot).note("won't help if it was the node that ran out of memory"))
+}
+
+/// RabbitMQ hasn't loaded any data at this point, so a reasonable limit isn't the problem.
+///
+/// Source: docker-library/rabbitmq issue 545; rabbitmq/cluster-operator issue 959.
+fn killed_at_launch(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Finding {
+    const PORT_TABLE: &str = "the node's open file limit is huge, and Erlang reserves memory for \
+         every possible file (mostly with older images)";
+    const OTHER_CAUSES: [&str; 3] = [
+        "an Erlang flag, such as `+P` or `+Q`, reserves too much memory",
+        "a startup script or hook uses too much memory",
+        "the node itself ran out of memory",
+    ];
+
+    let title = format!("{} ran out of memory before RabbitMQ logged anything", broker.name());
+    let finding = Finding::error(ErrorCode::Mem, title);
+    let limit_ports = fix::set_variable(snapshot, MAX_PORTS, USUAL_PORTS);
+
+    match broker.container.variable(MAX_PORTS).and_then(|ports| ports.parse::<u64>().ok()) {
+        Some(ports) if ports >= HUGE_PORTS => finding
+            .evidence(format!("{MAX_PORTS} makes Erlang reserve memory for {ports} ports"))
+            .fix(limit_ports),
+        _ if broker.memory_limit().is_some_and(|limit| limit < MIN_MEMORY) => {
+            finding.fix(remedy(snapshot))
+        }
+        Some(_) => {
+            let describe = Fix::inspect(snapshot.kubectl(&["describe", "pod", broker.name()]));
+            finding.possible_causes(OTHER_CAUSES).fix(describe.note("shows its command and flags"))
+        }
+        None => finding
+            .possible_causes([PORT_TABLE])
+            .possible_causes(OTHER_CAUSES)
+            .fix(limit_ports.note("only helps if the open file limit is the cause")),
+    }
+}
+
+fn was_killed_before_logging(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
+    let end = &broker.last_end;
+    let [started, finished] =
+        [&end.started_at, &end.finished_at].map(|time| time.as_deref().and_then(Timestamp::read));
+    let was_brief =
+        started.zip(finished).is_some_and(|(start, end)| end.0 - start.0 < FIRST_LINE_SECONDS);
+
+    // Each log line has an Erlang process ID. A broker that logs to a file still prints its banner.
+    let is_silent = |log: &str| !log.contains("] <0.") && !log.contains("Starting broker");
+    let has_logs = snapshot.failed_reads.iter().all(|failed| failed.read != Read::Logs);
+    was_brief
+        && has_logs
+        && !broker.runs()
+        && is_silent(&broker.log)
+        && is_silent(&broker.previous_log)
 }
 
 fn was_killed(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {

@@ -109,6 +109,7 @@ fn not_ready(
     Finding::error(code, title)
         .subjects(pods)
         .evidence_lines(evidence(brokers, remedy))
+        .possible_causes(remedy.into_iter().flat_map(|remedy| &remedy.possible_causes))
         .fix(fix)
         .with_risk(risk)
 }

@@ -62,6 +62,7 @@ pub(super) fn volume_pending(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Op
         class => class,
     };
     let remedy = remedy::find(Origin::Claim, broker.claim_warning.as_slice(), snapshot, broker);
+    let causes = remedy.as_ref().map(|it| it.possible_causes.clone()).unwrap_or_default();
     let fix = remedy.map(|remedy| remedy.fix).or_else(|| use_existing_class(snapshot, broker));
     let fix = fix.unwrap_or_else(|| {
         let next = match snapshot.profile.unmanaged() {
@@ -81,6 +82,7 @@ pub(super) fn volume_pending(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Op
             .subjects([name])
             .evidence(format!("{name}: {}, StorageClass {class}", claim.status.phase))
             .evidence_lines(&broker.claim_warning)
+            .possible_causes(causes)
             .evidence_lines(scheduler_message(broker))
             .fix(fix)
             .with_risk(risk);
@@ -152,6 +154,7 @@ pub(super) fn unschedulable(snapshot: &Snapshot) -> Option<Finding> {
         let messages = slice::from_ref(scheduler_message(broker)?);
         remedy::find(Origin::Scheduler, messages, snapshot, broker)
     });
+    let causes = remedy.as_ref().map(|it| it.possible_causes.clone()).unwrap_or_default();
     let fix = match remedy {
         Some(remedy) => remedy.fix,
         None => Fix::inspect(snapshot.kubectl(&["describe", "pod", pods[0]])),
@@ -161,6 +164,7 @@ pub(super) fn unschedulable(snapshot: &Snapshot) -> Option<Finding> {
     let finding = Finding::error(ErrorCode::Unschedulable, title)
         .subjects(pods)
         .evidence(message)
+        .possible_causes(causes)
         .fix(fix)
         .caution("the volumes and their data are kept");
     Some(finding)

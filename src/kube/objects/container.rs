@@ -21,6 +21,7 @@ pub struct Container {
     pub liveness_probe: Option<Probe>,
     pub readiness_probe: Option<Probe>,
     pub lifecycle: Lifecycle,
+    security_context: Option<SecurityContext>,
     /// `Always` makes an init container a sidecar.
     pub restart_policy: String,
 }
@@ -64,6 +65,10 @@ impl Container {
         signs.into_iter().filter(|is_present| *is_present).count()
     }
 
+    pub(crate) fn has_read_only_root(&self) -> bool {
+        self.security_context.as_ref().is_some_and(|it| it.read_only_root_filesystem.0 == "true")
+    }
+
     pub fn has_port(&self, number: &str) -> bool {
         self.ports.iter().any(|port| port.container_port.0 == number)
     }
@@ -75,6 +80,12 @@ impl Container {
             .find(|named| named.name == port)
             .map_or(port, |named| &named.container_port.0)
     }
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+struct SecurityContext {
+    read_only_root_filesystem: Scalar,
 }
 
 /// A string that a chart may render unquoted, such as a port or a quantity.

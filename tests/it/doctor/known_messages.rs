@@ -35,7 +35,7 @@ fn names_the_damaged_file() {
 }
 
 /// A healthy release in which one broker logged these lines as a single error a minute ago.
-fn with_error(lines: &str) -> Scenario {
+pub fn with_error(lines: &str) -> Scenario {
     let mut scenario = recorded("healthy-khepri");
     let time = at(&scenario, -60).replace('T', " ").replace('Z', ".1+00:00");
     for line in lines.lines() {

@@ -7,6 +7,7 @@ pub mod drain;
 pub mod findings;
 mod force_boot_leftovers;
 mod forged_logs;
+mod guesses;
 mod healthy;
 pub mod known_messages;
 mod latent_problems;

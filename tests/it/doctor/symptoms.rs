@@ -10,7 +10,7 @@ const FORBIDDEN: &str = "2026-11-22 15:00:20.1+00:00 [error] <0.210.0> \
                          Failed to fetch a list of nodes from Kubernetes API: 403";
 
 /// The third pod's previous container logged these lines, then terminated for this reason.
-fn ended(reason: &str, log: &str) -> Scenario {
+pub fn ended(reason: &str, log: &str) -> Scenario {
     let mut scenario = recorded("healthy-khepri");
     waits(&mut scenario, 2, "CrashLoopBackOff", "back-off 40s restarting failed container");
     log.clone_into(&mut scenario.logs[2]);
