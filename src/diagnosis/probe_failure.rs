@@ -90,13 +90,11 @@ impl ProbeFailure {
 /// anything before `since`, an RFC 3339 timestamp.
 pub fn newest_warning(events: &[Event], object: &Metadata, since: &str) -> Option<String> {
     let warnings = events.iter().filter(|event| {
-        let is_retry = event.reason == "BackOff"
-            || matches!(event.message.as_str(), "Error: ErrImagePull" | "Error: ImagePullBackOff");
-        event.is_about(object) && event.r#type == "Warning" && !is_retry && event.time() >= since
+        event.is_about(object) && event.is_informative_warning() && event.time() >= since
     });
 
     // A failed probe is usually a consequence, so any other warning is preferred.
     warnings
-        .max_by_key(|event| (event.reason != "Unhealthy", event.time()))
+        .max_by_key(|event| (!event.is_failed_probe(), event.time()))
         .map(Event::one_line_message)
 }

@@ -55,6 +55,15 @@ impl ReleaseRecord {
         self.release["manifest"].as_str().unwrap_or_default()
     }
 
+    /// Returns the user's values, which may include secrets.
+    pub(crate) fn values(&self) -> Value {
+        self.release["config"].as_object().cloned().unwrap_or_default().into()
+    }
+
+    pub(crate) fn is_rollback(&self) -> bool {
+        self.release["info"]["description"].as_str().is_some_and(|it| it.starts_with("Rollback"))
+    }
+
     /// Returns the release as `helm list` would print it.
     pub fn listed(&self) -> HelmRelease {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();

@@ -18,11 +18,13 @@ use crate::rabbitmq::BootPhase::{RecoveringQueues, StartupComplete, WaitingForTa
 use crate::system::clock;
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::system::units::format_duration;
+use delays::Delays;
 use failed_starts::FailedStarts;
 use not_ready::{not_ready, wont_start};
 use rollout::Rollout;
 use stuck_pods::StuckPods;
 
+mod delays;
 mod failed_starts;
 mod not_ready;
 mod rollout;
@@ -68,12 +70,13 @@ fn until(
     is_done: impl Fn(&Rollout) -> bool,
 ) -> Result<()> {
     let mut last = None;
+    let mut delays = Delays::default();
     let mut failed_starts = FailedStarts::default();
     let mut stuck_pods = StuckPods::default();
     let reached = poll(run, run.plan.timeout, || {
         let Some(rollout) = Rollout::fetch(run, last.as_ref())? else { return Ok(None) };
         for pod in rollout.pods.iter().filter(|pod| is_shown(pod)) {
-            show(run, &pod.name, &pod.state);
+            run.progress.pod(&pod.name, &delays.describe(run, pod), pod.state.tenths());
 
             // Kubernetes may still replace a pod that was created from an earlier template.
             if rollout.is_outdated(pod) {

@@ -1,7 +1,8 @@
-//! The error for pods that don't become ready in time, with each pod's state and last log lines.
+//! The error for pods that don't become ready in time, with each pod's state and symptoms.
 
 use anyhow::anyhow;
 
+use super::delays::fetch_symptoms;
 use super::kind_of_failed_start;
 use super::rollout::Rollout;
 use crate::diagnosis::catalog::{self, Origin};
@@ -11,15 +12,12 @@ use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::state::{BrokerPod, PodState};
 use crate::rabbitmq::BootPhase;
-use crate::rabbitmq::log::{events, trusted};
+use crate::rabbitmq::log::trusted;
 use crate::system::units::format_duration;
 use crate::text::{Text, mqctl};
 
-/// How many log lines to show per pod.
-const LAST_LINES: usize = 5;
-
 pub(super) fn not_ready(run: &Execution<'_>, last: Option<&Rollout>) -> anyhow::Error {
-    let Some(Rollout { pods, logs, .. }) = last else {
+    let Some(Rollout { pods, .. }) = last else {
         return anyhow!("could not read the pods");
     };
     let plan = run.plan;
@@ -33,8 +31,8 @@ pub(super) fn not_ready(run: &Execution<'_>, last: Option<&Rollout>) -> anyhow::
     for pod in pods {
         message += &format!("\n  {}   {}", pod.name, pod.state);
 
-        if let Some(log) = logs.get(&pod.name) {
-            message += &excerpt(log);
+        if pod.state != PodState::Ready {
+            message += &evidence(run, pod, &pod.state.to_string());
         }
     }
 
@@ -61,21 +59,19 @@ pub(super) fn wont_start(
         message += &format!(": {}", known.cause());
     }
 
-    Failure::new(kind_of_failed_start(run), message + &excerpt(log))
+    message += &evidence(run, pod, symptom);
+
+    Failure::new(kind_of_failed_start(run), message)
         .hint(mqctl!["doctor", run.plan.profile_name()].comment("shows the fix"))
         .code(known.map_or(ErrorCode::NotReady, |known| known.message.code))
         .into()
 }
 
-/// Quotes the reason the start failed, falling back to the last lines of the log.
-fn excerpt(log: &str) -> String {
-    let reasons = events::reasons(&trusted::trusted(log));
-    let mut lines: Vec<&str> = reasons.iter().take(LAST_LINES).map(String::as_str).collect();
-    if lines.is_empty() {
-        lines = log.lines().rev().filter(|line| !line.trim().is_empty()).take(LAST_LINES).collect();
-        lines.reverse();
-    }
-    lines.into_iter().flat_map(|line| ["\n    | ", line]).collect()
+/// Quotes the pod's symptoms, except for what the `heading` above them already says.
+fn evidence(run: &Execution<'_>, pod: &BrokerPod, heading: &str) -> String {
+    let mut symptoms = fetch_symptoms(run, pod);
+    symptoms.retain(|symptom| !symptom.is_in(heading));
+    symptoms.iter().flat_map(|symptom| ["\n    | ".to_owned(), symptom.to_string()]).collect()
 }
 
 fn next_command(plan: &Plan, pods: &[BrokerPod]) -> Text {

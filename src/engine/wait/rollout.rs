@@ -82,7 +82,7 @@ fn fetch_logs(run: &Execution<'_>, pods: &mut [BrokerPod]) -> BTreeMap<String, S
         .collect();
     let (tools, target) = (&run.context.tools, &run.plan.target);
     let reads = parallel::map(&starting, MAX_PARALLEL_LOGS, |pod| {
-        tools.read_log(target, &pod.name, trusted::LOG_LINES)
+        tools.read_log(target, &pod.name, trusted::LOG_LINES, false)
     });
 
     let mut logs = BTreeMap::new();

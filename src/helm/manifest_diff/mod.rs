@@ -240,9 +240,7 @@ impl ManifestDiff {
     fn compare(&mut self, before: &Value, after: &Value) {
         let mut fields = Vec::new();
         if before != after {
-            let old = Side { value: before, shown: &masked(before) };
-            let new = Side { value: after, shown: &masked(after) };
-            diff_values(&mut fields, "", old, new);
+            fields = changed_fields(before, after);
             self.masked_removals.extend(masked_removal::in_changed_object(before, after));
         }
         if kind(after) == "Secret" {
@@ -257,6 +255,16 @@ impl ManifestDiff {
             self.immutable.extend(changed_immutable_fields(&before["spec"], &after["spec"]));
         }
     }
+}
+
+/// Compares two objects or two sets of values, masking their secrets.
+pub(crate) fn changed_fields(before: &Value, after: &Value) -> Vec<FieldChange> {
+    let old = Side { value: before, shown: &masked(before) };
+    let new = Side { value: after, shown: &masked(after) };
+
+    let mut fields = Vec::new();
+    diff_values(&mut fields, "", old, new);
+    fields
 }
 
 /// Finds the object with the same kind and name in another manifest.

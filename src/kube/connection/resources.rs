@@ -15,7 +15,7 @@ use crate::text::printable::one_line;
 
 /// The built-in kinds that mqctl reads: API version, kind and plural. Any other kind is written as
 /// `KIND.GROUP` and looked up in the cluster.
-const NAMESPACED: [[&str; 3]; 19] = [
+const NAMESPACED: [[&str; 3]; 20] = [
     ["v1", "ConfigMap", "configmaps"],
     ["v1", "Event", "events"],
     ["v1", "PersistentVolumeClaim", "persistentvolumeclaims"],
@@ -27,6 +27,7 @@ const NAMESPACED: [[&str; 3]; 19] = [
     ["apps/v1", "ControllerRevision", "controllerrevisions"],
     ["apps/v1", "DaemonSet", "daemonsets"],
     ["apps/v1", "Deployment", "deployments"],
+    ["apps/v1", "ReplicaSet", "replicasets"],
     ["apps/v1", "StatefulSet", "statefulsets"],
     ["batch/v1", "CronJob", "cronjobs"],
     ["batch/v1", "Job", "jobs"],

@@ -26,6 +26,9 @@ pub struct SecretObject {
     pub metadata: Metadata,
     /// The values are encoded as base64.
     pub(crate) data: BTreeMap<String, String>,
+    /// Plain values, which only a manifest can have.
+    #[serde(rename = "stringData")]
+    pub(crate) string_data: BTreeMap<String, serde_json::Value>,
 }
 
 impl SecretObject {

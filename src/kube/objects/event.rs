@@ -12,6 +12,7 @@ pub struct Event {
     pub r#type: String,
     pub reason: String,
     pub message: String,
+    pub count: Option<usize>,
     last_timestamp: Option<String>,
     /// Newer components, such as the scheduler, set only this timestamp.
     #[serde(rename = "eventTime")]
@@ -31,6 +32,17 @@ impl Event {
     pub(crate) fn is_about(&self, object: &Metadata) -> bool {
         let about = &self.involved_object;
         about.name == object.name && about.uid.as_ref().is_none_or(|uid| *uid == object.uid)
+    }
+
+    /// Excludes the warnings about retries, which only repeat the pod's state.
+    pub(crate) fn is_informative_warning(&self) -> bool {
+        let is_retry = self.reason == "BackOff"
+            || matches!(self.message.as_str(), "Error: ErrImagePull" | "Error: ImagePullBackOff");
+        self.r#type == "Warning" && !is_retry
+    }
+
+    pub(crate) fn is_failed_probe(&self) -> bool {
+        self.reason == "Unhealthy"
     }
 
     pub fn is_about_node(&self) -> bool {

@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::Condition;
 use super::Metadata;
 use super::container::{Container, SecretSource, VolumeMount};
+use crate::system::timestamp::Timestamp;
 
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(default, rename_all = "camelCase")]
@@ -152,6 +153,19 @@ pub struct ContainerStatus {
 }
 
 impl ContainerStatus {
+    /// Whether there may be a log to read.
+    pub(crate) fn has_run(&self) -> bool {
+        self.state.running.is_some() || self.restart_count > 0 || self.latest_exit().is_some()
+    }
+
+    pub(crate) fn has_succeeded(&self) -> bool {
+        self.state.terminated.as_ref().is_some_and(|exit| exit.exit_code == 0)
+    }
+
+    pub(crate) fn latest_exit(&self) -> Option<&StateDetails> {
+        self.state.terminated.as_ref().or(self.last_state.terminated.as_ref())
+    }
+
     /// Returns how the previous container terminated, falling back to the current one.
     pub fn last_termination(&self) -> Option<&StateDetails> {
         self.last_state.terminated.as_ref().or(self.state.terminated.as_ref())
@@ -175,4 +189,12 @@ pub struct StateDetails {
     pub started_at: Option<String>,
     pub finished_at: Option<String>,
     pub exit_code: i64,
+}
+
+impl StateDetails {
+    /// How long a terminated container ran. One that never started reports the Unix epoch.
+    pub(crate) fn seconds(&self) -> Option<i64> {
+        let start = Timestamp::read(self.started_at.as_ref()?).filter(|start| start.0 > 0)?;
+        Some(Timestamp::read(self.finished_at.as_ref()?)?.0 - start.0)
+    }
 }

@@ -26,6 +26,13 @@ impl StatefulSet {
         containers.filter(|it| it.broker_score() >= 2).max_by_key(|it| it.broker_score())
     }
 
+    /// Whether the latest template has yet to become ready in every pod. Kubernetes doesn't track
+    /// that for `OnDelete`.
+    pub(crate) fn is_rolling_out(&self) -> bool {
+        self.spec.update_strategy.kind == "RollingUpdate"
+            && self.status.current_revision != self.status.update_revision
+    }
+
     /// Parses the StatefulSet with this name, if it is among the objects.
     pub fn find(objects: &[Value], name: &str) -> Result<Option<Self>, Failure> {
         objects
@@ -107,5 +114,6 @@ pub struct StatefulSetStatus {
     pub observed_generation: u64,
     pub ready_replicas: u32,
     pub updated_replicas: u32,
+    pub current_revision: Option<String>,
     pub update_revision: Option<String>,
 }

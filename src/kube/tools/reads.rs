@@ -56,21 +56,25 @@ impl Tools {
         items
     }
 
-    /// Reads the last lines that the broker in this pod has logged.
-    pub(crate) fn read_log(&self, target: &Target, pod: &str, lines: u32) -> Read<String> {
+    /// Reads the last lines that the target's container, or its predecessor, logged in this pod.
+    pub(crate) fn read_log(&self, target: &Target, pod: &str, lines: u32, is_previous: bool) -> Read<String> {
         let started = Stopwatch::start();
         let (container, lines) = (&target.container, lines.to_string());
         let log = self.connected(target, |connection| {
             let pod = connection.resource("pod")?.path(&kubectl::get(target, &[]), Some(pod))?;
             let container = segment(container)?;
-            let request =
-                Request::get(format!("{pod}/log?container={container}&tailLines={lines}"));
+            let previous = if is_previous { "&previous=true" } else { "" };
+            let request = Request::get(format!("{pod}/log?container={container}&tailLines={lines}{previous}"));
             Ok(connection.request_with(&request, |body| Some(String::from_utf8_lossy(body).into())))
         });
 
-        let command =
+        let mut command =
             kubectl::call(target, &["logs", pod, "--container", container, "--tail", &lines]);
+        command.args.extend(is_previous.then(|| "--previous".to_owned()));
         self.trace(&command, matches!(log, Ok(Read::Found(_))), started);
+        if let Ok(Read::Found(log)) = &log {
+            self.local.add_to_recording(&command, || CommandOutput::printed(String::clone(log)));
+        }
         log.unwrap_or_else(Read::Unknown)
     }
 

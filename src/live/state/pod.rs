@@ -192,11 +192,13 @@ impl BrokerPod {
         const SHORT_RUN: i64 = 120;
 
         let has_ended_early = self.last_exit.as_ref().is_some_and(|end| {
-            let time = |text: &Option<String>| Timestamp::read(text.as_deref()?);
-            let run = time(&end.started_at).zip(time(&end.finished_at));
-            end.exit_code != 0 && run.is_some_and(|(start, end)| end.0 - start.0 < SHORT_RUN)
+            end.exit_code != 0 && end.seconds().is_some_and(|seconds| seconds < SHORT_RUN)
         });
         self.needs_recreation() || (matches!(self.state, PodState::Booting(_)) && has_ended_early)
+    }
+
+    pub(crate) fn has_restarted_since(&self, time: Timestamp) -> bool {
+        self.restarts > 0 && self.started.as_deref().and_then(Timestamp::read) > Some(time)
     }
 
     /// Whether the chart keeps the broker from starting, because its volume is blank and the

@@ -38,14 +38,14 @@ static BOOT_FAILURES: LazyLock<[Regex; 4]> = LazyLock::new(|| {
     ]
 });
 /// A function in a stack trace, such as `rabbit:start_it/1, line 458` or `init:do_boot/3`.
-static STACK: LazyLock<Regex> =
+pub(super) static STACK: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"^\s*\w+:\S+/[0-9]+-?(,? line [0-9]+)?$"));
 /// Erlang's reports about a process that exited. They only repeat the reason and dump the process
 /// state.
-static REPORT: LazyLock<Regex> = LazyLock::new(|| pattern(r"^(crasher:|supervisor:|\*\* )"));
+pub(super) static REPORT: LazyLock<Regex> = LazyLock::new(|| pattern(r"^(crasher:|supervisor:|\*\* )"));
 
 /// Raw file or message bytes in a crash report, which are just noise to a reader.
-static LONG_BINARY: LazyLock<Regex> = LazyLock::new(|| pattern(r"<<([0-9]+,){32}[0-9,]*(>>)?"));
+pub(super) static LONG_BINARY: LazyLock<Regex> = LazyLock::new(|| pattern(r"<<([0-9]+,){32}[0-9,]*(>>)?"));
 
 /// A log line, split into stamp and text.
 struct Line<'a> {
@@ -116,10 +116,6 @@ pub(crate) fn errors(log: &str) -> Vec<String> {
     events(log, |line| line.is_error)
 }
 
-pub(crate) fn last_event(log: &str) -> Option<String> {
-    all(log).pop()
-}
-
 pub(crate) fn without_stamp(log_line: &str) -> String {
     Line::parse(&strip_colors(log_line)).text.trim().to_owned()
 }
@@ -156,7 +152,7 @@ fn after_boot_failed(lines: &[Line<'_>]) -> Option<usize> {
 }
 
 /// Returns whether a line is the `BOOT FAILED` heading, its underline, or blank.
-fn is_decoration(text: &str) -> bool {
+pub(super) fn is_decoration(text: &str) -> bool {
     text == "BOOT FAILED" || text.bytes().all(|byte| byte == b'=') || text.trim_ascii().is_empty()
 }
 
@@ -266,7 +262,7 @@ impl Term {
 }
 
 /// Appends a line of an Erlang term, spaced the way Erlang prints a term that fits on one line.
-fn append(mut text: String, line: &str) -> String {
+pub(super) fn append(mut text: String, line: &str) -> String {
     let line = line.trim();
     if !line.is_empty() && !text.is_empty() && !text.ends_with(['{', '[', '(', ',']) {
         text.push(' ');

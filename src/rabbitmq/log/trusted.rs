@@ -63,13 +63,13 @@ static NO_CLIENTS: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// After these events clients can connect.
-static LISTENING: LazyLock<Regex> = LazyLock::new(|| {
+pub(super) static LISTENING: LazyLock<Regex> = LazyLock::new(|| {
     pattern("^(Ready to start client connection listeners|Server startup complete)")
 });
 
 /// Phrases in events about a client. The management plugin starts serving clients before the boot
 /// finishes.
-static CLIENT: LazyLock<Regex> = LazyLock::new(|| {
+pub(super) static CLIENT: LazyLock<Regex> = LazyLock::new(|| {
     pattern(concat!(
         r"connection <[0-9]|(?i:accepting|closing) [\w .]*connection|",
         r"login refused|access denied|\b(MQTT|STOMP)\b",
@@ -330,7 +330,7 @@ impl<'a> Event<'a> {
 }
 
 /// Converts lines from `log.console.formatter = json` to the default format.
-fn as_text_format(log: &str) -> String {
+pub(super) fn as_text_format(log: &str) -> String {
     let lines: Vec<String> =
         log.lines().map(|line| json_as_text(line).unwrap_or_else(|| line.to_owned())).collect();
     lines.join("\n")

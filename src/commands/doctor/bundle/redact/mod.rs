@@ -8,6 +8,7 @@ use serde_json::{Map, Value};
 
 use super::helm_record;
 use crate::kube::annotations::PROFILE;
+use crate::rabbitmq::log::mask::MASK;
 use crate::system::process::CommandOutput;
 use crate::system::secret::detector::{is_harmless, is_secret_name, refers};
 use crate::system::secret::{SecretKind, SecretStore};
@@ -18,9 +19,6 @@ mod known;
 mod tests;
 mod text;
 
-/// Replaces anything that might be secret. It looks like a variable reference, which the secret
-/// detector accepts anywhere.
-const MASK: &str = "${MASKED}";
 /// Values at least this long are masked wherever they appear. Shorter ones may be common words.
 const MIN_SEARCH_LENGTH: usize = 8;
 

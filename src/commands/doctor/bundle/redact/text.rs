@@ -1,6 +1,4 @@
-//! Masks secrets in logs, messages and files. There's no telling where an unknown secret ends, so
-//! the rest of its line is masked too. The start of the line is kept, because the diagnosis rules
-//! need it.
+//! Masks secrets in the logs, messages and files in a bundle.
 
 use std::sync::LazyLock;
 
@@ -8,10 +6,10 @@ use regex::{Captures, Regex};
 use serde_json::Value;
 
 use super::{MASK, MIN_SEARCH_LENGTH, Redactor};
-use crate::rabbitmq::log::stamp::Stamp;
+use crate::rabbitmq::log::mask::{first_secret, has_secret, is_base64, mask_lines};
 use crate::system::character_codes;
 use crate::system::pattern::pattern;
-use crate::system::secret::detector::{contains_secret, is_harmless, is_secret_name};
+use crate::system::secret::detector::{is_harmless, is_secret_name};
 use crate::text::printable::printable;
 
 /// A run of numbers that could be character codes, possibly spanning several log lines.
@@ -22,17 +20,8 @@ static CODES: LazyLock<Regex> = LazyLock::new(|| {
          ){5,}[0-9]+",
     )
 });
-/// The MD5 hash that a broker logs at startup.
-static COOKIE_HASH: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?<key>cookie hash\s*: )\S+"));
 /// How a report identifies an Erlang cookie. It would let an attacker confirm a guess.
 static FINGERPRINT: LazyLock<Regex> = LazyLock::new(|| pattern(r"sha256:[0-9a-f]{12}\b"));
-/// An error that follows a secret-sounding word, as in `.erlang.cookie: eacces`.
-static ERROR: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(
-        ": (eacces|enoent|eisdir|enospc|eperm|erofs|failed|unexpected|authorization failed)\
-         ([\\s,\\x22]|$)",
-    )
-});
 /// The password in a URL, or a key-value pair.
 static PART: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
@@ -65,11 +54,7 @@ impl Redactor {
         if has_list {
             text = CODES.replace_all(&text, "$${MASKED}").into_owned();
         }
-        text = self.known.replace(&text);
-        if text.contains("cookie hash") {
-            text = COOKIE_HASH.replace_all(&text, "${key}$${MASKED}").into_owned();
-        }
-        mask_lines(&text)
+        mask_lines(&self.known.replace(&text))
     }
 
     /// Finds the secrets inside a secret, such as the password in a URL and the lines of a private
@@ -101,74 +86,6 @@ impl Redactor {
             }
         }
     }
-}
-
-fn has_secret(text: &str) -> bool {
-    contains_secret(text) && contains_secret(&ERROR.replace_all(text, " "))
-}
-
-fn is_base64(line: &str) -> bool {
-    !line.is_empty() && line.chars().all(|c| c.is_ascii_alphanumeric() || "+/=".contains(c))
-}
-
-/// Masks each line from its first secret onward, along with any continuation lines.
-fn mask_lines(text: &str) -> String {
-    let mut lines = Vec::new();
-    // The last words of the previous line, because a key may be on the line before its value.
-    let mut before = String::new();
-    // The indentation of the line on which the current secret began.
-    let mut secret_indent = None;
-
-    for line in text.split('\n') {
-        let (head, body) = line.split_at(head_length(line));
-        let indent = body.len() - body.trim_start().len();
-        if secret_indent.is_some_and(|secret| indent > secret || is_line_of_private_key(body)) {
-            lines.push(format!("{head}{}{MASK}", &body[..indent]));
-            continue;
-        }
-
-        let words: Vec<&str> = body.split_inclusive(' ').collect();
-        if let Some(first) = first_secret(&before, &words) {
-            lines.push(format!("{head}{}{MASK}", words[..first].concat()));
-            secret_indent = Some(indent);
-            before.clear();
-        } else {
-            lines.push(line.to_owned());
-            secret_indent = None;
-            before = words[words.len().saturating_sub(2)..].concat();
-        }
-    }
-    lines.join("\n")
-}
-
-/// Private key lines aren't indented, and some may already be masked as known secrets.
-fn is_line_of_private_key(line: &str) -> bool {
-    is_base64(&line.trim().replace("${MASKED_", "").replace('}', ""))
-}
-
-/// Returns the length of the pod name and log stamp at the start of a line.
-fn head_length(line: &str) -> usize {
-    let prefix = match line.find("] ") {
-        Some(end) if line.starts_with("[pod/") => end + 2,
-        _ => 0,
-    };
-    prefix + Stamp::find(&line.as_bytes()[prefix..]).map_or(0, |stamp| stamp.process.end)
-}
-
-/// Returns the index of the first word that may be secret. A later word can make an earlier one
-/// secret, as in `-p WORD -u USER`, so the search goes in both directions.
-fn first_secret(before: &str, words: &[&str]) -> Option<usize> {
-    let is_secret =
-        |before: &str, words: &[&str]| has_secret(&format!("{before}\n{}", words.concat()));
-    if words.is_empty() || !is_secret(before, words) {
-        return None;
-    }
-
-    // Two binary searches: for the word that completes a secret, and for the one after its key.
-    let indices: Vec<usize> = (0..words.len()).collect();
-    let completing = indices.partition_point(|&end| !is_secret(before, &words[..=end]));
-    let after_key = indices.partition_point(|&start| is_secret("", &words[start..]));
-    Some(if after_key == 0 { completing } else { completing.min(after_key) })
 }
 
 /// Masks a command's arguments from the first secret onward, as in `["--pass", "WORD"]`.

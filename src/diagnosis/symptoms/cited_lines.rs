@@ -1,0 +1,142 @@
+//! Finds the configuration lines that an error refers to. A crashing container can't be asked for
+//! its files, so they come from the ConfigMaps and Secrets that the pod mounts.
+
+use std::collections::BTreeSet;
+use std::sync::LazyLock;
+
+use regex::Regex;
+
+use crate::kube::kubectl;
+use crate::kube::objects::pod::{PodSpec, Volume};
+use crate::kube::objects::{self, ConfigMap, SecretObject};
+use crate::kube::target::Target;
+use crate::kube::tools::Tools;
+use crate::rabbitmq::log::digest::Quote;
+use crate::rabbitmq::log::mask::{MASK, mask_configuration};
+use crate::system::conf;
+use crate::system::pattern::pattern;
+
+const MAX_LINES: usize = 3;
+
+/// A file and a line number, as in `/etc/a.conf after line 3` or `"/etc/advanced.config": 3: …`.
+static POSITION: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(r#"/(?<file>[^/\s]+\.conf(ig)?)[\\"':,\s]+((after|on|at) line |[({])?(?<line>[0-9]+)"#)
+});
+/// The start of a setting or an Erlang term, as opposed to a stray piece of a password.
+static RECOGNIZABLE: LazyLock<Regex> =
+    LazyLock::new(|| pattern(r"^([a-z][a-z0-9_.]*(\s|:)|[\[\]{}])"));
+
+struct File {
+    /// Such as `configmap/mq`.
+    object: String,
+    key: String,
+    text: String,
+}
+
+/// Returns each line with its location. Objects that the user may not read are skipped.
+pub(super) fn fetch(
+    tools: &Tools,
+    target: &Target,
+    pod: &PodSpec,
+    errors: &[Quote],
+) -> Vec<String> {
+    if errors.is_empty() {
+        return Vec::new();
+    }
+
+    let mut cited = Vec::new();
+    for file in fetch_files(tools, target, pod) {
+        let names = file.names_in(pod);
+        if !names.iter().any(|name| matches!(name.rsplit('.').next(), Some("conf" | "config"))) {
+            continue;
+        }
+
+        let indexes: BTreeSet<usize> =
+            errors.iter().flat_map(|error| file.cited_by(&error.text, &names)).collect();
+        let masked = mask_configuration(&file.text);
+        for (index, line) in masked.lines().enumerate().filter(|(it, _)| indexes.contains(it)) {
+            let line = if RECOGNIZABLE.is_match(line.trim()) { line.trim() } else { MASK };
+            cited.push(format!("{}, {} line {}: {line}", file.object, file.key, index + 1));
+        }
+    }
+    cited.truncate(MAX_LINES);
+    cited
+}
+
+fn fetch_files(tools: &Tools, target: &Target, pod: &PodSpec) -> Vec<File> {
+    let mut names = BTreeSet::new();
+    for source in pod.volumes.iter().flat_map(Volume::sources) {
+        names.extend(source.config_map.iter().map(|it| format!("configmap/{}", it.name())));
+        names.extend(source.secret.iter().map(|it| format!("secret/{}", it.name())));
+    }
+
+    // The contents of these Secrets must stay out of a bundle.
+    let query = kubectl::get(target, &Vec::from_iter(names));
+    let mut files = Vec::new();
+    for object in tools.local.unrecorded(|| tools.read(&query)).visible() {
+        let kind = objects::kind(&object).to_lowercase();
+        let file = |key: &str, text: &str| File {
+            object: format!("{kind}/{}", objects::name(&object)),
+            key: key.to_owned(),
+            text: text.to_owned(),
+        };
+
+        if kind == "secret" {
+            let texts = objects::read::<SecretObject>(&object).unwrap_or_default().texts();
+            files.extend(texts.reveal_all().map(|(key, text)| file(key, text)));
+        } else if let Ok(map) = objects::read::<ConfigMap>(&object) {
+            files.extend(map.data.iter().map(|(key, text)| file(key, text)));
+        }
+    }
+    files
+}
+
+impl File {
+    /// The names that the file may have in the pod. Directories don't count, because many charts
+    /// copy their configuration before the broker starts.
+    fn names_in<'a>(&'a self, pod: &'a PodSpec) -> Vec<&'a str> {
+        let sources = pod.volumes.iter().flat_map(Volume::sources);
+        let items =
+            sources.flat_map(|it| it.config_map.iter().chain(&it.secret)).flat_map(|it| &it.items);
+
+        let mut paths = vec![self.key.as_str()];
+        paths.extend(items.filter(|item| item.key == self.key).map(|item| item.path.as_str()));
+        for mount in pod.all_containers().flat_map(|container| &container.volume_mounts) {
+            if mount.sub_path.as_deref().is_some_and(|path| paths.contains(&path)) {
+                paths.push(mount.path());
+            }
+        }
+        paths.into_iter().filter_map(|path| path.rsplit('/').next()).collect()
+    }
+
+    /// The zero-based lines that the error cites by number, by key or by a path in their value.
+    fn cited_by(&self, error: &str, names: &[&str]) -> Vec<usize> {
+        if let Some(position) = POSITION.captures(error)
+            && names.contains(&&position["file"])
+        {
+            // A start script may have shifted the lines, so a plainly broken one takes precedence.
+            let is_erlang = position["file"].ends_with("config");
+            let broken = if is_erlang { None } else { self.text.lines().position(is_malformed) };
+            let numbered = position["line"].parse::<usize>().ok().and_then(|it| it.checked_sub(1));
+            return Vec::from_iter(broken.or(numbered));
+        }
+
+        // The keys that RabbitMQ suggests instead of a misspelled one aren't at fault.
+        let error = error.split("Did you mean").next().unwrap_or(error);
+        let words = error.split(|c: char| !c.is_alphanumeric() && !"._-/".contains(c));
+        let words: Vec<&str> = words.map(|word| word.trim_end_matches('.')).collect();
+
+        let cited = conf::settings(&self.text).filter(|setting| {
+            let is_path = setting.value.len() > 1 && setting.value.starts_with('/');
+            (!setting.key.is_empty() && words.contains(&setting.key))
+                || (is_path && words.contains(&setting.value))
+        });
+        cited.map(|setting| setting.line).collect()
+    }
+}
+
+fn is_malformed(line: &str) -> bool {
+    let line = line.trim();
+    let is_setting = conf::setting(line).is_some_and(|setting| !setting.value.is_empty());
+    !(is_setting || line.is_empty() || line.starts_with('#') || line.starts_with("include "))
+}
