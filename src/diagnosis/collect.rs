@@ -2,6 +2,8 @@
 //!
 //! A bundle records everything that goes through `context.tools` here.
 
+use std::mem::take;
+
 use anyhow::Result;
 use serde_json::Value;
 
@@ -11,9 +13,10 @@ use super::evidence::read_brokers::{
 };
 use super::evidence::{long_log, unread};
 use super::health::silent_nodes;
+use super::last_change::LastChange;
 use super::rules::{logged, missing_objects};
 use super::snapshot::{Snapshot, SnapshotInput};
-use super::user_logins;
+use super::{symptoms, user_logins};
 use crate::context::Context;
 use crate::kube::kubectl;
 use crate::kube::objects::{self, Event};
@@ -95,9 +98,14 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
         *logs = state.redact(secrets, &character_codes::long_log_as_text(&whole_events));
     }
 
+    let (mut pods, mut events) = (take(&mut state.pods), take(&mut state.events));
+    symptoms::redact_messages(&mut pods, &mut events, |text| state.redact(secrets, text));
+    (state.pods, state.events) = (pods, events);
+
     let now = Timestamp(context.now().as_second());
     let answers = SnapshotInput { state, objects: get.visible(), outputs, now };
     let mut snapshot = Snapshot::new(answers, release, secrets);
+    investigate_trouble(context, secrets, &mut snapshot);
     snapshot.applications.addresses = fetch_addresses(context, &snapshot);
     let fetch = || nodes::fetch_evictions(&context.tools, target, &snapshot.cluster.pods);
     snapshot.evictions = context.tools.local.unrecorded(fetch);
@@ -120,6 +128,25 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
         snapshot.refused_users = context.tools.local.unrecorded(fetch);
     }
     Ok(snapshot)
+}
+
+/// Reads the remaining symptoms and the last change. This makes no calls for a healthy release.
+fn investigate_trouble(context: &Context, secrets: &SecretStore, snapshot: &mut Snapshot) {
+    let redact = |text: &str| snapshot.cluster.redact(secrets, text);
+
+    for index in 0..snapshot.brokers.len() {
+        let broker = &snapshot.brokers[index];
+        if broker.is_in_trouble(snapshot) {
+            let details = snapshot.observed(broker).fetch_details(&context.tools, &redact);
+            snapshot.brokers[index].details = details;
+        }
+    }
+
+    // A release that is stopped on purpose has problems too, but no broker to be in trouble.
+    let is_impaired = !snapshot.problems.is_empty() && snapshot.running().next().is_some();
+    if is_impaired || snapshot.in_trouble().next().is_some() {
+        snapshot.last_change = LastChange::fetch(&context.tools, snapshot, &redact);
+    }
 }
 
 /// Returns an empty list if the user isn't allowed to read them.
@@ -264,18 +291,24 @@ fn fetch_unready_details(
     let pods = all_pods(names, state);
     let held_back: Vec<(usize, &BrokerPod)> =
         pods.iter().enumerate().filter(|(_, pod)| pod.state == PodState::HeldBack).collect();
-    let unready: Vec<&BrokerPod> = pods.iter().filter(|pod| pod.state != PodState::Ready).collect();
-    // The previous container only matters if the pod isn't ready, so skip the call for healthy
+
+    // The previous container only matters if the broker is failing, so skip the call for healthy
     // pods. A running container may have restarted since we read its pod.
-    let needs_previous_logs = unready.iter().any(|pod| pod.restarts > 0 || pod.is_running());
+    let now = Timestamp(context.now().as_second());
+    let needs_previous_logs =
+        pods.iter().any(|pod| pod.may_be_failing(now) && (pod.restarts > 0 || pod.is_running()));
+
     // Once a broker is ready again, only an event can tell whether a probe restarted it.
-    let an_hour_ago = Timestamp(context.now().as_second() - 3600);
-    let has_just_restarted = pods.iter().any(|pod| {
-        pod.restarts > 0 && pod.started.as_deref().and_then(Timestamp::read) > Some(an_hour_ago)
+    let has_just_restarted = pods.iter().any(|pod| pod.has_restarted_since(now.plus(-3600)));
+    let is_silent = pods.iter().zip(&outputs.probes).any(|(pod, output)| {
+        let failed = output.as_ref().and_then(|output| output.failed_read(pod, true));
+        failed.is_some_and(|failed| failed.missing_permission().is_none())
     });
+    let is_installed = state.stateful_set.is_some() || state.rabbitmq_cluster.is_some();
     let needs_events = needs_previous_logs
-        || (state.stateful_set.is_some() && !unready.is_empty())
-        || has_just_restarted;
+        || (is_installed && !pods.iter().all(BrokerPod::gets_traffic))
+        || has_just_restarted
+        || is_silent;
 
     let mut calls = Vec::new();
     for (_, pod) in &held_back {

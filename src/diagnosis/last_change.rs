@@ -59,7 +59,11 @@ pub(crate) enum ChangeHistory {
 
 impl LastChange {
     /// A history that can't be read is skipped, since nothing is concluded from its absence.
-    pub(super) fn fetch(tools: &Tools, snapshot: &Snapshot) -> Option<Self> {
+    pub(super) fn fetch(
+        tools: &Tools,
+        snapshot: &Snapshot,
+        redact: &dyn Fn(&str) -> String,
+    ) -> Option<Self> {
         // Old revisions hold old secrets, so a bundle only gets the masked difference.
         let (helm, rollout) = tools.local.unrecorded(|| {
             parallel::both(|| in_helm(tools, snapshot), || in_rollouts(tools, snapshot))
@@ -72,7 +76,7 @@ impl LastChange {
             ChangeHistory::Rollout => change.time,
         })?;
         for value in change.values_mut() {
-            *value = mask_configuration(value);
+            *value = mask_configuration(&redact(value));
         }
         Some(change)
     }
@@ -130,7 +134,8 @@ fn onset(broker: &BrokerSnapshot) -> Option<Timestamp> {
 }
 
 fn in_helm(tools: &Tools, snapshot: &Snapshot) -> Option<LastChange> {
-    if snapshot.target.origin == Origin::Objects || snapshot.cluster.release.get()?.revision == "1" {
+    if snapshot.target.origin == Origin::Objects || snapshot.cluster.release.get()?.revision == "1"
+    {
         return None;
     }
 
@@ -140,7 +145,8 @@ fn in_helm(tools: &Tools, snapshot: &Snapshot) -> Option<LastChange> {
 
     let time_of = |it: &ReleaseRecord| Some(Timestamp(it.listed().started_at()?.as_second()));
     let (index, time) = suspect(snapshot, &records.iter().map(time_of).collect::<Vec<_>>())?;
-    let old = records[..index].iter().rfind(|it| matches!(it.status(), "superseded" | "deployed"))?;
+    let old =
+        records[..index].iter().rfind(|it| matches!(it.status(), "superseded" | "deployed"))?;
     let new = records.last()?;
 
     let diff = ManifestDiff::between(old.manifest(), new.manifest());
@@ -298,7 +304,8 @@ fn can_return_to(snapshot: &Snapshot, old: &StatefulSetSpec) -> bool {
     let mut updated =
         snapshot.cluster.pods.iter().filter(|pod| pod.image.as_deref() != images[0]).peekable();
     let never_ran = updated.peek().is_some()
-        && updated.all(|pod| matches!(pod.state, PodState::ImagePullFailed(_)) && pod.restarts == 0);
+        && updated
+            .all(|pod| matches!(pod.state, PodState::ImagePullFailed(_)) && pod.restarts == 0);
 
     has_same_storage
         && (images[0] == images[1] || (version.is_some() && version == old_version) || never_ran)

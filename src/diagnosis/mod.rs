@@ -10,6 +10,8 @@
 //!   turns the suggested changes into commands and works out their risk.
 //! - `lint` predicts problems from manifests, and `drift` compares the release with its profile.
 //!
+//! Whatever the rules find, `doctor` also shows each broker's `symptoms` and the `last_change`.
+//!
 //! Before a RabbitMQ upgrade, `compatibility` predicts what the new version will break. After an
 //! outage, `strategy` uses the `evidence` to decide which recoveries are possible.
 
@@ -24,12 +26,14 @@ pub mod evidence;
 pub mod finding;
 mod fix;
 pub mod health;
+pub(crate) mod last_change;
 pub mod lint;
 pub mod probe_failure;
 mod remedy;
 pub mod rules;
 pub mod snapshot;
 pub mod strategy;
+pub(crate) mod symptoms;
 pub(crate) mod unknown;
 mod user_logins;
 pub mod verdict;

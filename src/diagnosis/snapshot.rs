@@ -12,9 +12,11 @@ use super::evidence::saved_readings::SavedReadings;
 use super::evidence::{BrokerEvidence, Evidence};
 use super::finding::Finding;
 use super::health::{ExpectedHealth, Health};
+use super::last_change::LastChange;
 use super::probe_failure::{self, ProbeFailure, ProbeKind};
 use super::rules::logged;
 use super::strategy::{self, StrategyOption};
+use super::symptoms::{Details, Observed};
 use crate::chart::ResourceNames;
 use crate::kube::lease::Lease;
 use crate::kube::objects::Event;
@@ -82,6 +84,8 @@ pub struct Snapshot {
     /// The entries in `users` whose password the brokers reject, mapped to the Secret that holds
     /// it.
     pub refused_users: BTreeMap<String, String>,
+    /// Only read if the release is in trouble.
+    pub(crate) last_change: Option<LastChange>,
     /// What keeps the release from being healthy.
     pub problems: Vec<Finding>,
     /// Reads that got no usable response.
@@ -114,6 +118,8 @@ pub struct BrokerSnapshot {
     pub previous_log: String,
     /// Both logs, unfiltered. A finding may quote them but must not depend on them.
     pub untrusted_logs: [String; 2],
+    /// Only read if the broker is in trouble.
+    pub(crate) details: Details,
     /// The last time the kubelet killed the container for failing a probe.
     pub probe_failure: Option<ProbeFailure>,
     /// The output of the last failed readiness probe in the current container.
@@ -181,6 +187,7 @@ impl Snapshot {
             missing_references: Vec::new(),
             storage_classes: Vec::new(),
             refused_users: BTreeMap::new(),
+            last_change: None,
             correction: None,
             password_fix: password_fix(profile, &cluster, local),
             has_weak_password: local.get(SecretKind::Password).is_some_and(|password| {
@@ -205,6 +212,15 @@ impl Snapshot {
 
     pub fn not_running(&self) -> impl Iterator<Item = &BrokerSnapshot> {
         self.brokers.iter().filter(|broker| !broker.runs())
+    }
+
+    pub(crate) fn in_trouble(&self) -> impl Iterator<Item = &BrokerSnapshot> {
+        self.brokers.iter().filter(|broker| broker.is_in_trouble(self))
+    }
+
+    pub(super) fn observed<'a>(&'a self, broker: &'a BrokerSnapshot) -> Observed<'a> {
+        let BrokerSnapshot { pod, untrusted_logs: logs, .. } = broker;
+        Observed { target: &self.target, pod, logs, events: &self.cluster.events }
     }
 
     pub fn missing(&self) -> impl Iterator<Item = &BrokerSnapshot> {
@@ -353,6 +369,7 @@ impl BrokerSnapshot {
             claim: claim.cloned(),
             pod: reading.pod.clone(),
             untrusted_logs: reading.untrusted_logs.clone(),
+            details: Details::default(),
             evidence: reading.into_evidence(saved),
             warning,
             claim_warning,
@@ -369,6 +386,18 @@ impl BrokerSnapshot {
     /// Returns whether the broker is serving clients.
     pub fn runs(&self) -> bool {
         self.evidence.runs
+    }
+
+    /// Whether clients should be able to reach the broker, but can't. Even a running broker gets
+    /// no traffic while its readiness probe or a sidecar is failing.
+    pub(super) fn is_in_trouble(&self, snapshot: &Snapshot) -> bool {
+        if self.pod.exists() {
+            return !self.runs() || !self.pod.gets_traffic();
+        }
+        match &snapshot.cluster.stateful_set {
+            Some(set) => snapshot.cluster.pods.len() < set.replicas as usize,
+            None => snapshot.cluster.rabbitmq_cluster.is_some(),
+        }
     }
 
     /// Returns the highest layer that the broker has reached.
@@ -433,7 +462,7 @@ impl BrokerSnapshot {
     /// Describes the failed init container, if any. The broker can't start until they all succeed.
     pub fn failed_init_container(&self) -> Option<String> {
         self.pod.object.status.init_container_statuses.iter().find_map(|status| {
-            let end = status.state.terminated.as_ref().or(status.last_state.terminated.as_ref())?;
+            let end = status.latest_exit()?;
             if end.exit_code == 0 || status.ready {
                 return None;
             }

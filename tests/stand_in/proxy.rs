@@ -154,7 +154,8 @@ impl Request<'_> {
     /// The logs of all pods are stored with `kubectl logs --prefix` prefixes.
     fn log(&self, namespace: Option<&str>, pod: &str) -> Result<String, Response> {
         let [container, tail] = ["container", "tailLines"].map(|key| self.parameter(key).unwrap());
-        let args = ["logs", "--selector", pod, "--container", &container, "--tail", &tail];
+        let mut args = vec!["logs", "--selector", pod, "--container", &container, "--tail", &tail];
+        args.extend(self.parameter("previous").map(|_| "--previous"));
         let logs = self.call(namespace, &args)?;
 
         let prefix = format!("[pod/{pod}/{container}] ");

@@ -6,8 +6,11 @@ use strum::VariantArray as _;
 
 use crate::diagnosis::causes::{FindingGroup, Layer, group_by_cause};
 use crate::diagnosis::finding::{Finding, Severity};
+use crate::diagnosis::last_change::LastChange;
 use crate::diagnosis::rules::{RULES, findings};
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
+use crate::diagnosis::symptoms::Symptom;
+use crate::diagnosis::symptoms::report::{self, Aside};
 use crate::diagnosis::verdict::Verdict;
 use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
@@ -43,6 +46,9 @@ pub struct Diagnosis<'a> {
     target: &'a Target,
     snapshot: &'a Snapshot,
     groups: Vec<FindingGroup>,
+    /// One entry per broker.
+    symptoms: Vec<Vec<Symptom>>,
+    asides: Vec<Aside>,
     /// The layer of each finding that the filter hides.
     hidden: Vec<Layer>,
     /// The layer of each visible finding, including consequences.
@@ -66,6 +72,7 @@ pub(crate) struct Findings<'a> {
     #[serde(rename = "findings")]
     groups: &'a [FindingGroup],
     nodes: Vec<ExaminedBroker<'a>>,
+    last_change: Option<&'a LastChange>,
 }
 
 impl Document for Findings<'_> {}
@@ -75,6 +82,8 @@ struct ExaminedBroker<'a> {
     pod: &'a str,
     running: bool,
     state: String,
+    /// Its exits, warning events and logged errors, whether or not mqctl recognizes them.
+    symptoms: &'a [Symptom],
 }
 
 /// Why a layer with no findings wasn't fully checked.
@@ -91,7 +100,14 @@ impl<'a> Diagnosis<'a> {
             findings(snapshot).into_iter().partition(|(_, finding)| filter.selects(finding.code));
         let hidden = hidden.into_iter().map(|(layer, _)| layer).collect();
         let shown = selected.iter().map(|(layer, _)| *layer).collect();
-        let groups = group_by_cause(selected);
+        let mut groups = group_by_cause(selected);
+
+        let symptoms: Vec<_> =
+            snapshot.brokers.iter().map(|broker| report::symptoms_of(snapshot, broker)).collect();
+        let mut asides = report::place(snapshot, &symptoms, &mut groups);
+        if !filter.only.is_empty() {
+            asides.clear();
+        }
 
         // A problem that may clear up on its own isn't an error, but the release is unhealthy until
         // it does.
@@ -105,7 +121,7 @@ impl<'a> Diagnosis<'a> {
             verdict => verdict,
         };
 
-        Self { target, snapshot, groups, hidden, shown, verdict }
+        Self { target, snapshot, groups, symptoms, asides, hidden, shown, verdict }
     }
 
     pub fn verdict(&self) -> Verdict {
@@ -124,6 +140,12 @@ impl<'a> Diagnosis<'a> {
         let gaps = self.gaps();
         for group in &self.groups {
             add_finding(&mut page, group);
+            page.blank();
+        }
+
+        for Aside { title, lines } in &self.asides {
+            page.fact(text!["  ", Severity::Info.mark(), " "], title);
+            page.lines(lines.iter().map(|line| text!["      ", line]));
             page.blank();
         }
 
@@ -148,10 +170,12 @@ impl<'a> Diagnosis<'a> {
         let failed_reads = failed_read::page(&self.snapshot.failed_reads).to_string();
         notes.extend(failed_reads.lines().map(str::to_owned));
 
-        let brokers = self.snapshot.brokers.iter().map(|broker| ExaminedBroker {
+        let brokers = self.snapshot.brokers.iter().zip(&self.symptoms);
+        let brokers = brokers.map(|(broker, symptoms)| ExaminedBroker {
             pod: broker.name(),
             running: broker.runs(),
             state: broker.state(),
+            symptoms,
         });
 
         Findings {
@@ -164,6 +188,7 @@ impl<'a> Diagnosis<'a> {
             notes,
             groups: &self.groups,
             nodes: brokers.collect(),
+            last_change: self.snapshot.last_change.as_ref(),
         }
     }
 
@@ -233,10 +258,13 @@ impl<'a> Diagnosis<'a> {
                 && !self.hidden.contains(layer)
                 && gaps.iter().all(|(unchecked, _)| unchecked != layer)
         };
-        if Layer::VARIANTS.iter().any(has_passed) {
-            let is_clean = self.shown.is_empty()
-                && self.hidden.is_empty()
-                && self.verdict != Verdict::Unhealthy;
+
+        // Next to a failure, passing checks would suggest that we've ruled out every other cause.
+        let is_failing =
+            self.verdict == Verdict::Unhealthy || self.snapshot.in_trouble().next().is_some();
+        if !is_failing && Layer::VARIANTS.iter().any(has_passed) {
+            let is_clean =
+                self.shown.is_empty() && self.hidden.is_empty() && self.asides.is_empty();
             let is_complete = gaps.is_empty() && self.snapshot.failed_reads.is_empty();
             let summary = match (is_clean, is_complete) {
                 (true, true) => "All checks passed",

@@ -11,10 +11,11 @@ use memchr::memmem::Finder;
 use crate::context::Context;
 use crate::kube::kubectl;
 use crate::kube::target::Target;
-use crate::live::state::{BrokerPod, ClusterState, PodState};
+use crate::live::state::{BrokerPod, ClusterState};
 use crate::rabbitmq::log::stamp::{self, Stamp};
 use crate::rabbitmq::log::trusted::LOG_LINES;
 use crate::system::secret::SecretStore;
+use crate::system::timestamp::Timestamp;
 
 /// The most lines to keep per event, such as a crash report that dumps an Erlang process's state.
 const MAX_EVENT_LINES: usize = 60;
@@ -40,8 +41,8 @@ pub(crate) fn complete(
     [current, previous]: &mut [String; 2],
 ) -> Result<()> {
     let target = &state.reachable(target);
-    let pods: Vec<&BrokerPod> =
-        state.pods.iter().filter(|pod| pod.state != PodState::Ready).collect();
+    let now = Timestamp(context.now().as_second());
+    let pods: Vec<&BrokerPod> = state.pods.iter().filter(|pod| pod.may_be_failing(now)).collect();
     let mask_secrets = &|text: &str| state.redact(secrets, text);
 
     for (log, is_previous) in [(current, false), (previous, true)] {

@@ -15,7 +15,7 @@ use crate::system::timestamp::Timestamp;
 use crate::system::units::count;
 
 /// Messages older than this many seconds are ignored. An ongoing problem gets logged again.
-const RECENT: i64 = 600;
+pub(crate) const RECENT: i64 = 600;
 /// How long data lost during a boot is reported, in seconds.
 const DAY: i64 = 86400;
 /// The most characters to quote from a message.

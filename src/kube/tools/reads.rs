@@ -13,7 +13,7 @@ use crate::kube::{errors, kubectl};
 use crate::system::clock::Stopwatch;
 use crate::system::http::Request;
 use crate::system::parallel;
-use crate::system::process::CommandSpec;
+use crate::system::process::{CommandOutput, CommandSpec};
 use crate::text::printable::one_line;
 
 /// Enough to read a release in one round trip, and well below the API server's limits.
@@ -57,14 +57,22 @@ impl Tools {
     }
 
     /// Reads the last lines that the target's container, or its predecessor, logged in this pod.
-    pub(crate) fn read_log(&self, target: &Target, pod: &str, lines: u32, is_previous: bool) -> Read<String> {
+    pub(crate) fn read_log(
+        &self,
+        target: &Target,
+        pod: &str,
+        lines: u32,
+        is_previous: bool,
+    ) -> Read<String> {
         let started = Stopwatch::start();
         let (container, lines) = (&target.container, lines.to_string());
         let log = self.connected(target, |connection| {
             let pod = connection.resource("pod")?.path(&kubectl::get(target, &[]), Some(pod))?;
             let container = segment(container)?;
             let previous = if is_previous { "&previous=true" } else { "" };
-            let request = Request::get(format!("{pod}/log?container={container}&tailLines={lines}{previous}"));
+            let request = Request::get(format!(
+                "{pod}/log?container={container}&tailLines={lines}{previous}"
+            ));
             Ok(connection.request_with(&request, |body| Some(String::from_utf8_lossy(body).into())))
         });
 

@@ -29,6 +29,8 @@ pub(crate) const PEER_CHECK: &str = "peer-check";
 pub(crate) const FORCE_BOOT_MARKER: &str = "/tmp/mqctl-forced";
 /// The exit code of [`PEER_CHECK`] for a blank member.
 const BLANK_MEMBER: i64 = 75;
+/// A failing start ends within this many seconds. Waiting for peers takes much longer.
+const SHORT_RUN: i64 = 120;
 
 /// A broker's pod. [`pod::Pod`] is the raw object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -188,13 +190,22 @@ impl BrokerPod {
     /// Whether the broker is stuck, or is retrying after a failed start. Between back-offs, a
     /// crash-looping broker looks like one that is booting.
     pub fn fails_to_start(&self) -> bool {
-        /// In seconds. A broker that is waiting for its peers takes much longer to give up.
-        const SHORT_RUN: i64 = 120;
-
         let has_ended_early = self.last_exit.as_ref().is_some_and(|end| {
             end.exit_code != 0 && end.seconds().is_some_and(|seconds| seconds < SHORT_RUN)
         });
         self.needs_recreation() || (matches!(self.state, PodState::Booting(_)) && has_ended_early)
+    }
+
+    /// Whether the broker and all of its sidecars are ready.
+    pub(crate) fn gets_traffic(&self) -> bool {
+        self.state == PodState::Ready && self.object.status.condition("Ready", "False").is_none()
+    }
+
+    /// Without a readiness probe, a crash-looping pod counts as ready during every attempt.
+    pub(crate) fn may_be_failing(&self, now: Timestamp) -> bool {
+        let is_ready_at_once = self.boot.is_some_and(|seconds| seconds <= 5);
+        self.state != PodState::Ready
+            || (is_ready_at_once && self.has_restarted_since(now.plus(-SHORT_RUN)))
     }
 
     pub(crate) fn has_restarted_since(&self, time: Timestamp) -> bool {

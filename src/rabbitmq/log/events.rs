@@ -42,10 +42,12 @@ pub(super) static STACK: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"^\s*\w+:\S+/[0-9]+-?(,? line [0-9]+)?$"));
 /// Erlang's reports about a process that exited. They only repeat the reason and dump the process
 /// state.
-pub(super) static REPORT: LazyLock<Regex> = LazyLock::new(|| pattern(r"^(crasher:|supervisor:|\*\* )"));
+pub(super) static REPORT: LazyLock<Regex> =
+    LazyLock::new(|| pattern(r"^(crasher:|supervisor:|\*\* )"));
 
 /// Raw file or message bytes in a crash report, which are just noise to a reader.
-pub(super) static LONG_BINARY: LazyLock<Regex> = LazyLock::new(|| pattern(r"<<([0-9]+,){32}[0-9,]*(>>)?"));
+pub(super) static LONG_BINARY: LazyLock<Regex> =
+    LazyLock::new(|| pattern(r"<<([0-9]+,){32}[0-9,]*(>>)?"));
 
 /// A log line, split into stamp and text.
 struct Line<'a> {

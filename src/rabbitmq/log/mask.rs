@@ -100,7 +100,8 @@ pub(crate) fn first_secret(before: &str, words: &[&str]) -> Option<usize> {
 pub(crate) fn mask_configuration(text: &str) -> String {
     let mask_value = |line: &str| {
         let words: Vec<&str> = line.split_inclusive([' ', '\t']).collect();
-        let is_key = |word: &&str| is_secret_name(word.trim_matches(|c: char| !c.is_alphanumeric()));
+        let is_key =
+            |word: &&str| is_secret_name(word.trim_matches(|c: char| !c.is_alphanumeric()));
         match words.iter().position(is_key) {
             Some(key) if key + 1 < words.len() => words[..=key].concat() + MASK,
             _ => line.to_owned(),

@@ -21,6 +21,10 @@ impl Files {
         self.0.keys().map(String::as_str).collect()
     }
 
+    pub(super) fn mention(&self, text: &str) -> bool {
+        self.0.values().any(|file| file.contains(text))
+    }
+
     /// Builds the archive, with every file under `dir`.
     pub(super) fn pack(&self, dir: &str, time: jiff::Timestamp) -> Result<Vec<u8>> {
         let mut archive = Builder::new(Vec::new());

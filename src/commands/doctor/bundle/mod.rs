@@ -15,7 +15,9 @@ use serde_json::Value;
 use super::page::{CodeFilter, Diagnosis};
 use crate::context::Context;
 use crate::diagnosis::collect::{DoctorInput, examine};
+use crate::diagnosis::last_change::LastChange;
 use crate::diagnosis::snapshot::Snapshot;
+use crate::diagnosis::symptoms;
 use crate::diagnosis::unknown::unknown;
 use crate::diagnosis::verdict::Verdict;
 use crate::error::exit_code::ExitCode;
@@ -24,6 +26,7 @@ use crate::kube::target::Target;
 use crate::live::failed_read::{self, FailedRead};
 use crate::live::{credentials, discovery};
 use crate::profile::Layers;
+use crate::rabbitmq::log::mask::MASK;
 use crate::system::atomic_file::{self, Readers};
 use crate::system::input_file;
 use crate::text::text;
@@ -153,6 +156,13 @@ fn create(context: &Context, input: &DoctorInput<'_>) -> Result<NewBundle> {
     let mut files = evidence.to_files(&mut redactor);
 
     mask_quoted_text(&mut snapshot, &mut redactor);
+    // A bundle hides more than `doctor` does, such as the values of unfamiliar variables.
+    for value in snapshot.last_change.iter_mut().flat_map(LastChange::values_mut) {
+        if !files.mention(value) {
+            MASK.clone_into(value);
+        }
+    }
+
     let diagnosis = Diagnosis::new(&input.release.target, &snapshot, &CodeFilter::default());
     files.insert("findings.txt", redactor.report(&diagnosis.page().to_string()));
 
@@ -167,10 +177,14 @@ fn create(context: &Context, input: &DoctorInput<'_>) -> Result<NewBundle> {
 /// Masking the finished report isn't enough. Findings truncate what they quote and take it out of
 /// context, after which a secret may no longer be recognizable.
 fn mask_quoted_text(snapshot: &mut Snapshot, redactor: &mut Redactor) {
+    let pods = snapshot.brokers.iter_mut().map(|broker| &mut broker.pod);
+    symptoms::redact_messages(pods, &mut snapshot.cluster.events, |text| redactor.text(text));
+
     let mut texts = Vec::new();
     for broker in &mut snapshot.brokers {
         texts.extend([&mut broker.log, &mut broker.previous_log]);
         texts.extend(&mut broker.untrusted_logs);
+        texts.extend(broker.details.texts_mut());
         texts.extend(&mut broker.readiness_failure);
     }
     texts.extend(snapshot.failed_reads.iter_mut().map(|failed| &mut failed.reason));

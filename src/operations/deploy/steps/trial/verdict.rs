@@ -118,7 +118,7 @@ impl Watch<'_, '_> {
     }
 
     fn log(&self, pod: &str) -> String {
-        match self.run.context.tools.read_log(&self.run.plan.target, pod, 2000) {
+        match self.run.context.tools.read_log(&self.run.plan.target, pod, 2000, false) {
             Read::Found(log) => log,
             Read::Absent | Read::Unknown(_) => String::new(),
         }
