@@ -24,7 +24,7 @@ pub(crate) mod data_in_pods;
 pub mod drift;
 pub mod evidence;
 pub mod finding;
-mod fix;
+pub mod fix;
 pub mod health;
 pub(crate) mod last_change;
 pub mod lint;
