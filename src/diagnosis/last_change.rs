@@ -70,14 +70,20 @@ impl LastChange {
         });
 
         // If Helm started the rollout, its values say the same thing in the user's own terms.
-        let changes = [helm, rollout].into_iter().flatten().filter(|it| !it.fields.is_empty());
-        let mut change = changes.max_by_key(|change| match change.history {
-            ChangeHistory::Helm => change.time.plus(HELM_DELAY),
-            ChangeHistory::Rollout => change.time,
-        })?;
+        let [helm, rollout] = [helm, rollout].map(|it| it.filter(|it| !it.fields.is_empty()));
+        let mut change = match (helm, rollout) {
+            (Some(helm), Some(rollout)) if rollout.time > helm.time.plus(HELM_DELAY) => rollout,
+            (helm, rollout) => helm.or(rollout)?,
+        };
         for value in change.values_mut() {
             *value = mask_configuration(&redact(value));
         }
+
+        // If a broker has started fine since then, restarting them all again is unlikely to help.
+        change.is_reversible &= snapshot.brokers.iter().all(|broker| {
+            let created = Timestamp::read(&broker.pod.object.metadata.creation_timestamp);
+            broker.is_in_trouble(snapshot) || created < Some(change.time)
+        });
         Some(change)
     }
 
@@ -148,6 +154,11 @@ fn in_helm(tools: &Tools, snapshot: &Snapshot) -> Option<LastChange> {
     let old =
         records[..index].iter().rfind(|it| matches!(it.status(), "superseded" | "deployed"))?;
     let new = records.last()?;
+
+    // A rollback is a response to trouble, and undoing it would bring that trouble back.
+    if records[index].is_rollback() {
+        return None;
+    }
 
     let diff = ManifestDiff::between(old.manifest(), new.manifest());
     let manifests = [old, new].map(|it| with_stateful_sets(&yaml::parse_documents(it.manifest())));

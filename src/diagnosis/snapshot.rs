@@ -22,7 +22,7 @@ use crate::diagnosis::fix::Fix;
 use crate::kube::lease::Lease;
 use crate::kube::objects::Event;
 use crate::kube::objects::container::Container;
-use crate::kube::objects::pod::StateDetails;
+use crate::kube::objects::pod::{ContainerStatus, StateDetails};
 use crate::kube::target::Target;
 use crate::live::applications::Applications;
 use crate::live::discovery::Correction;
@@ -464,18 +464,10 @@ impl BrokerSnapshot {
         parse_bytes(self.container.resources.limit("memory")?)
     }
 
-    /// Describes the failed init container, if any. The broker can't start until they all succeed.
-    pub fn failed_init_container(&self) -> Option<String> {
-        self.pod.object.status.init_container_statuses.iter().find_map(|status| {
-            let end = status.latest_exit()?;
-            if end.exit_code == 0 || status.ready {
-                return None;
-            }
-
-            let name = &status.name;
-            let reason = if end.reason.is_empty() { "Error" } else { &end.reason };
-            Some(format!("init container {name} failed: {reason}, exit code {}", end.exit_code))
-        })
+    /// The broker can't start until all init containers succeed.
+    pub fn failed_init_container(&self) -> Option<&ContainerStatus> {
+        let mut all = self.pod.object.status.init_container_statuses.iter();
+        all.find(|it| !it.ready && it.latest_exit().is_some_and(|exit| exit.exit_code != 0))
     }
 
     /// Returns the fingerprint of the Erlang cookie in use, falling back to the one on the volume.

@@ -22,7 +22,7 @@ const KUBECTL: Flags = Flags {
                    --filename --for --from-file --from-literal --grace-period --key \
                    --kubeconfig --max-unavailable --namespace --output --patch --patch-file \
                    --raw --replicas --resource --role --selector --serviceaccount --sort-by \
-                   --tail --timeout --type --unix-socket --verb",
+                   --tail --timeout --to-revision --type --unix-socket --verb",
     joined: "--cascade --dry-run --for --force-conflicts --from-env-file \
              --from-file --interactive --name --output --patch --port --replicas --selector \
              --since --since-time --tail --timeout --type --validate --wait",

@@ -575,16 +575,6 @@
   source: kubelet, `pkg/kubelet/kubelet.go` and `pkg/kubelet/volumemanager`
   example: 'Unable to attach or mount volumes: unmounted volumes=[data], unattached volumes=[data], failed to process volumes=[]: timed out waiting for the condition'
 
-- cause: its init container {key} is failing
-  code: NOT-READY
-  origin: pod
-  patterns:
-    - '^init container (?<key>\S+) failed'
-  run: kubectl logs {pod} --container {key}
-  risk: none
-  source: mqctl, from the pod's `status.initContainerStatuses`
-  example: 'init container chown failed: Error, exit code 1'
-
 - cause: networking is broken on its node
   code: NOT-READY
   origin: pod

@@ -453,6 +453,17 @@
   source: Linux, `execve`, the error ENOEXEC
   example: 'exec /usr/local/bin/docker-entrypoint.sh: exec format error'
 
+- cause: its image lacks the Bitnami scripts that the chart runs
+  code: NOT-READY
+  origin: start
+  patterns:
+    - '/opt/bitnami/scripts/\S+: [Nn]o such file'
+  fix: use an image that was built for this chart, such as bitnamilegacy/rabbitmq
+  computed: edit
+  risk: none
+  source: Bitnami's chart, the `prepare-plugins-dir` init container
+  example: '/bin/bash: line 3: /opt/bitnami/scripts/liblog.sh: No such file or directory'
+
 - cause: it cannot decrypt a configuration value
   code: NOT-READY
   origin: start

@@ -17,6 +17,7 @@ use crate::kube::target::Target;
 use crate::live::failed_read::{FailedRead, Read};
 use crate::live::state::{BrokerPod, ClusterState, PodState};
 use crate::profile::Release;
+use crate::rabbitmq::log::events;
 use crate::rabbitmq::log::trusted::{self, LOG_LINES};
 use crate::rabbitmq::{self, BootPhase};
 use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
@@ -286,7 +287,19 @@ impl PartialReading {
     /// respond.
     pub(crate) fn runs(&self) -> bool {
         let running = self.reading.as_ref().ok().and_then(|reading| reading.vm.as_ref()?.running);
-        running.unwrap_or(self.pod.state == PodState::Ready)
+        running.unwrap_or_else(|| self.pod.state == PodState::Ready && !self.is_retrying_boot())
+    }
+
+    /// Without a readiness probe, Kubernetes calls the pod ready during every attempt.
+    fn is_retrying_boot(&self) -> bool {
+        let [current, previous] = &self.logs;
+        // A long log may have lost the end of a successful boot.
+        let is_whole = self.untrusted_logs[0].lines().count() < LOG_LINES as usize / 2;
+        let has_booted = || rabbitmq::phase(current, &self.pod.name) == BootPhase::StartupComplete;
+
+        self.pod.object.spec.containers.iter().any(|it| it.readiness_probe.is_none())
+            && !events::reasons(previous).is_empty()
+            && (!events::reasons(current).is_empty() || (is_whole && !has_booted()))
     }
 
     pub(crate) fn attach_last_run(&mut self) {

@@ -163,7 +163,7 @@ impl Fix {
         self.with_alternative(other, Risk::loss(loss))
     }
 
-    fn with_alternative(mut self, mut fix: Self, risk: Risk) -> Self {
+    pub(super) fn with_alternative(mut self, mut fix: Self, risk: Risk) -> Self {
         let further = std::mem::take(&mut fix.alternatives);
         self.alternatives.push(Alternative { fix, risk });
         self.alternatives.extend(further);

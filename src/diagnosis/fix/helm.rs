@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use super::action::Impact;
-use super::{Change, Fix, configuration, merge, objects, replace_pods, rollback};
+use super::{Change, Fix, configuration, merge, objects, replace_pods};
 use crate::chart::settings::{self, Place, Setting};
 use crate::chart::{self, ChartFamily, split_title};
 use crate::diagnosis::snapshot::Snapshot;
@@ -73,7 +73,6 @@ pub(super) fn apply(
     Some(Fix::from_iter(commands))
 }
 
-/// Prefers rolling back a recent upgrade, because that command can be pasted as is.
 pub(super) fn by_hand(
     snapshot: &Snapshot,
     source: &ChartSource,
@@ -81,15 +80,10 @@ pub(super) fn by_hand(
     what: &str,
 ) -> Fix {
     let upgrade = upgrade(snapshot, source, family).args(["--values", "FILE"]);
-    let correction = Fix::manual(what)
+    Fix::manual(what)
         .then(run_upgrade(upgrade, source))
         .then(replace_pods(snapshot, true))
-        .placeholder("FILE", "a file with the changed values");
-
-    match rollback::undo_upgrade(snapshot) {
-        Some(undo) => undo.or(correction),
-        None => correction,
-    }
+        .placeholder("FILE", "a file with the changed values")
 }
 
 /// Builds a Helm command that applies the release, overriding any fields set with kubectl.

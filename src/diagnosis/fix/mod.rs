@@ -233,7 +233,7 @@ pub(super) fn previous_version(snapshot: &Snapshot, failed: &BrokerSnapshot) -> 
     match (tags.next(), Owner::of(snapshot)) {
         (Some(tag), _) => apply(snapshot, &[Change::field(Place::Tag, &[], tag)]),
         (None, Owner::Objects) if can_roll_back && !snapshot.target.has_operator => {
-            objects::undo_rollout(snapshot)
+            objects::undo_rollout(snapshot, None)
         }
         (None, _) => by_hand(snapshot, "go back to the previous image", None),
     }

@@ -92,8 +92,12 @@ pub(super) fn by_hand(snapshot: &Snapshot, what: &str, setting: Option<&str>) ->
         .note(reminder(snapshot))
 }
 
-pub(super) fn undo_rollout(snapshot: &Snapshot) -> Fix {
-    let undo = snapshot.kubectl(&["rollout", "undo", &object(snapshot)]);
+pub(super) fn undo_rollout(snapshot: &Snapshot, revision: Option<u32>) -> Fix {
+    let mut undo = snapshot.kubectl(&["rollout", "undo", &object(snapshot)]);
+    if let Some(revision) = revision {
+        undo = undo.args(["--to-revision", &revision.to_string()]);
+    }
+
     end_rolling_updates(snapshot)
         .then(Fix::rollout(undo))
         .then(replace_pods(snapshot, true))

@@ -2,15 +2,25 @@
 //! that record, and Helm applies it with the permissions of whoever pastes the command. So rules
 //! only propose a rollback: `collect` reviews it, and it's withheld unless the review passed.
 
-use super::action::{Alternative, Impact};
-use super::{Fix, Owner, git, helm, is_scaled_up, replace_pods};
+use super::action::{Action, Alternative, Impact};
+use super::{Fix, Owner, Risk, by_hand, git, helm, is_scaled_up, objects, replace_pods};
+use crate::diagnosis::finding::Finding;
+use crate::diagnosis::last_change::ChangeHistory;
 use crate::diagnosis::snapshot::Snapshot;
-use crate::helm::HelmRelease;
+use crate::error::code::ErrorCode;
 use crate::helm::review::{UNREVIEWED, warn_against_rollback};
 use crate::text::mqctl;
 
-/// For this many seconds after an upgrade, it's the likely cause of any failure.
-const RECENT: i64 = 86_400;
+/// Problems that a bad change can cause and that undoing it resolves, unlike damaged data, say.
+const UNDOABLE: [ErrorCode; 7] = [
+    ErrorCode::Admission,
+    ErrorCode::Dns,
+    ErrorCode::Img,
+    ErrorCode::MissingObject,
+    ErrorCode::NotReady,
+    ErrorCode::ProbeKill,
+    ErrorCode::Unschedulable,
+];
 
 /// Returns the fix that goes back to a revision, or why there is none. The record is reviewed
 /// later, but the caller must know that the revision's RabbitMQ version and storage fit the data.
@@ -37,15 +47,40 @@ pub(crate) fn to_revision(snapshot: &Snapshot, revision: u32) -> Result<Fix, Str
     Ok(with_helm(snapshot, revision, true).then(replace_pods(snapshot, true)))
 }
 
-/// Undoes a recent Helm upgrade that kept the image and the storage.
-pub(crate) fn undo_upgrade(snapshot: &Snapshot) -> Option<Fix> {
-    let upgraded = snapshot.cluster.release.get().and_then(HelmRelease::started_at)?;
-    if snapshot.now.0 - upgraded.as_second() >= RECENT {
-        return None;
-    }
+/// Offers to undo the change that preceded a failure, if that's safe.
+pub(crate) fn offer_way_back(snapshot: &Snapshot, finding: &mut Finding) {
+    let is_undoable = finding.is_error()
+        && UNDOABLE.contains(&finding.code)
+        && snapshot.in_trouble().next().is_some();
+    let (true, Some(undo)) = (is_undoable, undo_last_change(snapshot)) else { return };
 
-    let revision = snapshot.cluster.chart_source.as_ref()?.undo?;
-    Some(to_revision(snapshot, revision).ok()?.note("undoes the last upgrade, the likely cause"))
+    // A fix for a known cause comes first, unless it takes manual work and the way back doesn't.
+    let own = std::mem::take(&mut finding.fix);
+    let needs_work = |fix: &Fix| fix.actions.iter().any(|it| matches!(it, Action::Manual(_)));
+    let is_vague = finding.code == ErrorCode::NotReady
+        && own.actions.iter().all(|action| matches!(action, Action::Run(_, Impact::ReadOnly)));
+    let is_quicker =
+        snapshot.profile.unmanaged().is_some() && needs_work(&own) && !needs_work(&undo);
+
+    finding.fix = if is_vague || is_quicker {
+        undo.with_alternative(own, std::mem::replace(&mut finding.risk, Risk::of_actions()))
+    } else {
+        own.or(undo)
+    };
+}
+
+fn undo_last_change(snapshot: &Snapshot) -> Option<Fix> {
+    let change = snapshot.last_change.as_ref().filter(|change| change.is_reversible)?;
+
+    // A controller would put the change right back, so it has to be reverted at its source.
+    let is_controlled = git(snapshot).is_some() || snapshot.target.has_operator;
+    let undo = match change.history {
+        ChangeHistory::Helm => to_revision(snapshot, change.from_revision).ok(),
+        ChangeHistory::Rollout if is_controlled => None,
+        ChangeHistory::Rollout => Some(objects::undo_rollout(snapshot, Some(change.from_revision))),
+    };
+    let undo = undo.unwrap_or_else(|| by_hand(snapshot, "revert the last change", None));
+    Some(undo.note("goes back to before the last change, which may be the cause"))
 }
 
 pub(super) fn with_helm(snapshot: &Snapshot, revision: u32, replaces_pods: bool) -> Fix {

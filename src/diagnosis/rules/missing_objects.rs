@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 
 use crate::diagnosis::finding::Finding;
-use crate::diagnosis::fix::{Fix, rollback};
+use crate::diagnosis::fix::Fix;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
 use crate::live::references::Creation;
@@ -52,9 +52,6 @@ fn remedy(snapshot: &Snapshot) -> Fix {
         fix = fix.placeholder(&name, description);
     }
 
-    if let Some(undo) = rollback::undo_upgrade(snapshot) {
-        fix = fix.or(undo);
-    }
     fix.or(match &snapshot.profile.discovered {
         Some(discovered) => {
             Fix::manual(format!("correct the reference in {}", discovered.source()))

@@ -216,6 +216,7 @@ fn run_rules(snapshot: &Snapshot) -> Vec<(Layer, Finding)> {
     backup::offer_restore(snapshot, &mut findings);
     for (_, finding) in &mut findings {
         without_profile::adapt(snapshot, finding);
+        rollback::offer_way_back(snapshot, finding);
     }
     findings
 }

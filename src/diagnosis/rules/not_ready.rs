@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::diagnosis::boot_failure;
-use crate::diagnosis::catalog::{self, Match, Origin};
+use crate::diagnosis::catalog::{self, ComputedFix, Match, Origin};
 use crate::diagnosis::causes::Layer;
 use crate::diagnosis::finding::{Finding, pods_do};
 use crate::diagnosis::fix::{Fix, Risk};
@@ -12,8 +11,9 @@ use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, TYPICAL_START_TIME, n
 use crate::diagnosis::strategy::{Strategy, evaluate};
 use crate::error::code::ErrorCode;
 use crate::live::state::PodState;
-use crate::rabbitmq::BootPhase;
 use crate::rabbitmq::log::events;
+use crate::rabbitmq::log::mask::mask_lines;
+use crate::rabbitmq::{self, BootPhase};
 use crate::text::{Command, mqctl};
 
 /// How long a StatefulSet may take to create its pods, in seconds.
@@ -37,7 +37,9 @@ pub(super) fn unexplained(snapshot: &Snapshot, findings: &[(Layer, Finding)]) ->
         let is_explained = findings
             .iter()
             .any(|(_, finding)| finding.is_error() && finding.is_about(broker.name()));
-        let has_failed = hit_damaged_data(broker)
+        let is_crashing = is_crashing(snapshot, broker);
+        let has_failed = is_crashing
+            || hit_damaged_data(broker)
             || logged_cause(snapshot, broker).is_some_and(|found| !found.message.transient)
             || (!broker.is_young(snapshot) && has_certainly_failed(snapshot, broker));
         if is_explained || !has_failed {
@@ -46,8 +48,15 @@ pub(super) fn unexplained(snapshot: &Snapshot, findings: &[(Layer, Finding)]) ->
 
         let remedy = logged_cause(snapshot, broker)
             .or_else(|| catalog::find(&[Origin::Pod, Origin::Start], &kubernetes_messages(broker)))
+            .or_else(|| init_container_cause(broker))
             .map(|found| Remedy::new(found, snapshot, broker));
-        let reason = remedy.as_ref().map_or_else(|| broker.state(), |remedy| remedy.cause.clone());
+        let reason = match &remedy {
+            Some(remedy) => format!("not starting: {}", remedy.cause),
+            None if is_crashing => {
+                "failing to start, and mqctl doesn't recognize the cause".to_owned()
+            }
+            None => format!("not becoming ready: {}", broker.state()),
+        };
         let (brokers, _) = by_reason.entry(reason).or_insert((Vec::new(), remedy));
         brokers.push(broker);
     }
@@ -62,7 +71,7 @@ pub(super) fn unexplained(snapshot: &Snapshot, findings: &[(Layer, Finding)]) ->
 /// killed.
 pub(super) fn logged_cause(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Match> {
     let has_failed = matches!(broker.pod.state, PodState::Crashed(_))
-        || fails_again(broker)
+        || is_crashing(snapshot, broker)
         || hit_damaged_data(broker);
 
     // The previous container says nothing about one that just started, since the problem may have
@@ -79,9 +88,52 @@ pub(super) fn logged_cause(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opti
 }
 
 fn kubernetes_messages(broker: &BrokerSnapshot) -> Vec<String> {
-    let state = broker.pod.state.to_string();
-    let messages = [broker.failed_init_container(), broker.warning.clone(), Some(state)];
-    messages.into_iter().flatten().collect()
+    broker.warning.iter().cloned().chain([broker.pod.state.to_string()]).collect()
+}
+
+/// An init container can run any program, so its log never leads to a command.
+fn init_container_cause(broker: &BrokerSnapshot) -> Option<Match> {
+    let logs = broker.details.logs_of(&broker.failed_init_container()?.name)?;
+    let found = logs.iter().find_map(|log| catalog::explain_start(&[Origin::Start], log))?;
+    (found.message.computed == Some(ComputedFix::Edit)).then_some(found)
+}
+
+/// Whether the last start failed, regardless of whether Kubernetes is trying again right now.
+fn is_crashing(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
+    match broker.pod.state {
+        PodState::Creating(_) => {
+            broker.failed_init_container().is_some_and(|it| it.restart_count > 0)
+        }
+        PodState::Crashed(_) => broker.pod.restarts > 0,
+        PodState::Booting(_) | PodState::Ready => {
+            fails_again(broker) || is_retrying(snapshot, broker)
+        }
+        _ => false,
+    }
+}
+
+/// Whether the previous container gave up while booting, and this one has yet to outlast it.
+fn is_retrying(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
+    /// Higher exit codes mean that something else ended the container.
+    const OWN_EXIT_CODES: std::ops::Range<i64> = 1..128;
+    /// How many seconds longer the same failure may take on a busy node.
+    const MARGIN: i64 = 45;
+
+    let BrokerSnapshot { previous_log, last_end, .. } = broker;
+    let has_given_up = !events::reasons(previous_log).is_empty()
+        || (OWN_EXIT_CODES.contains(&last_end.exit_code)
+            && last_end.seconds() < Some(TYPICAL_START_TIME)
+            && rabbitmq::phase(previous_log, broker.name()) != BootPhase::StartupComplete);
+
+    // A healthy broker may fail once, for example because its name doesn't resolve yet.
+    let is_hiccup = broker.pod.restarts == 1
+        && catalog::explain_start(&[Origin::Start, Origin::Rule], previous_log)
+            .is_some_and(|found| found.message.transient);
+
+    has_given_up
+        && !is_hiccup
+        && broker.phase() != BootPhase::StartupComplete
+        && last_end.seconds().is_some_and(|seconds| broker.running_for(snapshot) < seconds + MARGIN)
 }
 
 fn not_ready(
@@ -90,8 +142,10 @@ fn not_ready(
     brokers: &[&BrokerSnapshot],
     remedy: Option<&Remedy>,
 ) -> Finding {
-    let goal = if remedy.is_some() { "starting" } else { "becoming ready" };
-    let logs = Fix::inspect(mqctl!["logs", snapshot.profile.name, "--tail", "100"]);
+    let logs = Fix::inspect(match brokers[0].failed_init_container() {
+        Some(init) => snapshot.kubectl(&["logs", brokers[0].name(), "--container", &init.name]),
+        None => mqctl!["logs", snapshot.profile.name, "--tail", "100"],
+    });
     let (code, fix, mut risk) = match (remedy, replacement(snapshot, brokers)) {
         (Some(remedy), _) => (remedy.code, remedy.fix.clone(), remedy.risk.clone()),
         (None, Some((replace, risk))) => {
@@ -105,10 +159,10 @@ fn not_ready(
     }
 
     let pods = names(brokers);
-    let title = format!("{} not {goal}: {reason}", pods_do(&pods, "is", "are"));
+    let title = format!("{} {reason}", pods_do(&pods, "is", "are"));
     Finding::error(code, title)
         .subjects(pods)
-        .evidence_lines(evidence(brokers, remedy))
+        .evidence_lines(remedy.map(|remedy| evidence(brokers[0], &remedy.line)))
         .fix(fix)
         .with_risk(risk)
 }
@@ -120,7 +174,8 @@ fn replacement(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Option<(Comm
     let [broker] = brokers else { return None };
     let has_same_template = snapshot.running().all(|peer| peer.pod.revision == broker.pod.revision);
     let option = evaluate(Strategy::Replace, &snapshot.evidence, Some(broker.name()));
-    if !fails_again(broker) || !has_same_template || option.details.is_err() {
+    let has_failed_twice = broker.pod.restarts > 1 && is_retrying(snapshot, broker);
+    if !(fails_again(broker) || has_failed_twice) || !has_same_template || option.details.is_err() {
         return None;
     }
 
@@ -129,39 +184,13 @@ fn replacement(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Option<(Comm
     Some((replace, format!("`replace` {}", option.risk)))
 }
 
-fn evidence(brokers: &[&BrokerSnapshot], remedy: Option<&Remedy>) -> Vec<String> {
-    let mut log = brokers
-        .iter()
-        .map(|broker| last_messages(broker))
-        .find(|lines| !lines.is_empty())
-        .unwrap_or_default();
-    let mut warning = brokers.iter().find_map(|broker| broker.warning.as_ref());
-
-    // Always show the line that gives the cause.
-    if let Some(Remedy { line, .. }) = remedy {
-        if brokers.iter().any(|broker| kubernetes_messages(broker).contains(line)) {
-            warning = Some(line);
-        } else {
-            log.retain(|known| !line.contains(known.trim_end_matches('…')));
-            log.insert(0, line.clone());
-        }
+/// Quotes the line that gives the cause. The report adds the broker's other symptoms.
+fn evidence(broker: &BrokerSnapshot, line: &str) -> String {
+    if kubernetes_messages(broker).iter().any(|message| message == line) {
+        format!("Kubernetes: {line}")
+    } else {
+        format!("log: {}", mask_lines(line))
     }
-
-    let mut evidence: Vec<String> = log.iter().map(|line| format!("log: {line}")).collect();
-    if let Some(warning) = warning {
-        // The log already explains why a probe fails.
-        let is_explained =
-            warning.contains(" probe failed: ") && (!log.is_empty() || warning.contains("refused"));
-        if !is_explained {
-            evidence.push(format!("Kubernetes: {warning}"));
-        }
-    }
-
-    let failing = brokers.iter().filter(|broker| fails_again(broker));
-    if let Some(restarts) = failing.map(|broker| broker.pod.restarts).max() {
-        evidence.push(format!("restarts: {restarts} (every start fails)"));
-    }
-    evidence
 }
 
 /// Whether the broker definitely has a problem: it failed, or it has taken longer than even a slow
@@ -201,16 +230,4 @@ fn fails_again(broker: &BrokerSnapshot) -> bool {
     broker.pod.restarts > 0
         && !events::reasons(&broker.log).is_empty()
         && !events::reasons(&broker.previous_log).is_empty()
-}
-
-/// Returns why the broker failed, falling back to its last error and then to its last log event.
-fn last_messages(broker: &BrokerSnapshot) -> Vec<String> {
-    let reasons = boot_failure::last_reasons(broker);
-    if !reasons.is_empty() {
-        return reasons;
-    }
-
-    let logs = &broker.untrusted_logs;
-    let error = logs.iter().find_map(|log| events::most_informative(log));
-    error.or_else(|| logs.iter().find_map(|log| events::last_event(log))).into_iter().collect()
 }

@@ -97,6 +97,10 @@ pub(crate) struct Details {
 }
 
 impl Details {
+    pub(super) fn logs_of(&self, container: &str) -> Option<&[String; 2]> {
+        self.other_logs.iter().find(|(name, _)| name == container).map(|(_, logs)| logs)
+    }
+
     pub(crate) fn texts_mut(&mut self) -> impl Iterator<Item = &mut String> {
         self.other_logs.iter_mut().flat_map(|(_, logs)| logs).chain(&mut self.cited_lines)
     }
@@ -151,9 +155,9 @@ impl Observed<'_> {
                 continue;
             }
 
-            let logs = details.other_logs.iter().find(|(name, _)| *name == container.name);
+            let logs = details.logs_of(&container.name);
             let mut found = Vec::from_iter(last_exit(container));
-            found.extend(logs.into_iter().flat_map(|(_, logs)| logged(container, logs)));
+            found.extend(logs.into_iter().flat_map(|logs| logged(container, logs)));
 
             // A script can succeed even though one of its commands failed.
             if container.ready || container.has_succeeded() {

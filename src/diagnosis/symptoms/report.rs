@@ -6,10 +6,11 @@ use crate::diagnosis::causes::FindingGroup;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::rules::logged::RECENT;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
-use crate::rabbitmq::log::digest::{covers, lasting_errors};
+use crate::rabbitmq::log::digest::{covers, lasting_errors, readable};
 
 /// Shorter evidence could be part of an unrelated symptom by chance.
 const MIN_EXCERPT_LEN: usize = 30;
+const MAX_TERM_LEN: usize = 400;
 
 /// Facts that no finding accounts for.
 pub(crate) struct Aside {
@@ -68,6 +69,12 @@ pub(crate) fn place(
             };
             asides.push(Aside { title, lines: new.iter().map(ToString::to_string).collect() });
         }
+    }
+
+    // Rules quote whole Erlang terms. Shortening them any earlier would hide duplicates.
+    let evidence = groups.iter_mut().flat_map(|group| &mut group.finding.evidence);
+    for term in evidence.filter(|line| line.len() > MAX_TERM_LEN && line.contains(",{")) {
+        *term = readable(term);
     }
 
     if let Some(change) = &snapshot.last_change {

@@ -41,9 +41,6 @@ pub struct ChartSource {
     pub(crate) configuration: Vec<ConfText>,
     /// The latest revision that ran an older RabbitMQ series than the current one, and its tag.
     pub(crate) previous_version: Option<(u32, String)>,
-    /// The revision before the current one, if it ran the same image and the current one isn't a
-    /// rollback itself.
-    pub(crate) undo: Option<u32>,
 }
 
 impl ChartSource {
@@ -87,7 +84,7 @@ impl ChartSource {
             prefix,
             ..Self::default()
         };
-        source.read_history(record, &workload, earlier, target);
+        source.read_history(&workload, earlier, target);
         Some(source)
     }
 
@@ -102,7 +99,6 @@ impl ChartSource {
 
     fn read_history(
         &mut self,
-        record: &ReleaseRecord,
         current: &RenderedWorkload,
         earlier: &[ReleaseRecord],
         target: &Target,
@@ -117,13 +113,6 @@ impl ChartSource {
             let tag = tag_in(record)?;
             (Some(Series::parse(&tag)?) < series).then(|| (record.revision(), tag))
         });
-
-        let description = record.reveal()["info"]["description"].as_str().unwrap_or_default();
-        self.undo = earlier
-            .last()
-            .filter(|before| tag_in(before) == current.tag && before.status() != "failed")
-            .filter(|_| !description.starts_with("Rollback"))
-            .map(ReleaseRecord::revision);
     }
 }
 

@@ -20,6 +20,7 @@ pub(crate) mod ledger;
 mod release;
 mod remedies;
 pub(crate) mod soak;
+mod symptoms;
 mod unmanaged;
 
 use std::sync::{Arc, Mutex};

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::advice::Advised;
 use super::faults::Fault;
 use super::ledger::{DUE, Ledger, Loss};
+use super::symptoms;
 use crate::harness::amqp::Broker;
 use crate::harness::findings::{DOCTOR, problems, until_first};
 use crate::harness::nodes::SilentNode;
@@ -60,6 +61,7 @@ impl Release {
 
             let report = until_first(&release.world, fault.finding);
             let mut broken = release.compare_verdicts(&report);
+            broken.extend(symptoms::audit(&release.world, &report));
             let findings = report["findings"].to_string();
             broken.extend(missing(&findings, fault.evidence, &format!("the report {findings}")));
 

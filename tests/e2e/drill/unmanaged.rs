@@ -31,6 +31,7 @@ pub(super) fn tests() -> Vec<Test> {
         Setup::operator(Helm::Four, MNESIA, 1).test("no profile: operator", operator),
         Setup::builtin(Helm::Four, MNESIA, 1).test("no profile: a first attempt", first_attempt),
         bitnami(Helm::Four).test("no profile: bitnami", chart),
+        bitnami(Helm::Three).test("no profile: bad changes, bitnami", bad_changes),
         bitnami(Helm::Three).test("no profile: subchart, bitnami", subchart),
         bitnami(Helm::Three).with_tag(OLD).test("no profile: version jump, bitnami", version_jump),
     ];
@@ -307,6 +308,37 @@ fn chart(world: &mut World) {
         upgrade(world, &json!({"customReadinessProbe": probe}));
     });
     assert_has(&slow, "fix", "customReadinessProbe.timeoutSeconds=20");
+}
+
+/// Each change breaks the broker. `doctor` shows the evidence and the change, and undoes it.
+fn bad_changes(world: &mut World) {
+    let values = bitnami_values(world, json!({}));
+    install(world, &Family::Bitnami.chart(world), &values);
+    let mut it = Installation::new(world).with_ledger(&["mq-0"]);
+    let assert_shows = |finding: &Value, facts: &[&str]| {
+        let evidence = finding["evidence"].to_string();
+        assert!(facts.iter().all(|fact| evidence.contains(fact)), "{facts:?}: {finding:#}");
+    };
+
+    let finding = it.remedy("has a syntax error", |world| {
+        let existing = values["extraConfiguration"].as_str().expect("settings");
+        let text = format!("{existing}\n{SECRET_SETTING}\nheartbeat =");
+        upgrade(world, &json!({"extraConfiguration": text}));
+    });
+    assert_shows(&finding, &[": heartbeat =", "Helm revision 1 to 2", "+ heartbeat ="]);
+    assert_has(&finding, "fix", "rollback mq 1");
+
+    let finding = it.remedy("permission denied for role", |world| {
+        let image = world.namespace.object("pod", "mq-0")["spec"]["containers"][0]["image"].take();
+        let init = json!({
+            "name": "fetch-certs", "image": image,
+            "command": ["sh", "-c", "echo permission denied \"for role\" mq-prod; exit 3"],
+        });
+        let patch = json!({"spec": {"template": {"spec": {"initContainers": [init]}}}}).to_string();
+        world.namespace.kubectl(&["patch", "statefulset", NAME, "--patch", &patch]);
+    });
+    assert_shows(&finding, &["`fetch-certs` last exit: code 3", "spec.initContainers"]);
+    assert_has(&finding, "fix", "rollout undo");
 }
 
 fn subchart(world: &mut World) {

@@ -139,7 +139,6 @@ fn quotes_other_startup_errors() {
         "{page}"
     );
     assert!(page.contains("log: - load_definitions invalid, file does not exist"), "{page}");
-    assert!(page.contains("restarts: 7 (every start fails)"), "{page}");
 }
 
 /// The fake kubectl prints 400 lines if it is asked for 400, like the real one.

@@ -139,5 +139,5 @@ fn the_second_equal_failure_ends_a_wait() {
 fn a_failure_that_a_peer_can_end_does_not_end_a_wait() {
     let run = install_with_two_starts("BOOT FAILED\n===========\nexit:timeout_waiting_for_leader");
     assert!(run.stderr.contains("timed out after"), "{run}");
-    assert!(run.stderr.contains("| exit:timeout_waiting_for_leader"), "{run}");
+    assert!(run.stderr.contains("| log: exit:timeout_waiting_for_leader"), "{run}");
 }

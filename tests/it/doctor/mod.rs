@@ -15,6 +15,7 @@ mod one_verdict;
 mod remedies;
 pub mod scenarios;
 mod symptoms;
+mod unknown_failures;
 
 use insta::assert_snapshot;
 use mqctl::diagnosis::rules::RULES;

@@ -345,12 +345,18 @@ fn names_a_failed_init_container_with_its_log() {
     scenario.pod(2)["status"]["initContainerStatuses"] = json!([{"name": "chown", "ready": false, "restartCount": 4,
         "state": {"waiting": {"reason": "CrashLoopBackOff", "message": "back-off 1m20s restarting failed container"}},
         "lastState": {"terminated": {"reason": "Error", "exitCode": 1}}}]);
-    let case = [
-        "rmq-2 is not starting: its init container chown is failing",
-        "init container chown failed: Error, exit code 1",
-        "kubectl --namespace rabbitmq logs rmq-2 --container chown",
-    ];
-    told(&scenario, ErrorCode::NotReady, case);
+
+    let world = scenario.world();
+    for (log, words) in [
+        ("the vault is sealed", "logs rmq-2 --container chown"),
+        ("/opt/bitnami/scripts/liblog.sh: No such file", "lacks the Bitnami scripts"),
+    ] {
+        world.write("cluster/log.rmq-2", &format!("[pod/rmq-2/chown] {log}\n"));
+        let run = world.run(&["doctor", "rmq"]).assert_exit(4);
+        for expected in ["`chown` last exit: code 1, 4 restarts", log, words] {
+            assert!(run.stdout.contains(expected), "{expected}: {run}");
+        }
+    }
 }
 
 #[test]

@@ -1,0 +1,153 @@
+//! What `doctor` shows about failures that aren't in its catalog.
+
+use serde_json::{Value, json};
+
+use super::causes::crashed;
+use super::findings::{at, boots};
+use super::known_messages::log;
+use super::scenarios::recorded;
+use crate::discovery::{self, change};
+use crate::harness::objects;
+use crate::harness::world::World;
+use crate::recover::evidence::logged;
+use crate::status::failed_reads::now_as_rfc3339;
+
+#[test]
+fn the_symptoms_include_the_decisive_line_of_real_logs() {
+    for (name, words) in [
+        ("quorum-wal", "wal_checksum_validation_failure"),
+        ("coordination-wal", "unknown_wal_file_format"),
+        ("segment", "0000000000000001.segment"),
+        ("meta-dets", "format_8_no_longer_supported"),
+        ("schema", "Cannot read schema"),
+        ("cluster-nodes", "corrupt_cluster_status_files"),
+        ("feature-flags", "read_enabled_feature_flags_list"),
+    ] {
+        let report = crashed(&log(name)).world().run(&["doctor", "rmq", "-o", "json"]).json();
+        let symptoms = report["nodes"][2]["symptoms"].to_string();
+        assert!(symptoms.contains(words) && symptoms.len() < 3000, "{name}: {symptoms}");
+    }
+}
+
+#[test]
+fn the_answer_is_the_same_throughout_a_crash_loop() {
+    const LOG: &str = "BOOT FAILED\n===========\nError during startup: {error,unheard_of}";
+
+    for (is_up, is_ready) in [(false, false), (true, false), (true, true)] {
+        let mut scenario = crashed(LOG);
+        if is_up {
+            boots(&mut scenario, 2, 3);
+            LOG.clone_into(&mut scenario.previous[2]);
+        }
+
+        let [start, end] = [-20, -15].map(|seconds| at(&scenario, seconds));
+        let pod = scenario.pod(2);
+        pod["spec"]["containers"][0]["readinessProbe"] = Value::Null;
+        let status = &mut pod["status"]["containerStatuses"][0];
+        status["ready"] = json!(is_ready);
+        status["restartCount"] = json!(1);
+        status["lastState"] =
+            json!({"terminated": {"exitCode": 1, "startedAt": start, "finishedAt": end}});
+
+        let page = scenario.page();
+        for words in ["doesn't recognize the cause", "last exit: code 1 after 5s", "unheard_of"] {
+            assert_eq!(page.matches(words).count(), 1, "{words}: {page}");
+        }
+        assert!(!page.contains("checks passed"), "{page}");
+    }
+}
+
+#[test]
+fn shows_the_events_of_a_broker_that_is_still_starting() {
+    let mut scenario = recorded("healthy-khepri");
+    boots(&mut scenario, 2, 30);
+    let time = at(&scenario, -5);
+    scenario.objects.push(json!({
+        "kind": "Event", "type": "Warning", "reason": "Unhealthy", "count": 33,
+        "involvedObject": {"kind": "Pod", "name": "rmq-2"}, "lastTimestamp": time,
+        "message": "Readiness probe failed: command timed out",
+    }));
+
+    let page = scenario.page();
+    assert!(page.contains("command timed out (33 times)"), "{page}");
+}
+
+#[test]
+fn mentions_an_error_of_a_running_broker_only_if_it_repeats() {
+    let mut scenario = recorded("healthy-khepri");
+    for times in 1..=3 {
+        let time = at(&scenario, times - 60).replace('T', " ").replace('Z', ".1+00:00");
+        scenario.logs[0] += &format!("\n{time} [error] <0.9.0> the flux is off by {times}");
+
+        let page = scenario.page();
+        assert_eq!(page.contains("the flux is off"), times == 3, "{page}");
+        assert_eq!(scenario.codes(), []);
+    }
+}
+
+/// Plain manifests, whose last broker keeps exiting with this log.
+fn failing(log: &str) -> World {
+    let world = discovery::running();
+    let status = json!({"containerStatuses": [{
+        "name": "rabbitmq", "restartCount": 3, "state": {"terminated": {"exitCode": 1}},
+    }]});
+    world.object("pod.prodmq-2", &objects::pod("prodmq-2", &status));
+    world.write("cluster/probe.prodmq-2", "");
+    world.write("cluster/log.prodmq-2", &logged("prodmq-2", log));
+    world
+}
+
+#[test]
+fn quotes_the_cited_line_but_no_secret() {
+    for (line, quoted) in [("heartbeat =", "heartbeat ="), ("default_pass Canary1", "default_pass")]
+    {
+        let world = failing("Syntax error in /etc/a.conf after line 2 column 1\nAPI_TOKEN=Canary2");
+        change(&world, "pod.prodmq-2", |pod| {
+            pod["spec"]["volumes"] = json!([{"name": "conf", "configMap": {"name": "conf"}}]);
+        });
+        let mut conf = objects::named("ConfigMap", "conf");
+        conf["data"] = json!({"a.conf": format!("log.console = true\n{line}\n")});
+        world.object("configmap.conf", &conf);
+
+        let run = world.run(&["doctor"]).assert_exit(4);
+        assert!(run.stdout.contains(&format!("configmap/conf, a.conf line 2: {quoted}")), "{run}");
+        assert!(!run.stdout.contains("Canary"), "{run}");
+    }
+}
+
+#[test]
+fn shows_a_recent_rollout_and_undoes_it_unless_the_version_changed() {
+    let after_rollout = |old_image: &str, time: &str| {
+        let world = failing("no luck");
+        let mut new = Value::Null;
+        change(&world, "statefulset.prodmq", |set| {
+            set["metadata"]["generation"] = json!(2);
+            set["spec"]["template"]["spec"]["serviceAccountName"] = json!("mq-prod");
+            new = set["spec"]["template"].clone();
+        });
+        let mut old = new.clone();
+        old["spec"]["serviceAccountName"] = json!("mq");
+        old["spec"]["containers"][1]["image"] = json!(old_image);
+        old["spec"]["containers"][1]["env"][1]["value"] = json!("Canary0123456789");
+
+        let items = [(7, old), (8, new)].map(|(number, template)| {
+            json!({
+                "kind": "ControllerRevision", "revision": number,
+                "metadata": {"creationTimestamp": time, "labels": {"role": "bus"}, "ownerReferences": [{"name": "prodmq"}]},
+                "data": {"spec": {"template": template}},
+            })
+        });
+        let list = json!({"kind": "List", "items": items}).to_string();
+        world.respond("kubectl * get controllerrevisions *", 0, &list, "");
+        world.run(&["doctor"]).assert_exit(4).stdout
+    };
+
+    for (image, is_safe) in [("rabbitmq:4.3.8", true), ("rabbitmq:4.2.5", false)] {
+        let page = after_rollout(image, &now_as_rfc3339());
+        assert!(page.contains("mq → mq-prod") && !page.contains("Canary"), "{page}");
+        assert_eq!(page.contains("--to-revision 7"), is_safe, "{page}");
+    }
+
+    let page = after_rollout("rabbitmq:4.3.8", "2020-01-01T00:00:00Z");
+    assert!(!page.contains("mq-prod"), "{page}");
+}
