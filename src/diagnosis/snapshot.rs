@@ -12,15 +12,17 @@ use super::evidence::saved_readings::SavedReadings;
 use super::evidence::{BrokerEvidence, Evidence};
 use super::finding::Finding;
 use super::health::{ExpectedHealth, Health};
+use super::last_change::LastChange;
 use super::probe_failure::{self, ProbeFailure, ProbeKind};
 use super::rules::logged;
 use super::strategy::{self, StrategyOption};
+use super::symptoms::{Details, Observed};
 use crate::chart::ResourceNames;
 use crate::diagnosis::fix::Fix;
 use crate::kube::lease::Lease;
 use crate::kube::objects::Event;
 use crate::kube::objects::container::Container;
-use crate::kube::objects::pod::StateDetails;
+use crate::kube::objects::pod::{ContainerStatus, StateDetails};
 use crate::kube::target::Target;
 use crate::live::applications::Applications;
 use crate::live::discovery::Correction;
@@ -84,6 +86,8 @@ pub struct Snapshot {
     /// The entries in `users` whose password the brokers reject, mapped to the Secret that holds
     /// it.
     pub refused_users: BTreeMap<String, String>,
+    /// Only read if the release is in trouble.
+    pub(crate) last_change: Option<LastChange>,
     /// The review of each Helm revision that a fix proposes to apply.
     pub rollback_reviews: BTreeMap<u32, Result<(), String>>,
     /// What keeps the release from being healthy.
@@ -118,6 +122,8 @@ pub struct BrokerSnapshot {
     pub previous_log: String,
     /// Both logs, unfiltered. A finding may quote them but must not depend on them.
     pub untrusted_logs: [String; 2],
+    /// Only read if the broker is in trouble.
+    pub(crate) details: Details,
     /// The last time the kubelet killed the container for failing a probe.
     pub probe_failure: Option<ProbeFailure>,
     /// The output of the last failed readiness probe in the current container.
@@ -185,6 +191,7 @@ impl Snapshot {
             missing_references: Vec::new(),
             storage_classes: Vec::new(),
             refused_users: BTreeMap::new(),
+            last_change: None,
             rollback_reviews: BTreeMap::new(),
             correction: None,
             password_fix: password_fix(profile, &cluster, local),
@@ -210,6 +217,15 @@ impl Snapshot {
 
     pub fn not_running(&self) -> impl Iterator<Item = &BrokerSnapshot> {
         self.brokers.iter().filter(|broker| !broker.runs())
+    }
+
+    pub(crate) fn in_trouble(&self) -> impl Iterator<Item = &BrokerSnapshot> {
+        self.brokers.iter().filter(|broker| broker.is_in_trouble(self))
+    }
+
+    pub(super) fn observed<'a>(&'a self, broker: &'a BrokerSnapshot) -> Observed<'a> {
+        let BrokerSnapshot { pod, untrusted_logs: logs, .. } = broker;
+        Observed { target: &self.target, pod, logs, events: &self.cluster.events }
     }
 
     pub fn missing(&self) -> impl Iterator<Item = &BrokerSnapshot> {
@@ -358,6 +374,7 @@ impl BrokerSnapshot {
             claim: claim.cloned(),
             pod: reading.pod.clone(),
             untrusted_logs: reading.untrusted_logs.clone(),
+            details: Details::default(),
             evidence: reading.into_evidence(saved),
             warning,
             claim_warning,
@@ -374,6 +391,18 @@ impl BrokerSnapshot {
     /// Returns whether the broker is serving clients.
     pub fn runs(&self) -> bool {
         self.evidence.runs
+    }
+
+    /// Whether clients should be able to reach the broker, but can't. Even a running broker gets
+    /// no traffic while its readiness probe or a sidecar is failing.
+    pub(super) fn is_in_trouble(&self, snapshot: &Snapshot) -> bool {
+        if self.pod.exists() {
+            return !self.runs() || !self.pod.gets_traffic();
+        }
+        match &snapshot.cluster.stateful_set {
+            Some(set) => snapshot.cluster.pods.len() < set.replicas as usize,
+            None => snapshot.cluster.rabbitmq_cluster.is_some(),
+        }
     }
 
     /// Returns the highest layer that the broker has reached.
@@ -435,18 +464,10 @@ impl BrokerSnapshot {
         parse_bytes(self.container.resources.limit("memory")?)
     }
 
-    /// Describes the failed init container, if any. The broker can't start until they all succeed.
-    pub fn failed_init_container(&self) -> Option<String> {
-        self.pod.object.status.init_container_statuses.iter().find_map(|status| {
-            let end = status.state.terminated.as_ref().or(status.last_state.terminated.as_ref())?;
-            if end.exit_code == 0 || status.ready {
-                return None;
-            }
-
-            let name = &status.name;
-            let reason = if end.reason.is_empty() { "Error" } else { &end.reason };
-            Some(format!("init container {name} failed: {reason}, exit code {}", end.exit_code))
-        })
+    /// The broker can't start until all init containers succeed.
+    pub fn failed_init_container(&self) -> Option<&ContainerStatus> {
+        let mut all = self.pod.object.status.init_container_statuses.iter();
+        all.find(|it| !it.ready && it.latest_exit().is_some_and(|exit| exit.exit_code != 0))
     }
 
     /// Returns the fingerprint of the Erlang cookie in use, falling back to the one on the volume.
