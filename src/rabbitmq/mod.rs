@@ -35,6 +35,7 @@ pub mod queue_report;
 pub mod queues;
 pub mod serving;
 pub mod settings;
+pub mod setup;
 pub mod shovels;
 pub(crate) mod streams;
 pub(crate) mod tls_login;
@@ -65,6 +66,9 @@ pub enum Detail {
     /// Queues that are missing a leader or member, as seen by each queried broker.
     Impaired,
     BrokenExchanges,
+    Listeners,
+    Accounts,
+    DeclaredPlugins,
 }
 
 /// What to ask a broker in addition to its usual status.
@@ -208,10 +212,10 @@ pub struct BrokerStatus {
     /// The cluster's definitions, in export format. Only with [`Detail::Defined`].
     #[serde(skip_serializing)]
     pub defined: Option<Value>,
-    /// The running Erlang applications, including plugins. Only with [`StatusQuery::comparing`].
+    /// The running Erlang applications, including plugins. Only with [`Detail::Applications`].
     #[serde(skip_serializing)]
     pub applications: Option<Vec<String>>,
-    /// The settings from that query that aren't in effect.
+    /// The settings from [`StatusQuery::comparing`] that aren't in effect.
     #[serde(skip_serializing)]
     #[schemars(skip)]
     pub differing_settings: Option<Vec<settings::DifferingSetting>>,
@@ -235,6 +239,18 @@ pub struct BrokerStatus {
     #[serde(skip_serializing)]
     #[schemars(skip)]
     pub broken_exchanges: Option<BTreeMap<String, Vec<queues::QueueName>>>,
+    /// Only with [`Detail::Listeners`].
+    #[serde(skip_serializing)]
+    #[schemars(skip)]
+    pub listeners: Option<setup::Listeners>,
+    /// Only with [`Detail::Accounts`].
+    #[serde(skip_serializing)]
+    #[schemars(skip)]
+    pub accounts: Option<setup::Accounts>,
+    /// Only with [`Detail::DeclaredPlugins`].
+    #[serde(skip_serializing)]
+    #[schemars(skip)]
+    pub declared_plugins: Option<setup::DeclaredPlugins>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]

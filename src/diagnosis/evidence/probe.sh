@@ -94,16 +94,46 @@ peers() {
     -eval "[Dir | _] = init:get_plain_arguments(), $mnesia_log, halt()." -extra "$dir" </dev/null 2>&1
 }
 
-# Lists the peers whose names don't resolve, or nothing if getent is missing. Only Mnesia keeps a peer list on disk, so derive the host
-# names from our own, which differs only in the pod name.
+# Prints the host, the reason for needing it, and getent's exit code. Skips IP addresses and unexpanded variables.
+look_up() { # HOST SOURCE
+  case $1 in -* | *[!a-zA-Z0-9._-]*) return ;; *[a-zA-Z]*) ;; *) return ;; esac
+  timeout -k 1 3 getent hosts "$1" >/dev/null 2>&1
+  echo "$1 $2 $?"
+}
+
+# Prints the key and the host of each setting that names a server. It reads the files, because a broker that can't boot may not
+# respond. The rest of a URL may be secret.
+configured_hosts() {
+  main=${RABBITMQ_CONFIG_FILE:-${RABBITMQ_CONF_DIR:-/etc/rabbitmq}/rabbitmq}
+  [ -f "${main%.conf}.conf" ] || [ ! -d /opt/bitnami/rabbitmq/etc/rabbitmq ] || main=/opt/bitnami/rabbitmq/etc/rabbitmq/rabbitmq
+
+  keys='cluster_formation\.([a-z0-9]+\.host|dns\.hostname|(classic_config\.nodes|etcd\.endpoints)\.[a-z0-9]+)'
+  keys=$keys'|auth_ldap\.servers\.[a-z0-9]+|auth_http\.[a-z]+_path|auth_oauth2\.(issuer|jwks_ur[il])'
+  keys=$keys'|definitions\.https\.url|log\.syslog\.host'
+
+  grep -hE "^ *($keys) *=" "${main%.conf}.conf" "${RABBITMQ_CONFIG_FILES:-${main%/*}/conf.d}"/*.conf 2>/dev/null |
+    tr -d "\"' \r" | sed -e '/[?#].*@/d' -e 's|=[a-z]*://|=|' -e 's|=.*@|=|' -e 's|[:/?#].*||' -e 's|=| |' | head -n 20
+}
+
+# Looks up every name that the broker depends on. The API server's name shows whether cluster DNS works at all.
 names() {
-  [ -n "$node" ] && [ -n "$pods" ] || return 0
+  [ -n "$pods" ] || return 0
   section names
-  host=${node#*@}
-  domain=${host#"${host%%.*}"}
+  look_up kubernetes.default.svc cluster &
+
+  own=${RABBITMQ_NODENAME:-${node:-${RABBITMQ_NODE_NAME:-}}}
+  case $own in *@*) host=${own#*@} ;; *) host=${node#*@} ;; esac
+  look_up "$host" own &
+
+  # Only Mnesia keeps a peer list on disk, so derive the peers' names from our own, which differs only in the pod name.
   for peer in $pods; do
-    { timeout -k 1 3 getent hosts "$peer$domain" >/dev/null 2>&1; case $? in 2 | 124) echo "$peer$domain" ;; esac; } &
+    if [ "${host%%.*}" = "$pod" ] && [ "$peer" != "$pod" ]; then look_up "$peer${host#"$pod"}" peer & fi
   done
+
+  configured_hosts | {
+    while read -r key server; do look_up "$server" "$key" & done
+    wait
+  }
   wait
 }
 
@@ -114,7 +144,7 @@ traffic() {
 }
 
 # A running broker's peer log isn't needed. If we know it's waiting, run both VMs in parallel.
-case $vm in waits) peers & ;; esac
+case $vm in waits) peers & ;; yes) names & ;; esac
 answer=
 if [ "$vm" != no ]; then
   ask_broker
@@ -129,5 +159,5 @@ if [ "$vm" != no ]; then
   esac
 fi
 case $vm$answer in waits* | *'"running":true'*) ;; *) peers ;; esac
-case $answer in *'"running":true'*) traffic ;; *) names ;; esac
+case $answer in *'"running":true'*) traffic ;; esac
 section end

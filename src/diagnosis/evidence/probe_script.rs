@@ -41,8 +41,8 @@ pub struct ProbeResult {
     pub cookie_mode: Option<String>,
     /// The container's Erlang VMs, starting with the broker's.
     pub vms: Vec<Process>,
-    /// Peer host names that the broker can't resolve.
-    pub unresolved_peers: Vec<String>,
+    /// The hostnames that were looked up in the container.
+    pub lookups: Vec<Lookup>,
     /// The `search …` line from the container's `resolv.conf`.
     pub search_domains: String,
 }
@@ -77,6 +77,55 @@ impl Process {
     }
 }
 
+/// An attempt to resolve a hostname.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Lookup {
+    pub source: HostSource,
+    pub host: String,
+    pub result: Resolution,
+}
+
+/// Why a hostname has to resolve.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum HostSource {
+    /// Every cluster has this name, so it shows whether DNS works at all.
+    Cluster,
+    OwnName,
+    Peer,
+    /// A key in rabbitmq.conf.
+    Setting(String),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Resolution {
+    Found,
+    NotFound,
+    TimedOut,
+}
+
+impl Lookup {
+    /// Parses a line such as `ldap.corp auth_ldap.servers.1 2`. Returns `None` if the lookup
+    /// couldn't run, as in an image without `getent`.
+    fn parse(line: &str) -> Option<Self> {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        let [host, source, exit_code] = words[..] else { return None };
+
+        let source = match source {
+            "cluster" => HostSource::Cluster,
+            "own" => HostSource::OwnName,
+            "peer" => HostSource::Peer,
+            key => HostSource::Setting(key.to_owned()),
+        };
+        let result = match exit_code {
+            "0" => Resolution::Found,
+            "2" => Resolution::NotFound,
+            "124" | "143" => Resolution::TimedOut,
+            _ => return None,
+        };
+        Some(Self { source, host: host.to_owned(), result })
+    }
+}
+
 impl ProbeResult {
     pub fn read(text: &str) -> Self {
         let sections = sections(text);
@@ -90,7 +139,6 @@ impl ProbeResult {
         let mut vms: Vec<Process> = section("vms").lines().filter_map(Process::parse).collect();
         vms.sort_by_key(|vm| Reverse(vm.age));
 
-        let unresolved_peers = section("names").lines().filter(|line| !line.is_empty());
         Self {
             answer,
             has_timed_out: sections.contains_key("timed-out"),
@@ -99,7 +147,7 @@ impl ProbeResult {
             cookie_mode: section("cookie-mode").split_whitespace().next().map(str::to_owned),
             vms,
             search_domains: section("resolver").to_owned(),
-            unresolved_peers: unresolved_peers.map(str::to_owned).collect(),
+            lookups: section("names").lines().filter_map(Lookup::parse).collect(),
         }
     }
 }
@@ -125,8 +173,7 @@ pub(crate) fn script_for_vm(pod: &BrokerPod, names: &ResourceNames) -> Vec<Stdin
     with_calls(&pod.name, variables(&pod.name, names, vm, &[]), None)
 }
 
-/// The script that also queries the status. If the broker isn't serving clients, it tries to
-/// resolve every pod's name.
+/// The script that also queries the status, and looks up the names that the broker depends on.
 pub(crate) fn doctor_script(
     pod: &str,
     names: &ResourceNames,
@@ -134,7 +181,8 @@ pub(crate) fn doctor_script(
     secrets: &SecretStore,
 ) -> Vec<StdinPart> {
     let status = StatusQuery::default()
-        .with([Detail::Impaired, Detail::BrokenExchanges])
+        .with([Detail::Impaired, Detail::BrokenExchanges, Detail::Applications])
+        .with([Detail::Listeners, Detail::Accounts, Detail::DeclaredPlugins])
         .call(username, secrets);
     with_calls(pod, variables(pod, names, "yes", &names.pods), Some(status))
 }

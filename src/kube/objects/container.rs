@@ -231,6 +231,9 @@ pub struct Probe {
 struct Action {
     command: Vec<Scalar>,
     port: Option<Scalar>,
+    host: Option<String>,
+    scheme: Option<String>,
+    path: Option<String>,
 }
 
 impl Probe {
@@ -255,6 +258,20 @@ impl Probe {
     /// Returns the port name or number that the kubelet connects to.
     pub fn port(&self) -> Option<&str> {
         Some(&self.tcp_socket.port.as_ref().or(self.http_get.port.as_ref())?.0)
+    }
+
+    /// Returns whether the kubelet connects to something other than the pod's address.
+    pub(crate) fn has_host(&self) -> bool {
+        self.tcp_socket.host.is_some() || self.http_get.host.is_some()
+    }
+
+    /// Returns the path that the kubelet requests, if this is an HTTP probe.
+    pub(crate) fn path(&self) -> Option<&str> {
+        self.http_get.port.as_ref().map(|_| self.http_get.path.as_deref().unwrap_or("/"))
+    }
+
+    pub(crate) fn uses_tls(&self) -> bool {
+        self.http_get.scheme.as_deref() == Some("HTTPS")
     }
 
     pub fn period_seconds(&self) -> u64 {

@@ -26,6 +26,7 @@ pub struct PodSpec {
     pub node_name: Option<String>,
     pub hostname: Option<String>,
     pub host_network: bool,
+    pub dns_policy: Option<String>,
     pub service_account_name: Option<String>,
     /// The deprecated spelling of `service_account_name`, which Kubernetes still accepts.
     pub(super) service_account: Option<String>,

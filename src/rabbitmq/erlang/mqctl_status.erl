@@ -109,6 +109,12 @@ fact(largest, #{<<"largest">> := Count}) ->
       || {Size, Vhost, Name} <- lists:sublist(lists:reverse(lists:sort(Sizes)), Count) ];
 fact(brokenExchanges, _) ->
     mqctl_exchanges:broken();
+fact(listeners, _) ->
+    mqctl_setup:listeners();
+fact(accounts, #{<<"username">> := Username}) ->
+    mqctl_setup:accounts(Username);
+fact(declaredPlugins, _) ->
+    mqctl_setup:declared_plugins();
 fact(activity, _) ->
     mqctl_counters:activity();
 fact(impaired, #{queues := Queues}) ->

@@ -372,6 +372,9 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         | ErrorCode::WeakPassword
         | ErrorCode::VhostClosed
         | ErrorCode::NoEndpoints
+        | ErrorCode::PortMismatch
+        | ErrorCode::MissingUser
+        | ErrorCode::MissingPlugin
         | ErrorCode::MetadataStore
         | ErrorCode::StreamCoordinator
         | ErrorCode::VolumeReplaced

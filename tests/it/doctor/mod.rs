@@ -189,7 +189,7 @@ fn without_names() -> World {
     service["spec"] = serde_json::json!({"clusterIP": "None", "publishNotReadyAddresses": true});
     world.object("service.prodmq-headless", &service);
     let host = |pod: &str| format!("{pod}.prodmq-headless.rabbitmq.svc.cluster.local");
-    let names = format!("@@ names\n{}\n{}\n\n@@ end", host("prodmq-0"), host("prodmq-3"));
+    let names = format!("@@ names\n{} peer 2\n{} peer 2\n\n@@ end", host("prodmq-0"), host("prodmq-3"));
     world.write("cluster/probe.prodmq-2", &probe("prodmq-2", false).replace("@@ end", &names));
     world
 }

@@ -1,0 +1,71 @@
+%% What a broker was told to set up, and what it has. `doctor` compares the two.
+-module(mqctl_setup).
+
+-export([listeners/0, accounts/1, declared_plugins/0]).
+
+
+-spec listeners() -> map().
+listeners() ->
+    %% RabbitMQ's table has the protocols, but can lose rows in a partition. So the ports come from Ranch.
+    Protocols = [ {Port, Protocol} || {listener, _, Protocol, _, _, Port, _} <- rabbit_networking:node_listeners(node()) ],
+    Open = [ mqctl_errors:or_null(fun() -> ranch:get_port(Listener) end) || {Listener, _} <- ranch_server:get_listener_sups() ],
+    Ports = lists:usort(Open ++ [ Port || {Port, clustering} <- Protocols ]),
+    #{
+      open => [ #{port => Port, protocol => proplists:get_value(Port, Protocols, null)} || Port <- Ports, is_integer(Port) ],
+      pathPrefix => text(application:get_env(rabbitmq_management, path_prefix, "")),
+      hasCertificate => lists:keymember(certfile, 1, application:get_env(rabbit, ssl_options, []))
+     }.
+
+
+%% Returns `null` if another backend can supply users or permissions.
+-spec accounts(binary()) -> map() | null.
+accounts(Username) ->
+    case lists:usort(application:get_env(rabbit, auth_backends, [])) of
+        [rabbit_auth_backend_internal] -> internal_accounts(declared_user(Username));
+        _ -> null
+    end.
+
+
+%% mqctl assumes `guest` if it can't read the Secret. The setting may be encrypted.
+declared_user(<<"guest">> = Guest) ->
+    mqctl_errors:or_else(fun() -> iolist_to_binary(application:get_env(rabbit, default_user, Guest)) end, Guest);
+declared_user(Username) ->
+    Username.
+
+
+internal_accounts(Declared) ->
+    Users = [ proplists:get_value(user, Row) || Row <- rabbit_auth_backend_internal:list_users() ],
+    Exists = lists:member(Declared, Users),
+    Vhosts = lists:sort(rabbit_vhost:list_names()),
+    Default = application:get_env(rabbit, default_vhost, <<"/">>),
+    #{
+      count => length(Users),
+      declared => #{name => text(Declared), exists => Exists, hasPermissions => Exists andalso has_permissions(Declared)},
+      %% Each lookup scans all permissions, so a long list of users isn't checked.
+      nobodyHasPermissions => length(Users) =< 20 andalso not lists:any(fun(User) -> has_permissions(User) end, Users),
+      vhost => hd([ text(Default) || lists:member(Default, Vhosts) ] ++ [ text(Vhost) || Vhost <- lists:sublist(Vhosts, 1) ] ++ [null]),
+      importsDefinitions => imports_definitions()
+     }.
+
+
+has_permissions(User) ->
+    rabbit_auth_backend_internal:list_user_permissions(User) =/= [].
+
+
+imports_definitions() ->
+    Files = [ application:get_env(Application, load_definitions, none) || Application <- [rabbit, rabbitmq_management] ],
+    Files =/= [none, none] orelse lists:keymember(import_backend, 1, application:get_env(rabbit, definitions, [])).
+
+
+-spec declared_plugins() -> map().
+declared_plugins() ->
+    %% Bitnami's image reads the second variable.
+    Variables = os:getenv("RABBITMQ_ENABLED_PLUGINS", "") ++ " " ++ os:getenv("RABBITMQ_PLUGINS", ""),
+    #{
+      inFile => rabbit_plugins:read_enabled(rabbit_plugins:enabled_plugins_file()),
+      inEnvironment => [ text(Name) || Name <- string:lexemes(Variables, " ,;\n\"[]."), Name =/= "ALL" ]
+     }.
+
+
+text(Binary) when is_binary(Binary) -> mqctl_text:from_bytes(Binary);
+text(String) -> text(unicode:characters_to_binary(String)).

@@ -1,0 +1,49 @@
+//! What a broker was told to set up, and what it has: listeners, users and plugins.
+
+use serde::Deserialize;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Listeners {
+    pub open: Vec<Listener>,
+    /// The value of `management.path_prefix`, or an empty string.
+    pub path_prefix: String,
+    pub has_certificate: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct Listener {
+    pub port: u16,
+    /// RabbitMQ's name for it, such as `amqp/ssl` or `http/prometheus`.
+    pub protocol: Option<String>,
+}
+
+/// The users of a broker that has no other authentication backend.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Accounts {
+    pub count: usize,
+    pub declared: DeclaredUser,
+    pub nobody_has_permissions: bool,
+    /// The default virtual host if it exists, and otherwise the first one.
+    pub vhost: Option<String>,
+    /// The broker imports definitions when it boots.
+    pub imports_definitions: bool,
+}
+
+/// The user that the profile, the pod's environment or `default_user` names.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DeclaredUser {
+    pub name: String,
+    pub exists: bool,
+    pub has_permissions: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct DeclaredPlugins {
+    /// The content of `enabled_plugins`.
+    pub in_file: Vec<String>,
+    pub in_environment: Vec<String>,
+}
