@@ -97,21 +97,23 @@ peers() {
 # Prints the host, the reason for needing it, and getent's exit code. Skips IP addresses and unexpanded variables.
 look_up() { # HOST SOURCE
   case $1 in -* | *[!a-zA-Z0-9._-]*) return ;; *[a-zA-Z]*) ;; *) return ;; esac
-  timeout -k 1 3 getent hosts "$1" >/dev/null 2>&1
+  # `hosts` would first try every search domain for IPv6, which hangs if there's no upstream DNS server.
+  timeout -k 1 3 getent ahosts "$1" >/dev/null 2>&1
   echo "$1 $2 $?"
 }
 
 # Prints the key and the host of each setting that names a server. It reads the files, because a broker that can't boot may not
 # respond. The rest of a URL may be secret.
 configured_hosts() {
-  main=${RABBITMQ_CONFIG_FILE:-${RABBITMQ_CONF_DIR:-/etc/rabbitmq}/rabbitmq}
-  [ -f "${main%.conf}.conf" ] || [ ! -d /opt/bitnami/rabbitmq/etc/rabbitmq ] || main=/opt/bitnami/rabbitmq/etc/rabbitmq/rabbitmq
+  etc=/opt/bitnami/rabbitmq/etc/rabbitmq
+  [ -d "$etc" ] || etc=/etc/rabbitmq
+  main=${RABBITMQ_CONFIG_FILE:-$etc/rabbitmq}
 
   keys='cluster_formation\.([a-z0-9]+\.host|dns\.hostname|(classic_config\.nodes|etcd\.endpoints)\.[a-z0-9]+)'
   keys=$keys'|auth_ldap\.servers\.[a-z0-9]+|auth_http\.[a-z]+_path|auth_oauth2\.(issuer|jwks_ur[il])'
   keys=$keys'|definitions\.https\.url|log\.syslog\.host'
 
-  grep -hE "^ *($keys) *=" "${main%.conf}.conf" "${RABBITMQ_CONFIG_FILES:-${main%/*}/conf.d}"/*.conf 2>/dev/null |
+  grep -hE "^ *($keys) *=" "${main%.conf}.conf" "${RABBITMQ_CONFIG_FILES:-$etc/conf.d}"/*.conf 2>/dev/null |
     tr -d "\"' \r" | sed -e '/[?#].*@/d' -e 's|=[a-z]*://|=|' -e 's|=.*@|=|' -e 's|[:/?#].*||' -e 's|=| |' | head -n 20
 }
 

@@ -3,6 +3,7 @@
 mod alarms;
 mod blank_volume;
 pub mod causes;
+mod declared;
 pub mod drain;
 pub mod findings;
 mod force_boot_leftovers;

@@ -1,0 +1,127 @@
+//! `doctor` compares what a release declares with what its brokers have.
+
+use mqctl::error::code::ErrorCode;
+use serde_json::{Value, json};
+
+use super::findings::{boots, waits};
+use super::scenarios::{Scenario, recorded};
+
+const NXDOMAIN: &str = r#"2026-11-22 15:00:00.000000+00:00 [error] <0.1.0> Failed to fetch a list of nodes from Kubernetes API: {failed_connect,[{to_address,{"kubernetes.default",443}},{inet,[inet],nxdomain}]}"#;
+
+/// A healthy release whose brokers also report these facts.
+fn reporting(facts: &Value) -> Scenario {
+    let mut scenario = recorded("healthy-khepri");
+    for (key, value) in facts.as_object().unwrap() {
+        scenario.answers("asked {", &format!("asked {{\"{key}\":{value},"));
+    }
+    scenario
+}
+
+fn listening() -> Scenario {
+    let open = json!([{"port": 5672, "protocol": "amqp"}, {"port": 8080, "protocol": "http"}]);
+    reporting(&json!({"listeners": {"open": open, "pathPrefix": "/mq"}, "applications": []}))
+}
+
+#[track_caller]
+fn assert_reports(scenario: &Scenario, codes: &[ErrorCode], words: &str) {
+    let page = scenario.page();
+    assert_eq!(scenario.codes(), codes, "{page}");
+    assert!(page.contains(words), "{page}");
+}
+
+#[test]
+fn a_missing_user_is_not_a_wrong_password() {
+    for (count, words) in [(0, "has no users"), (2, "`user` doesn't exist")] {
+        let mut scenario = reporting(&json!({"accounts": {
+            "count": count,
+            "declared": {"name": "user", "exists": false, "hasPermissions": false},
+            "nobodyHasPermissions": count == 0,
+            "importsDefinitions": true,
+        }}));
+        scenario.answers("\"login\":true", "\"login\":false");
+        assert_reports(&scenario, &[ErrorCode::MissingUser], words);
+    }
+}
+
+#[test]
+fn reports_a_plugin_that_is_not_running() {
+    for (source, codes) in [("inFile", &[ErrorCode::MissingPlugin][..]), ("inEnvironment", &[])] {
+        let facts = json!({
+            "declaredPlugins": {source: ["rabbitmq_mqtt", "rabbitmq_shovel"]},
+            "applications": ["rabbitmq_shovel"],
+        });
+        assert_reports(&reporting(&facts), codes, "`rabbitmq_mqtt`");
+    }
+}
+
+#[test]
+fn compares_probes_with_listeners() {
+    let probed = |request: Value| {
+        let mut scenario = listening();
+        scenario.pod(0)["spec"]["containers"][0]["livenessProbe"]["httpGet"] = request;
+        scenario
+    };
+
+    for (request, words) in [
+        (json!({"port": 15672}), "doesn't listen there"),
+        (json!({"port": "stats"}), "no port with that name"),
+        (json!({"port": 5672}), "speaks amqp"),
+        (json!({"port": 8080, "scheme": "HTTPS"}), "doesn't use TLS"),
+        (json!({"port": 8080, "path": "/api/overview"}), "moves the API to /mq/api"),
+    ] {
+        assert!(probed(request).page().contains(words), "{words}");
+    }
+
+    let correct = probed(json!({"port": 8080, "path": "/mq/api/overview"}));
+    assert!(!correct.codes().contains(&ErrorCode::PortMismatch));
+}
+
+#[test]
+fn tells_a_misrouted_service_port_from_a_leftover() {
+    let publishing = |port: u16| {
+        let mut scenario = listening();
+        scenario.pod(0)["metadata"]["labels"]["role"] = json!("broker");
+        scenario.object("Service", "rmq")["spec"] =
+            json!({"selector": {"role": "broker"}, "ports": [{"port": 5672}, {"port": port}]});
+        scenario
+    };
+
+    assert_reports(&publishing(15672), &[ErrorCode::PortMismatch], r#""targetPort":8080"#);
+    assert_eq!(publishing(1883).codes(), []);
+    for port in [4369, 5671] {
+        assert!(!publishing(port).page().contains("PORT-MISMATCH"), "{port}");
+    }
+}
+
+#[test]
+fn an_unresolved_host_matters_only_if_it_is_used() {
+    for (backend, codes) in [("ldap", &[ErrorCode::Dns][..]), ("internal", &[])] {
+        let backends = [format!("rabbit_auth_backend_{backend}")];
+        let mut scenario = reporting(&json!({"authBackends": backends}));
+        let names = "@@ names\nkubernetes.default.svc cluster 0\nldap.corp auth_ldap.servers.1 2";
+        scenario.answers("@@ end", &format!("{names}\n@@ end"));
+        assert_reports(&scenario, codes, "ldap.corp, which is set in `auth_ldap.servers.1`");
+    }
+}
+
+#[test]
+fn finds_broken_dns_at_any_moment_of_a_crash_loop() {
+    let mut booting = recorded("healthy-khepri");
+    boots(&mut booting, 2, 20);
+    booting.probes[2] = "@@ names\nkubernetes.default.svc cluster 2\n\
+        kubernetes.default cluster_formation.k8s.host 2\n@@ end\n"
+        .into();
+
+    let mut crashed = recorded("healthy-khepri");
+    waits(&mut crashed, 2, "CrashLoopBackOff", "");
+
+    for mut scenario in [booting, crashed] {
+        scenario.logs[2] = NXDOMAIN.into();
+        scenario.pod(2)["spec"]["dnsPolicy"] = json!("None");
+
+        let page = scenario.page();
+        for words in ["× DNS", "rmq-2 cannot resolve kubernetes.default", "dnsPolicy is None"] {
+            assert!(page.contains(words), "{page}");
+        }
+    }
+}
