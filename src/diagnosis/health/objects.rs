@@ -193,8 +193,12 @@ impl Health<'_> {
             })
         };
 
-        let for_amqp: Vec<&ServicePort> =
-            service.spec.ports.iter().filter(|port| port.name.contains("amqp")).collect();
+        let for_amqp: Vec<&ServicePort> = service
+            .spec
+            .ports
+            .iter()
+            .filter(|port| port.name.contains("amqp") || matches!(port.port, 5671 | 5672))
+            .collect();
         let first = for_amqp.first()?;
         if for_amqp.iter().any(|port| leads_somewhere(port)) {
             return None;

@@ -1,6 +1,7 @@
 //! Rules for rejected and weak passwords.
 
 use super::cluster::is_empty_broker;
+use super::declared::users;
 use super::probes;
 use crate::diagnosis::catalog::Name;
 use crate::diagnosis::finding::Finding;
@@ -16,7 +17,8 @@ use crate::text::{Command, mqctl};
 /// Source: RabbitMQ documentation, Access Control, "Default Virtual Host and User".
 pub(super) fn password(snapshot: &Snapshot) -> Option<Finding> {
     let pods = names(&snapshot.brokers_where(|broker| refuses_password(snapshot, broker)));
-    if pods.is_empty() {
+    if pods.is_empty() || users::explains_refusal(snapshot, &snapshot.profile.credentials.username)
+    {
         return None;
     }
 

@@ -9,13 +9,8 @@ use crate::diagnosis::fix::{self, Change, Fix, Risk};
 use crate::diagnosis::lint::publishing;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
-use crate::kube::target::Target;
-use crate::live::state::{BrokerPod, PodState};
+use crate::live::state::BrokerPod;
 use crate::system::units::is_dns_name;
-
-/// How many seconds a new address may take to resolve. The Service lists a pod immediately, but DNS
-/// servers cache answers for 30 s.
-const DNS_DELAY: i64 = 60;
 
 /// Symptom: a starting broker finds no peers and waits as if they were all down. Running brokers
 /// aren't affected.
@@ -65,64 +60,12 @@ fn useless_selector(snapshot: &Snapshot) -> Option<String> {
     Some(format!("selector: {}", labels.join(", ")))
 }
 
-/// Symptom: a broker waits for running peers as if they were down.
-/// Cause: its DNS server isn't responding, or has no records for the peers.
-/// Source: RabbitMQ documentation, Clustering Guide, "Hostname Resolution Requirements".
-pub(super) fn unresolved_peers(snapshot: &Snapshot) -> Option<Finding> {
-    if snapshot.headless.is_null() || useless_selector(snapshot).is_some() {
-        return None;
-    }
-
-    let mut pods = Vec::new();
-    let mut evidence = Vec::new();
-    for broker in &snapshot.brokers {
-        if let Some((peer, address)) = unresolved_peer(snapshot, broker) {
-            let pod = broker.name();
-            pods.push(pod);
-            evidence.push(format!("{pod} cannot resolve {peer}, whose pod IP is {address}"));
-        }
-    }
-    if pods.is_empty() {
-        return None;
-    }
-
-    let dns = Target { namespace: "kube-system".to_owned(), ..snapshot.target.clone() };
-    let title = format!("{} cannot resolve other brokers' hostnames", pods.join(", "));
-    let finding = Finding::error(ErrorCode::Dns, title)
-        .subjects(pods)
-        .evidence_lines(evidence)
-        .fix(Fix::inspect(dns.kubectl(&[
-            "get",
-            "pods",
-            "--selector",
-            "k8s-app=kube-dns",
-            "--output",
-            "wide",
-        ])))
-        .caution("the brokers will recover on their own once DNS works again");
-    Some(finding)
-}
-
-/// Returns the name and address of a peer that this broker can't resolve, even though it has had
-/// that address for a while.
-fn unresolved_peer<'a>(
-    snapshot: &'a Snapshot,
-    broker: &BrokerSnapshot,
-) -> Option<(&'a str, &'a str)> {
-    if broker.runs() || broker.running_for(snapshot) <= DNS_DELAY {
-        return None;
-    }
-
-    snapshot.brokers.iter().filter(|peer| peer.name() != broker.name()).find_map(|peer| {
-        let address = peer.pod.object.status.ip.as_deref()?;
-        let is_published = peer.pod.state == PodState::Ready || !hides_waiting_pods(snapshot);
-        let should_resolve = is_published && peer.running_for(snapshot) > DNS_DELAY;
-
-        let host = format!("{}.", peer.name());
-        let is_unresolved =
-            broker.probe.unresolved_peers.iter().any(|name| name.starts_with(&host));
-        (should_resolve && is_unresolved).then_some((peer.name(), address))
-    })
+/// Whether another rule knows why this broker can't resolve the brokers' hostnames.
+pub(super) fn explains_node_names(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
+    no_headless_service(snapshot).is_some()
+        || wrong_domain(snapshot).is_some()
+        || variables::unexpanded(snapshot).is_some()
+        || (hides_waiting_pods(snapshot) && unresolved_host(snapshot, broker).is_some())
 }
 
 /// Symptom: every start fails immediately with `epmd error for host …: nxdomain`.
@@ -202,6 +145,6 @@ pub(super) fn unresolved_host(snapshot: &Snapshot, broker: &BrokerSnapshot) -> O
     })
 }
 
-fn hides_waiting_pods(snapshot: &Snapshot) -> bool {
+pub(super) fn hides_waiting_pods(snapshot: &Snapshot) -> bool {
     !snapshot.headless.is_null() && snapshot.headless["spec"]["publishNotReadyAddresses"] != true
 }

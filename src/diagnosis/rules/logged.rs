@@ -4,7 +4,7 @@ use super::applications::blame;
 use crate::diagnosis::catalog::{self, ComputedFix, Match, Name, Origin};
 use crate::diagnosis::causes::Layer;
 use crate::diagnosis::evidence::last_run;
-use crate::diagnosis::finding::Finding;
+use crate::diagnosis::finding::{Finding, Severity};
 use crate::diagnosis::remedy;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, duration, names};
 use crate::error::code::ErrorCode;
@@ -48,6 +48,9 @@ pub(super) fn add(snapshot: &Snapshot, findings: &mut Vec<(Layer, Finding)>) {
         let needs_other_user = found.message.computed == Some(ComputedFix::OwnUser);
         let confirmed = findings[..rule_findings].iter_mut().find(|(_, finding)| {
             finding.code == code
+                || (finding.code == ErrorCode::MissingUser
+                    && finding.severity > Severity::Info
+                    && code == ErrorCode::CredPvc)
                 || (finding.code == ErrorCode::LoginRefused
                     && (code == ErrorCode::CredPvc || needs_other_user))
         });

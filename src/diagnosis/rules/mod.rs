@@ -21,6 +21,7 @@ mod boot;
 mod certificate;
 mod cluster;
 mod cookie;
+mod declared;
 mod deletion;
 mod deprecated;
 mod disk;
@@ -103,7 +104,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Start, Broker(probes::start_hook)),
     (Layer::Start, Release(dns::no_headless_service)),
     (Layer::Start, Release(dns::wrong_domain)),
-    (Layer::Start, Release(dns::unresolved_peers)),
+    (Layer::Start, Release(declared::hosts::unresolved)),
     (Layer::Start, Broker(rejected::upgrade_lock)),
     (Layer::Start, Broker(deprecated::denied_at_start)),
     (Layer::Start, Broker(rejected::feature_flag)),
@@ -117,6 +118,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Boot, Release(boot::khepri_leader)),
     (Layer::Boot, Several(force_boot::enabled)),
     (Layer::Boot, Release(operator::startup_probe)),
+    (Layer::Boot, Release(declared::listeners::behind_probes)),
     (Layer::Boot, Broker(probes::kill)),
     (
         Layer::Boot,
@@ -143,6 +145,9 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Broker, Release(replaced::all_volumes)),
     (Layer::Broker, Forecast(&[ErrorCode::Mem])),
     (Layer::Access, Verdict(&[ErrorCode::NoEndpoints])),
+    (Layer::Access, Release(declared::users::missing)),
+    (Layer::Access, Several(declared::plugins::not_running)),
+    (Layer::Access, Several(declared::listeners::behind_services)),
     (Layer::Access, Release(access::password)),
     (Layer::Access, Release(access::weak_password)),
     (Layer::Access, Several(access::application_passwords)),

@@ -4,6 +4,7 @@
 //! Source: RabbitMQ documentation, Monitoring, "Health Checks"; Kubernetes documentation, Configure
 //! Probes.
 
+use super::declared::listeners;
 use super::{access, not_ready, operator};
 use crate::chart::settings::Place;
 use crate::chart::{ChartRef, LIVENESS_DELAY_SECONDS};
@@ -40,6 +41,7 @@ pub(super) fn kill(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Findi
     let has_logged_cause = !broker.runs() && not_ready::logged_cause(snapshot, broker).is_some();
     if has_logged_cause
         || has_old_password(snapshot, broker)
+        || listeners::explains_probe(snapshot, kill.probe)
         || operator::lacks_startup_check(snapshot, broker)
     {
         return None;
@@ -84,7 +86,9 @@ pub(super) fn readiness(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<
             && problem.is_about(broker.name())
     });
     let uptime = broker.probe.answer.as_ref()?.uptime?;
-    let is_explained = is_explained || has_old_password(snapshot, broker);
+    let is_explained = is_explained
+        || has_old_password(snapshot, broker)
+        || listeners::explains_probe(snapshot, ProbeKind::Readiness);
     if !is_unready || is_explained || uptime < TYPICAL_START_TIME.unsigned_abs() {
         return None;
     }
@@ -100,7 +104,9 @@ pub(super) fn readiness(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<
     let finding = match reason(Some(output)) {
         Some(found) => Finding::error(ErrorCode::NotReady, format!("{title}: {}", found.cause()))
             .fix(remedy(snapshot, broker, probe, &found)),
-        None => Finding::error(ErrorCode::NotReady, title).fix(check_port(snapshot, broker, probe)),
+        None => {
+            Finding::error(ErrorCode::NotReady, title).fix(check_port(snapshot, broker, &[probe]))
+        }
     };
     Some(finding.evidence(format!("Kubernetes: {output}")))
 }
@@ -172,7 +178,7 @@ fn remedy(snapshot: &Snapshot, broker: &BrokerSnapshot, probe: ProbeKind, found:
         kind.of(&broker.container).and_then(|probe| probe.timeout_seconds).unwrap_or(1)
     };
     if found.message.computed != Some(ComputedFix::LongerTimeout) || timeout(probe) >= TIMEOUT {
-        return check_port(snapshot, broker, probe);
+        return check_port(snapshot, broker, &[probe]);
     }
 
     let is_hasty = |kind: &ProbeKind| timeout(*kind) < TIMEOUT;
@@ -194,7 +200,11 @@ fn place(probe: ProbeKind) -> Place {
 }
 
 /// Connecting to the AMQP port doesn't require a login, a CLI tool or an Erlang VM.
-fn check_port(snapshot: &Snapshot, broker: &BrokerSnapshot, probe: ProbeKind) -> Fix {
+pub(super) fn check_port(
+    snapshot: &Snapshot,
+    broker: &BrokerSnapshot,
+    probes: &[ProbeKind],
+) -> Fix {
     let serving = broker.probe.answer.as_ref().and_then(|answer| answer.serving.as_ref());
     let port =
         serving.and_then(|serving| serving.amqp_ports.first()).map_or(5672, |it| (*it).into());
@@ -210,11 +220,10 @@ fn check_port(snapshot: &Snapshot, broker: &BrokerSnapshot, probe: ProbeKind) ->
         let definition = snapshot.template_field(place(kind).field());
         definition.get("exec").or(definition.get("httpGet"))
     };
-    let failing = PROBES
-        .into_iter()
-        .filter(|&kind| kind == probe || (check(kind).is_some() && check(kind) == check(probe)));
+    let is_alike = |a, b| a == b || (check(a).is_some() && check(a) == check(b));
+    let failing = PROBES.into_iter().filter(|&kind| probes.iter().any(|&it| is_alike(kind, it)));
     let changes: Vec<Change> = failing.map(|kind| Change::Chart(setting(kind), port)).collect();
-    change_probe(snapshot, probe, &changes)
+    change_probe(snapshot, probes[0], &changes)
 }
 
 /// The built-in chart has no values for its probes, so someone must have changed them in the

@@ -30,6 +30,7 @@ pub(super) fn tests() -> Vec<Test> {
         Setup::builtin(Helm::Four, MNESIA, 2).test("no profile: StatefulSet", stateful_set),
         Setup::operator(Helm::Four, MNESIA, 1).test("no profile: operator", operator),
         Setup::builtin(Helm::Four, MNESIA, 1).test("no profile: a first attempt", first_attempt),
+        Setup::builtin(Helm::Four, MNESIA, 1).test("no profile: declared but absent", declared),
         bitnami(Helm::Four).test("no profile: bitnami", chart),
         bitnami(Helm::Three).test("no profile: subchart, bitnami", subchart),
         bitnami(Helm::Three).with_tag(OLD).test("no profile: version jump, bitnami", version_jump),
@@ -237,6 +238,74 @@ fn first_attempt(world: &mut World) {
         let patch = json!({"spec": {"template": {"spec": pod}}}).to_string();
         world.namespace.kubectl(&["patch", "statefulset", NAME, "--patch", &patch]);
     });
+}
+
+/// A broker that boots without an error, but lacks much of what its manifests declare.
+fn declared(world: &mut World) {
+    let settings = [
+        "default_user = shop",
+        "load_definitions = /settings/definitions.json",
+        "management.path_prefix = /mq",
+        "management.tcp.port = 8080",
+        "auth_ldap.servers.1 = ldap.absent.svc.cluster.local.",
+    ];
+    let files = json!({
+        "rabbitmq.conf": settings.join("\n") + "\n",
+        "definitions.json": json!({"vhosts": [{"name": "/"}]}).to_string(),
+        "plugins": "[rabbitmq_management, rabbitmq_auth_backend_ldap].\n",
+    });
+    let broker = json!({
+        "name": "rabbitmq",
+        "image": installations::broker_image(world),
+        "env": [
+            {"name": "RABBITMQ_CONFIG_FILE", "value": "/settings/rabbitmq.conf"},
+            {"name": "RABBITMQ_ENABLED_PLUGINS_FILE", "value": "/settings/plugins"},
+            {"name": "RABBITMQ_PLUGINS", "value": "rabbitmq_mqtt"},
+        ],
+        "readinessProbe": {"httpGet": {"port": 8080, "path": "/api/index.html"}},
+        "volumeMounts": [
+            {"name": "settings", "mountPath": "/settings"},
+            {"name": "data", "mountPath": "/var/lib/rabbitmq"},
+        ],
+    });
+    let volume = json!({"name": "settings", "configMap": {"name": NAME}});
+    let claim =
+        json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}});
+    let ports = json!([{"name": "amqp", "port": 5672}, {"name": "ui", "port": 15672}]);
+    let labels = json!({"app": NAME});
+    installations::apply(
+        world,
+        &[
+            json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": NAME}, "data": files}),
+            json!({
+                "apiVersion": "v1", "kind": "Service", "metadata": {"name": NAME},
+                "spec": {"selector": labels, "ports": ports},
+            }),
+            json!({
+                "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": NAME},
+                "spec": {
+                    "replicas": 1, "serviceName": NAME, "selector": {"matchLabels": labels},
+                    "template": {"metadata": {"labels": labels}, "spec": {"containers": [broker], "volumes": [volume]}},
+                    "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": claim}],
+                },
+            }),
+        ],
+    );
+
+    let mut it = Installation::new(world);
+    it.execute_fix("moves the API to /mq/api");
+    assert!(polled(LIMIT, Duration::from_secs(5), &mut || {
+        it.is_rolled_out() && it.finding("has no users").is_some()
+    }));
+
+    // The printed command would prompt for this password.
+    it.world.namespace.shell("mq-0", "rabbitmqctl add_user shop e2e0ShopPassword");
+    it.follow("no user has any permissions");
+    it.follow("port 15672 of Service mq");
+
+    for leftover in ["`rabbitmq_mqtt`", "cannot resolve ldap.absent"] {
+        assert_eq!(it.finding(leftover).expect(leftover)["severity"], "info");
+    }
 }
 
 fn operator(world: &mut World) {

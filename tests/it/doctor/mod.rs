@@ -190,7 +190,8 @@ fn without_names() -> World {
     service["spec"] = serde_json::json!({"clusterIP": "None", "publishNotReadyAddresses": true});
     world.object("service.prodmq-headless", &service);
     let host = |pod: &str| format!("{pod}.prodmq-headless.rabbitmq.svc.cluster.local");
-    let names = format!("@@ names\n{} peer 2\n{} peer 2\n\n@@ end", host("prodmq-0"), host("prodmq-3"));
+    let names =
+        format!("@@ names\n{} peer 2\n{} peer 2\n\n@@ end", host("prodmq-0"), host("prodmq-3"));
     world.write("cluster/probe.prodmq-2", &probe("prodmq-2", false).replace("@@ end", &names));
     world
 }
@@ -204,6 +205,7 @@ fn reports_a_peer_whose_name_does_not_resolve() {
 
       × DNS  prodmq-2 cannot resolve other brokers' hostnames
           prodmq-2 cannot resolve prodmq-0, whose pod IP is 10.42.0.0
+          possible causes: the DNS server is down, or a NetworkPolicy blocks port 53
           fix:   kubectl --context test --namespace kube-system get pods --selector k8s-app=kube-dns --output wide
           risk:  none: the brokers will recover on their own once DNS works again
           see:   mqctl explain DNS

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use super::{close_command, first_few, in_window};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::fix::Fix;
+use crate::diagnosis::rules::declared::users;
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 use crate::live::applications::Source;
@@ -135,7 +136,9 @@ pub(crate) fn refused_logins(snapshot: &Snapshot, clients: &[&ClientId]) -> Opti
     refused.retain(|id| {
         let client = &traffic.clients[*id];
         let is_fixed = client.connections > 0 && applications.addresses.pod(&id.address).is_some();
-        client.refused_logins > 0 && (is_ongoing || !is_fixed)
+        client.refused_logins > 0
+            && (is_ongoing || !is_fixed)
+            && !users::explains_refusal(snapshot, &id.user)
     });
     let application = applications.addresses.application(&refused.first()?.address);
 

@@ -142,7 +142,9 @@ fn only_in_log(broker: &BrokerSnapshot) -> Option<Unresolved<'_>> {
 /// The host that Erlang's HTTP client couldn't resolve during a boot, and its error.
 fn failed_host(broker: &BrokerSnapshot) -> Option<(&str, &str)> {
     static NXDOMAIN: LazyLock<Regex> = LazyLock::new(|| {
-        pattern(r#"\{to_address,[ \n]*\{\\?"(?<host>[0-9A-Za-z._-]+)\\?"[^"]{0,200}?\[inet\], *nxdomain\}"#)
+        pattern(
+            r#"\{to_address,[ \n]*\{\\?"(?<host>[0-9A-Za-z._-]+)\\?"[^"]{0,200}?\[inet\], *nxdomain\}"#,
+        )
     });
 
     if broker.runs() {
@@ -174,8 +176,9 @@ fn with_cause(snapshot: &Snapshot, name: &Unresolved<'_>, mut finding: Finding) 
                 .fix(Fix::inspect(snapshot.kubectl(&["get", "services,endpointslices"])));
         }
         (Some(false), _) => {
-            finding = finding
-                .evidence("kubernetes.default.svc fails too, so cluster DNS isn't working in the pod");
+            finding = finding.evidence(
+                "kubernetes.default.svc fails too, so cluster DNS isn't working in the pod",
+            );
         }
         (None, _) => {}
     }
@@ -194,9 +197,12 @@ fn with_cause(snapshot: &Snapshot, name: &Unresolved<'_>, mut finding: Finding) 
         _ => "the DNS server is down",
     };
     let system = Target { namespace: "kube-system".to_owned(), ..snapshot.target.clone() };
-    let servers = system.kubectl(&["get", "pods", "--selector", "k8s-app=kube-dns", "--output", "wide"]);
+    let servers =
+        system.kubectl(&["get", "pods", "--selector", "k8s-app=kube-dns", "--output", "wide"]);
     finding
         .evidence(format!("possible causes: {causes}, or a NetworkPolicy blocks port 53"))
-        .fix(Fix::inspect(snapshot.kubectl(&["get", "networkpolicies"])).then(Fix::inspect(servers)))
-.caution("the brokers will recover on their own once DNS works again")
+        .fix(
+            Fix::inspect(snapshot.kubectl(&["get", "networkpolicies"])).then(Fix::inspect(servers)),
+        )
+        .caution("the brokers will recover on their own once DNS works again")
 }

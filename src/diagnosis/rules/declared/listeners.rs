@@ -84,7 +84,9 @@ struct Expected {
 impl Expected {
     fn by_probe(probe: &Probe) -> Option<Self> {
         static LOCAL_URL: LazyLock<Regex> = LazyLock::new(|| {
-            pattern(r"(?<tls>https://([!-~]*@)?)?(localhost|127\.0\.0\.1):(?<port>[0-9]+)(?<path>/[!-~]*)")
+            pattern(
+                r"(?<tls>https://([!-~]*@)?)?(localhost|127\.0\.0\.1):(?<port>[0-9]+)(?<path>/[!-~]*)",
+            )
         });
 
         if probe.has_host() {
@@ -152,7 +154,8 @@ impl<'a> Actual<'a> {
     fn compare(&self, expected: &Expected) -> Option<Mismatch> {
         let own = &self.broker.container;
         let mut containers = self.broker.pod.object.spec.long_running_containers();
-        if containers.any(|it| it.name != own.name && it.has_port(it.resolve_port(&expected.port))) {
+        if containers.any(|it| it.name != own.name && it.has_port(it.resolve_port(&expected.port)))
+        {
             return None;
         }
 
@@ -328,7 +331,8 @@ fn service_port(
     // Charts publish some ports whether or not the feature behind them is turned on.
     let is_chart_default = INTERNAL_PORTS.contains(&port.port.into())
         || (intended.is_some_and(Protocol::uses_tls) && !pod.listeners.has_certificate)
-        || (matches!(snapshot.profile.chart, ChartRef::Builtin) && *name != snapshot.names.external_service);
+        || (matches!(snapshot.profile.chart, ChartRef::Builtin)
+            && *name != snapshot.names.external_service);
     if is_chart_default {
         return None;
     }

@@ -67,7 +67,9 @@ fn declared(status: &BrokerStatus) -> BTreeMap<String, Source> {
 
     plugins.extend(declared.in_environment.iter().map(|name| (name.clone(), Source::Environment)));
     for backend in status.auth_backends.iter().flatten() {
-        if let Some(kind @ ("ldap" | "http" | "oauth2")) = backend.strip_prefix("rabbit_auth_backend_") {
+        if let Some(kind @ ("ldap" | "http" | "oauth2")) =
+            backend.strip_prefix("rabbit_auth_backend_")
+        {
             plugins.insert(format!("rabbitmq_auth_backend_{kind}"), Source::AuthBackends);
         }
     }
