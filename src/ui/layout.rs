@@ -103,7 +103,7 @@ impl Layout {
     fn table(self, table: &Table) -> Vec<String> {
         let count = table.rows.iter().map(Vec::len).max().unwrap_or(0);
         let mut rows = Vec::new();
-        for row in &table.rows {
+        for row in table.rows.iter().flat_map(|row| break_after_commands(row)) {
             let mut cells: Vec<String> = row.iter().map(|cell| self.paint(cell)).collect();
             cells.resize(count, String::new());
             rows.push(cells);
@@ -141,6 +141,19 @@ impl Layout {
         let body = line.split_off(body_start);
         (line, body)
     }
+}
+
+/// Moves whatever follows a command in the last cell to a row of its own.
+fn break_after_commands(row: &[Text]) -> Vec<Vec<Text>> {
+    let Some((last, leading)) = row.split_last() else { return vec![Vec::new()] };
+    let parts = last.command_lines();
+    let mut cells = parts.chunks(2).map(|pair| Text::join(pair, ""));
+
+    let mut rows = vec![leading.iter().cloned().chain(cells.next()).collect()];
+    for cell in cells.filter(|cell| !cell.is_empty()) {
+        rows.push(leading.iter().map(|_| Text::default()).chain([cell]).collect());
+    }
+    rows
 }
 
 fn color_of(style: Style) -> styling::Style {

@@ -222,6 +222,7 @@ impl TryFrom<String> for Run {
     fn try_from(template: String) -> Result<Self, String> {
         let kind = match template.split(' ').collect::<Vec<_>>()[..] {
             ["mqctl", "doctor" | "explain" | "logs" | "plan" | "status", ..]
+            | ["mqctl", "clients", "list", ..]
             | ["kubectl", "describe" | "get" | "logs", ..]
             | ["kubectl", "config", "get-contexts"] => Self::Inspect,
             ["mqctl", _, ..] => Self::Operation,

@@ -229,7 +229,8 @@
   origin: broker
   patterns:
     - 'Ranch acceptor reducing accept rate: out of file descriptors'
-  fix: find the clients that are leaking connections, or raise the open file limit
+  run: mqctl clients list {name}
+  remark: shows who holds the connections; if none are leaked, raise the open file limit
   risk: none
   source: rabbitmq-server issue 1670
   example: 'Ranch acceptor reducing accept rate: out of file descriptors'

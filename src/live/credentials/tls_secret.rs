@@ -163,8 +163,11 @@ impl TlsSecret {
             fix: if profile.certificate.is_generated {
                 self.renewal(profile)
             } else {
-                Renewal::Manual("add the name to the certificate, or list the names that clients use in `tls.names`"
-                    .into())
+                Renewal::Manual(
+                    "add the name to the certificate, or list the names that clients use in \
+                     `tls.names`"
+                        .into(),
+                )
             },
             affects_all_clients: false,
         })

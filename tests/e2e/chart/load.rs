@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::drill::advice::{Advised, shell};
+use crate::drill::advice::{Advised, printed_fix, shell};
 use crate::harness::environment::{Helm, KHEPRI, has_program};
 use crate::harness::family::Family;
 use crate::harness::findings::until_first;
@@ -91,6 +91,8 @@ fn ends_the_alarm_of_a_large_log(world: &mut World) {
     let finding = until_first(world, "MEM")["findings"][0].take();
     assert!(finding["evidence"].to_string().contains("write-ahead log"), "{finding:#}");
 
+    let fix = printed_fix(&finding, || world.mqctl(&["doctor", NAME]));
+
     // The first step clears the alarm.
     let pods = world.namespace.pods();
     let roll_over = finding["steps"][0]["command"].as_str().expect("a command");
@@ -100,7 +102,7 @@ fn ends_the_alarm_of_a_large_log(world: &mut World) {
 
     // The others keep it from returning.
     let mut advised = Advised::default();
-    advised.follow(world, &finding);
+    advised.paste(world, &fix);
     assert!(log_limit(world) < 64 << 20, "{}", advised.transcript());
 }
 

@@ -70,7 +70,7 @@ fn apply_fix(world: &mut World, findings: &[Value]) {
         findings.iter().find(|finding| finding["severity"] == "warning").expect("a warning");
     let fix = warning["fix"].as_str().expect("a fix");
     let (line, command) =
-        fix.split_once("     in the profile, then: mqctl ").expect("a line and a command");
+        fix.split_once("   # in the profile, then: mqctl ").expect("a line and a command");
 
     let fields: Value = serde_yaml::from_str(line).expect("YAML");
     world.set_field("/values/configuration", fields["values"]["configuration"].clone());

@@ -4,7 +4,7 @@ pub(crate) mod installations;
 
 use serde_json::{Value, json};
 
-use crate::drill::advice::{Advised, shell};
+use crate::drill::advice::{Advised, printed_fix, shell};
 use crate::harness::amqp::{Broker, Kind, messages};
 use crate::harness::environment::{Helm, KHEPRI, MNESIA};
 use crate::harness::family::Family;
@@ -73,7 +73,8 @@ fn follow_fix(world: &mut World, code: &str) -> String {
     });
 
     let mut advised = Advised::default();
-    advised.follow(world, &finding);
+    let fix = printed_fix(&finding, || mqctl(world, "doctor"));
+    advised.paste(world, &fix);
     assert!(advised.transcript().ends_with("[exit 0]\n"), "{}", advised.transcript());
     advised.transcript().to_owned()
 }

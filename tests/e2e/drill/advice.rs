@@ -26,18 +26,11 @@ enum Step<'a> {
 
 impl<'a> Step<'a> {
     fn parse(text: &'a str) -> Self {
-        // Anything after five spaces is a remark.
-        let text = text.split_once("     ").map_or(text, |(step, _remark)| step);
         if ["mqctl ", "kubectl ", "helm ", "printf "]
             .iter()
             .any(|program| text.starts_with(program))
         {
             return Self::Command(text);
-        }
-
-        // The command may have a lead-in, as in "finish it: mqctl credentials rotate mq".
-        if let Some(colon) = text.find(": mqctl ") {
-            return Self::Command(&text[colon + 2..]);
         }
 
         let is_field = text.split_once(": ").is_some_and(|(field, _)| !field.contains(' '));
@@ -50,17 +43,22 @@ impl Advised {
         &self.transcript
     }
 
-    /// Follows the steps of a `doctor` fix in order.
+    /// Runs `doctor`, and pastes the fix that it prints for a finding from its JSON report.
     pub(crate) fn follow(&mut self, world: &mut World, finding: &Value) {
-        let fix = finding["fix"].as_str().expect("a fix");
-        self.transcript += &format!("fix: {fix}\n");
+        let fix = printed_fix(finding, || world.mqctl(&["doctor", NAME]));
+        self.paste(world, &fix);
+    }
 
-        for step in finding["steps"].as_array().expect("steps") {
-            if let Some(command) = step["command"].as_str() {
-                assert!(fix.contains(command), "`{command}` is not printed in: {fix}");
-                self.execute(world, command);
-            } else {
-                world.add_fields(step["profile"].as_object().expect("fields").clone());
+    /// Pastes each line into a shell or the profile.
+    pub(crate) fn paste(&mut self, world: &mut World, fix: &PrintedFix) {
+        self.transcript += &fix.text;
+        for line in &fix.steps {
+            match Step::parse(line) {
+                Step::Command(command) => {
+                    self.execute(world, command);
+                }
+                Step::Setting(fields) => world.add_fields(fields),
+                Step::Manual => {}
             }
         }
     }
@@ -76,7 +74,7 @@ impl Advised {
                 return true;
             }
 
-            match ran.stderr.lines().find_map(|line| line.strip_prefix("hint: ")).map(Step::parse) {
+            match first_hint(&ran.stderr) {
                 Some(Step::Command(next)) => next.clone_into(&mut command),
                 Some(Step::Setting(fields)) => world.add_fields(fields),
                 Some(Step::Manual) | None => break,
@@ -99,10 +97,9 @@ impl Advised {
     /// `1  keep mq-0, forget mq-2, then let it rejoin  loses the classic queues on mq-2 and their
     /// messages  recommended`.
     pub(super) fn announced_loss(&self) -> Loss {
-        let is_rebuild =
-            |line: &str| line.starts_with("$ mqctl rebuild") && line.contains("loses all messages");
-        let mut loss =
-            Loss { all_messages: self.transcript.lines().any(is_rebuild), ..Loss::default() };
+        let has_rebuilt = self.transcript.contains("$ mqctl rebuild");
+        let all_messages = has_rebuilt && self.transcript.contains("loses all messages");
+        let mut loss = Loss { all_messages, ..Loss::default() };
 
         let announces = |line: &&str| {
             line.trim_end().ends_with("recommended")
@@ -142,6 +139,53 @@ impl Advised {
         }
         loss
     }
+}
+
+/// A hint's command may be on the line after its lead-in.
+fn first_hint(stderr: &str) -> Option<Step<'_>> {
+    let mut lines = stderr.lines();
+    let hint = lines.find_map(|line| line.strip_prefix("hint: "))?;
+    Some(Step::parse(if hint.ends_with(':') { lines.next()?.trim() } else { hint }))
+}
+
+/// The first choice among the fixes that `doctor` prints for a finding.
+pub(crate) struct PrintedFix {
+    text: String,
+    /// Everything after each `fix:` and `then:` label.
+    steps: Vec<String>,
+}
+
+/// There are no steps if the problem has gone away since `finding` was reported.
+pub(crate) fn printed_fix(finding: &Value, doctor: impl Fn() -> RunResult) -> PrintedFix {
+    let code = finding["code"].as_str().expect("a code");
+    let steps = finding["steps"].as_array().expect("steps");
+    let commands: Vec<&str> = steps.iter().filter_map(|step| step["command"].as_str()).collect();
+
+    // Findings about traffic depend on a short sample, so a single run can miss them.
+    let text = (0..3).find_map(|_| {
+        let page = doctor().stdout;
+        let fixes = page
+            .split("      see:   ")
+            .filter(|block| block.contains(&format!(" {code}  ")))
+            .filter_map(|block| Some(&block[block.find("      fix:   ")?..]));
+        let closest =
+            fixes.min_by_key(|fix| commands.iter().filter(|it| !fix.contains(**it)).count())?;
+
+        // Reading the log repairs nothing, so the user moves on to the alternative.
+        let mut choices = closest.split("      or:    ");
+        let first = choices.next()?;
+        Some(match choices.next() {
+            Some(other) if first.contains(" logs ") => format!("{first}      fix:   {other}"),
+            _ => first.to_owned(),
+        })
+    });
+    let text = text.unwrap_or_else(|| format!("doctor no longer prints a fix for {code}\n"));
+
+    let steps = text
+        .lines()
+        .map(str::trim)
+        .filter_map(|line| line.strip_prefix("fix:   ").or(line.strip_prefix("then:  ")));
+    PrintedFix { steps: steps.map(str::to_owned).collect(), text }
 }
 
 /// Prepares a command line. Confirmation comes from the environment so that the line runs exactly

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::advice::Advised;
+use super::advice::{Advised, printed_fix};
 use super::ledger::{Ledger, Loss};
 use crate::discovery::installations;
 use crate::families::plain_helm::{self, PASSWORD};
@@ -95,7 +95,8 @@ impl<'a> Installation<'a> {
             finding.unwrap_or_else(|| panic!("no `{words}`: {}", self.mqctl("doctor").stdout));
 
         let mut advised = Advised::default();
-        advised.follow(self.world, &finding);
+        let fix = printed_fix(&finding, || self.mqctl("doctor"));
+        advised.paste(self.world, &fix);
         assert!(advised.transcript().ends_with("[exit 0]\n"), "{}", advised.transcript());
         finding
     }

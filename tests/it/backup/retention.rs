@@ -101,7 +101,7 @@ fn keeps_and_recommends_the_last_backup_before_a_loss() {
 
     let refused = world.run(&RESTORE).assert_exit(78);
     refused.assert_unchanged();
-    let hints: Vec<&str> = refused.stderr.lines().filter(|it| it.starts_with("hint:")).collect();
+    let hints: Vec<&str> = refused.stderr.split("hint:").skip(1).collect();
     assert!(hints[0].contains(&good) && hints[0].contains("380 messages"), "{refused}");
     assert!(hints[1].contains(&empty) && hints[1].contains(" 0 messages"), "{refused}");
 

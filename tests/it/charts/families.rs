@@ -215,7 +215,7 @@ fn rejects_a_cookie_rotation_that_reaches_no_broker() {
     assert_eq!(
         run.stderr,
         "error: `groundhog2k` charts only write the Erlang cookie to a volume once, so the brokers would never get a new one; nothing was changed\n\
-         hint: mqctl credentials rotate prodmq   # changes the password instead\n"
+         hint: mqctl credentials rotate prodmq\n      # changes the password instead\n"
     );
 }
 

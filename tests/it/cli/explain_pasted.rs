@@ -106,9 +106,9 @@ fn explains_the_example_of_each_known_message() {
             wrong.push(format!("{}: {}", message.example, page["failures"]));
         }
 
-        if let Some((_, command)) = field("fix").split_once("mqctl ") {
-            let words = command.split("     ").next().unwrap().split(' ');
-            let parsed = Cli::try_parse_from(std::iter::once("mqctl").chain(words));
+        let steps = page["failures"][0]["steps"].as_array().into_iter().flatten();
+        for command in steps.filter_map(|step| step["command"].as_str()?.strip_prefix("mqctl ")) {
+            let parsed = Cli::try_parse_from(std::iter::once("mqctl").chain(command.split(' ')));
             assert!(parsed.is_ok(), "{command}");
         }
     }

@@ -32,8 +32,8 @@ fn assert_refused(world: &World, args: &[&str]) -> Transcript {
 /// Runs the command at the end of the first hint, and confirms its plan.
 #[track_caller]
 fn follow_hint(world: &World, refused: &Transcript) {
-    let hint = refused.stderr.lines().find(|line| line.starts_with("hint: ")).unwrap();
-    let command = hint.rsplit_once(": ").unwrap().1;
+    let (_, hint) = refused.stderr.split_once("hint: ").unwrap();
+    let command = hint.lines().find(|line| !line.ends_with(':')).unwrap().trim();
     let script = format!("mqctl() {{ \"$0\" \"$@\" --yes; }}; PATH=$PATH:/bin; {command}");
     world.transcribe(&[command], &mut world.shell(&script, &[])).assert_exit(0);
 }
@@ -79,7 +79,7 @@ fn commands_that_compare_name_the_outdated_file() {
     for args in [&["status", "prodmq"][..], &["credentials", "show", "prodmq"]] {
         let output = world.run(args).output();
         assert!(output.contains("prodmq.secrets.yaml is outdated"), "{output}");
-        assert!(output.contains("update it: mqctl credentials adopt prodmq"), "{output}");
+        assert!(output.contains("mqctl credentials adopt prodmq"), "{output}");
     }
 }
 

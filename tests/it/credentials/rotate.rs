@@ -248,7 +248,7 @@ fn next_start_completes_a_rotation_interrupted_by_a_stop() {
         world.run_with_children(&ROTATE);
         world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
         let refused = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
-        assert!(refused.stderr.contains("rotate prodmq   # finishes it"), "{refused}");
+        assert!(refused.stderr.contains("rotate prodmq\n      # finishes it"), "{refused}");
         let run = world.run(&ROTATE).assert_exit(0);
         assert!(
             run.stdout.contains("new password when they start.\nNext: mqctl install prodmq"),

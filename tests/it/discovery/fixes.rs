@@ -261,3 +261,48 @@ fn a_pending_claim_is_deleted_without_waiting() {
     let fix = report["findings"][0]["fix"].as_str().unwrap();
     assert!(fix.contains("delete --interactive=false --wait=false --filename -"), "{fix}");
 }
+
+fn from_chart_named(name: &str) -> World {
+    let about = json!({"name": name, "version": "1.2.0"});
+    let chart = json!({"metadata": about, "values": {"bus": bitnami_defaults()}});
+    from_helm("shop/charts/bus/templates/statefulset.yaml", "bus-16.0.16", &chart, &json!({}))
+}
+
+#[test]
+fn a_fix_line_holds_only_a_command() {
+    let world = from_chart_named("true`; touch MARKER; `true");
+    let page = world.run(&["doctor", "--only", "MEM"]).stdout;
+    let line = page.lines().find_map(|line| line.trim().strip_prefix("fix:   ")).unwrap();
+
+    let report = world.run(&["doctor", "--only", "MEM", "-o", "json"]).json();
+    assert_eq!(report["findings"][0]["steps"], json!([{"command": line}]));
+    assert!(!line.contains("MARKER") && page.contains("note:  replace CHART with"), "{page}");
+}
+
+#[test]
+fn advises_a_rollback_only_after_reviewing_the_record() {
+    let advice = |status: &str| {
+        let world = from_chart_named("shop");
+        world.remove("cluster/service.prodmq-headless");
+        world.write("cluster/status", status);
+        world.run(&["doctor", "--only", "DNS"]).stdout
+    };
+    let with_object = |kind: &str| {
+        let object = json!({"kind": kind, "metadata": {"name": "forged"}});
+        json!({"version": 1, "manifest": format!("---\n{object}\n")}).to_string()
+    };
+
+    let page = advice(&with_object("Service"));
+    assert!(page.contains(" rollback prodmq 1\n") && !page.contains("risk:  none"), "{page}");
+
+    let hook = json!({"hooks": [{"kind": "Job", "name": "forged", "events": ["pre-rollback"]}]});
+    for (status, reason) in [
+        (with_object("ClusterRole"), "ClusterRole/forged is cluster-wide"),
+        (with_object("RoleBinding"), "RoleBinding/forged may grant more"),
+        (hook.to_string(), "it runs the hook Job/forged"),
+        ("unreadable".to_owned(), "couldn't review"),
+    ] {
+        let page = advice(&status);
+        assert!(page.contains(reason) && !page.contains(" rollback prodmq"), "{page}");
+    }
+}

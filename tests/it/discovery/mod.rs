@@ -136,10 +136,10 @@ fn a_mistyped_profile_is_corrected_instead_of_installed() {
 
     let report = world.run(&["doctor", "prodmq", "-o", "json"]).json();
     assert_eq!(report["findings"][0]["steps"], json!([{"profile": {"release": "orders"}}]));
-    assert!(report.to_string().contains("for a new release: mqctl install prodmq"), "{report:#}");
+    assert!(report.to_string().contains("or: mqctl install prodmq"), "{report:#}");
     for command in ["status", "connect"] {
         let output = world.run(&[command, "prodmq"]).output();
-        assert!(output.contains("release: orders     if you meant rabbitmq/orders"), "{output}");
+        assert!(output.contains("release: orders   # if you meant rabbitmq/orders"), "{output}");
     }
 }
 

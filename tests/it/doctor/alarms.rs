@@ -9,8 +9,8 @@ use crate::doctor::scenarios::{Scenario, recorded};
 fn steps(scenario: &Scenario) -> String {
     let findings = mqctl::diagnosis::rules::findings(&scenario.picture());
     let errors = findings.iter().filter(|(_, finding)| finding.title.contains(" alarm on "));
-    let steps = errors.flat_map(|(_, finding)| finding.fix.steps());
-    steps.map(|step| json!(step).to_string()).collect::<Vec<_>>().join("\n")
+    let steps = errors.flat_map(|(_, finding)| json!(finding)["steps"].as_array().unwrap().clone());
+    steps.map(|step| step.to_string()).collect::<Vec<_>>().join("\n")
 }
 
 fn with_limits(watermark: u64, disk_limit: u64) -> Scenario {

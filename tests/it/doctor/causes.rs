@@ -175,8 +175,7 @@ fn refused(words: &str) -> String {
         .push(json!({"kind": "Event", "reason": "FailedCreate", "lastTimestamp": time, "message": message}));
     assert_eq!(scenario.codes(), [ErrorCode::Admission], "{}", scenario.page());
     let page = scenario.page();
-    let fix = page.lines().find_map(|line| line.trim().strip_prefix("fix:   ")).unwrap();
-    fix.to_owned()
+    page.split_once("fix:   ").unwrap().1.to_owned()
 }
 
 const REFUSALS: [(&str, &str); 22] = [
@@ -254,7 +253,7 @@ const REFUSALS: [(&str, &str); 22] = [
     ),
     (
         r#"Internal error occurred: failed calling webhook "validate.kyverno.svc-fail": connect: connection refused"#,
-        "kubectl --namespace rabbitmq get validatingwebhookconfigurations,mutatingwebhookconfigurations     helps you find the unresponsive Service behind validate.kyverno.svc-fail",
+        "kubectl --namespace rabbitmq get validatingwebhookconfigurations,mutatingwebhookconfigurations\n      note:  helps you find the unresponsive Service behind validate.kyverno.svc-fail",
     ),
 ];
 

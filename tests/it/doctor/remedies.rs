@@ -76,7 +76,7 @@ const STARTS: [(&str, [&str; 3]); 13] = [
         [
             "it has no permission to write to its volume",
             "mkdir: cannot create directory '/var/lib/rabbitmq/mnesia': Permission denied",
-            "values: {podSecurityContext: {fsGroup: 999}}     in the profile, then: mqctl upgrade rmq",
+            "values: {podSecurityContext: {fsGroup: 999}}   # in the profile, then: mqctl upgrade rmq",
         ],
     ),
     (
@@ -92,7 +92,7 @@ const STARTS: [(&str, [&str; 3]); 13] = [
         [
             "the Erlang VM cannot allocate enough memory",
             "eheap_alloc: Cannot allocate 1048576 bytes of memory (of type \"heap\").",
-            "values: {resources: {limits: {memory: 1024Mi}}}     in the profile, then: mqctl upgrade rmq",
+            "values: {resources: {limits: {memory: 1024Mi}}}   # in the profile, then: mqctl upgrade rmq",
         ],
     ),
     (
@@ -118,7 +118,7 @@ const STARTS: [(&str, [&str; 3]); 13] = [
         [
             "another broker started or stopped while it was joining",
             "error:{case_clause,{error,{node_not_running,'rabbit@rmq-1'}}}",
-            "kubectl --namespace rabbitmq delete pod rmq-2     restarts it without waiting for the backoff",
+            "kubectl --namespace rabbitmq delete pod rmq-2   # restarts it without waiting for the backoff",
         ],
     ),
     (
@@ -158,7 +158,7 @@ fn suggests_how_to_return_from_a_version_that_is_too_new() {
     let case = [
         "the other brokers do not support its feature flag `amqp_filter_set_bug`",
         "Feature flags: `amqp_filter_set_bug`: unsupported; aborting",
-        "image: {tag: 4.0.5-management}     in the profile, then: mqctl upgrade rmq; mqctl upgrade rmq --to 4.3 --dry-run     prints the steps",
+        "image: {tag: 4.0.5-management}   # in the profile, then: mqctl upgrade rmq && mqctl upgrade rmq --to 4.3 --dry-run   # the dry run prints the upgrade path",
     ];
     told(&scenario, ErrorCode::VersionStep, case);
 }
@@ -205,11 +205,11 @@ const IMAGES: [(&str, &str); 4] = [
     (
         "failed to fetch anonymous token: unexpected status: 401 Unauthorized",
         "kubectl --namespace rabbitmq create secret docker-registry SECRET --from-file .dockerconfigjson=config.json, \
-         then: values: {image: {pullSecrets: [SECRET]}}     in the profile, then: mqctl upgrade rmq",
+         then: values: {image: {pullSecrets: [SECRET]}}   # in the profile, then: mqctl upgrade rmq   # replace SECRET with a name for the new Secret",
     ),
     (
         "dial tcp: lookup registry-1.docker.io: no such host",
-        "image: {repository: REGISTRY/rabbitmq}     in the profile, then: mqctl upgrade rmq",
+        "image: {repository: REGISTRY/rabbitmq}   # in the profile, then: mqctl upgrade rmq   # replace REGISTRY with a registry that the nodes can reach",
     ),
     (
         "tls: failed to verify certificate: x509: certificate signed by unknown authority",
@@ -270,19 +270,19 @@ const PLACES: [(&str, &str); 5] = [
     ),
     (
         "3 node(s) had untolerated taint {dedicated: database}.",
-        "values: {tolerations: [{key: dedicated, operator: Exists}]}     in the profile, then: mqctl upgrade rmq",
+        "values: {tolerations: [{key: dedicated, operator: Exists}]}   # in the profile, then: mqctl upgrade rmq",
     ),
     (
         "3 node(s) were unschedulable.",
-        "kubectl --namespace rabbitmq uncordon NODE     for a node that `kubectl get nodes` shows as SchedulingDisabled",
+        "kubectl --namespace rabbitmq uncordon NODE   # replace NODE with the node's name; for a node that `kubectl get nodes` shows as SchedulingDisabled",
     ),
     (
         "3 node(s) didn't match pod anti-affinity rules.",
-        "add a node, or let brokers share one: values: {affinity: {}}     in the profile, then: mqctl upgrade rmq",
+        "values: {affinity: {}}   # in the profile, then: mqctl upgrade rmq   # lets brokers share a node; or: add a node",
     ),
     (
         "1 node(s) had untolerated taint {node.kubernetes.io/disk-pressure: }.",
-        "kubectl --namespace rabbitmq describe nodes     shows which node has the disk-pressure condition",
+        "kubectl --namespace rabbitmq describe nodes   # shows which node has the disk-pressure condition",
     ),
 ];
 
@@ -296,7 +296,7 @@ fn suggests_a_fix_for_each_scheduling_failure() {
     let mut scenario = recorded("healthy-khepri");
     unscheduled(&mut scenario, 2, "3 Insufficient memory.", 90);
     scenario.pod(2)["spec"]["containers"][0]["resources"]["requests"]["memory"] = json!("2Gi");
-    let fix = "values: {resources: {requests: {memory: 256Mi}}}     in the profile, then: mqctl upgrade rmq; or add a node with more free memory";
+    let fix = "values: {resources: {requests: {memory: 256Mi}}}   # in the profile, then: mqctl upgrade rmq   # or: add a node with more free memory";
     told(&scenario, ErrorCode::Unschedulable, ["rmq-2", "3 Insufficient memory.", fix]);
 }
 
@@ -307,7 +307,7 @@ fn quotes_the_provisioner_of_an_unbound_claim() {
     scenario.object("PersistentVolumeClaim", "data-rmq-2")["status"]["phase"] = json!("Pending");
     let words = "storageclass.storage.k8s.io \"fast\" not found";
     event(&mut scenario, "PersistentVolumeClaim", "data-rmq-2", words);
-    let fix = "kubectl --namespace rabbitmq get storageclasses     then set `storage: {class: …}` \
+    let fix = "kubectl --namespace rabbitmq get storageclasses   # then set `storage: {class: …}` \
          in the profile";
     told(&scenario, ErrorCode::PvcPending, ["rmq-2 cannot get a volume", words, fix]);
 }
@@ -317,13 +317,13 @@ const CONTAINERS: [(&str, &str, &str); 3] = [
     (
         "container has runAsNonRoot and image will run as root",
         "Kubernetes cannot verify that it runs as a non-root user",
-        "values: {podSecurityContext: {runAsUser: 999}}     in the profile, then: mqctl upgrade rmq",
+        "values: {podSecurityContext: {runAsUser: 999}}   # in the profile, then: mqctl upgrade rmq",
     ),
     (
         "Multi-Attach error for volume \"pvc-1\" Volume is already exclusively attached to one node",
         "its volume is still attached to another node",
-        "kubectl --namespace rabbitmq get volumeattachments     if that node is gone for good: kubectl --namespace rabbitmq \
-         taint node NODE node.kubernetes.io/out-of-service=nodeshutdown:NoExecute",
+        "kubectl --namespace rabbitmq get volumeattachments   # or: kubectl --namespace rabbitmq \
+         taint node NODE node.kubernetes.io/out-of-service=nodeshutdown:NoExecute   # replace NODE with that node, if it's gone for good",
     ),
 ];
 
@@ -371,7 +371,7 @@ fn suggests_a_value_for_a_probe_that_interrupts_startup() {
     let case = [
         "the livenessProbe is restarting rmq-2 before it can finish booting",
         "Container rabbitmq failed liveness probe, will be restarted",
-        "values: {livenessProbe: {enabled: false}}     in the profile, then: mqctl upgrade rmq",
+        "values: {livenessProbe: {enabled: false}}   # in the profile, then: mqctl upgrade rmq",
     ];
     told(&scenario, ErrorCode::ProbeKill, case);
 }
@@ -415,4 +415,20 @@ fn reports_one_hanging_command_in_the_singular() {
     scenario.probes[0] = scenario.probes[0].replace("290 955\n", "");
     let title = "1 hung command is using memory in rmq-0";
     assert!(scenario.page().contains(title), "{}", scenario.page());
+}
+
+#[test]
+fn json_separates_steps_from_alternatives() {
+    let mut scenario = recorded("healthy-khepri");
+    unscheduled(&mut scenario, 2, "3 node(s) didn't match Pod's node affinity/selector.", 90);
+    scenario.object("StatefulSet", "rmq")["spec"]["template"]["spec"]["nodeSelector"] =
+        json!({"disk": "fast"});
+
+    let finding = json!(mqctl::diagnosis::rules::findings(&scenario.picture())[0].1);
+    assert!(!finding["steps"].to_string().contains("label node"), "{finding:#}");
+
+    let alternative = &finding["alternatives"][0];
+    let label = "kubectl --namespace rabbitmq label node NODE disk=fast";
+    assert_eq!(alternative["steps"], json!([{"command": label}]));
+    assert_eq!(alternative["placeholders"][0]["name"], "NODE");
 }

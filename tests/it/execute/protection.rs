@@ -17,7 +17,7 @@ fn with_unprotected_copy() -> World {
 }
 
 fn kubectl_hint(run: &Transcript) -> &str {
-    let hint = run.stderr.lines().find_map(|line| Some(line.split_once(", then run: kubectl ")?.1));
+    let hint = run.stderr.lines().find_map(|line| line.trim().strip_prefix("kubectl "));
     hint.unwrap_or_else(|| panic!("{run}"))
 }
 

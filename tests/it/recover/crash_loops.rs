@@ -139,9 +139,12 @@ fn the_last_resort_for_one_broker_is_to_replace_it() {
     let run = world.run(&AUTO).assert_exit(78);
     assert!(!run.stderr.contains("mqctl rebuild"), "{run}");
 
-    let hint = run.stderr.lines().rev().find_map(|line| line.strip_prefix("hint: mqctl "));
+    let hint = run.stderr.rsplit_once("hint: mqctl ").map(|(_, hint)| hint);
     let (command, cost) = hint.and_then(|hint| hint.split_once('#')).expect("a hint");
-    assert_eq!(cost, " last resort: loses the classic queues on prodmq-1 and their messages");
+    assert_eq!(
+        cost.lines().next().unwrap(),
+        " last resort: loses the classic queues on prodmq-1 and their messages"
+    );
 
     let replace = world.run(&command.split_whitespace().collect::<Vec<_>>()).assert_exit(64);
     assert!(replace.stderr.contains("classic queue"), "{replace}");
@@ -208,7 +211,10 @@ fn cancels_a_recovery_that_cannot_be_completed() {
     assert_eq!(world.run_with_children(&AUTO).code, Some(128 + 9));
     world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::without_image()));
     let refused = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
-    assert!(refused.stderr.contains("hint: mqctl abandon prodmq   # abandons it"), "{refused}");
+    assert!(
+        refused.stderr.contains("hint: mqctl abandon prodmq\n      # abandons it"),
+        "{refused}"
+    );
     // prodmq-0, which was held back, starts with the others now.
     let abandon = ["abandon", "prodmq"];
     let unconfirmed = world.run(&[&abandon[..], &["--yes"]].concat()).assert_exit(64);

@@ -238,7 +238,10 @@ fn other_commands_warn_before_they_stop_a_cluster_that_is_down() {
     world.write(file, &secret.replace(mqctl::profile::Image::TAG, "4.0.5-management"));
     for command in [&["delete"][..], &["credentials", "rotate", "--cookie"]] {
         let run = world.run(&[command, &["prodmq", "--dry-run"]].concat()).assert_exit(0);
-        assert!(run.stdout.contains("first run: mqctl recover prodmq"), "{run}");
+        assert!(
+            run.stdout.contains("first run:") && run.stdout.contains("mqctl recover prodmq"),
+            "{run}"
+        );
     }
 }
 

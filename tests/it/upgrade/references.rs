@@ -267,3 +267,14 @@ fn doctor_advises_the_upgrade_once_the_profile_is_corrected() {
     let world = stuck(&json!({}), "secret \"ldap\" not found");
     assert_eq!(first_finding(&world)["fix"], "mqctl upgrade prodmq");
 }
+
+#[test]
+fn doctor_creates_a_secret_with_all_of_its_keys() {
+    let items = ["ca.crt", "tls.crt", "tls.key"].map(|key| json!({"key": key, "path": key}));
+    let volume = mounted(json!({"secret": {"secretName": "ldap", "items": items}}));
+    let finding = first_finding(&stuck(&volume, "secret \"ldap\" not found"));
+
+    let files = "--from-file=ca.crt=FILE --from-file=tls.crt=FILE2 --from-file=tls.key=FILE3";
+    assert!(finding["steps"][0]["command"].as_str().unwrap().ends_with(files), "{finding:#}");
+    assert!(!finding["evidence"].to_string().contains("also: "), "{finding:#}");
+}
