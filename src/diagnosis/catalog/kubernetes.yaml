@@ -515,7 +515,11 @@
   source: kubelet, `pkg/kubelet/images`
   example: 'Failed to pull image "rabbitmq:4": not found'
 
-- cause: the probe is timing out, which is common on a slow or busy node
+- cause: the probe is timing out
+  possible_causes:
+    - its timeout is too short for a slow or busy node
+    - the broker is overloaded
+    - DNS lookups in the pod are slow
   code: NOT-READY
   origin: probe
   patterns:
@@ -538,11 +542,26 @@
   source: seen with bitnami/rabbitmq 16.0.16
   example: 'Liveness probe failed: curl: (22) The requested URL returned error: 401'
 
-- cause: the probe uses a command or endpoint that this image doesn't have
+- cause: the probe's URL returns 404
+  possible_causes:
+    - '`management.path_prefix` moved the API'
+    - this RabbitMQ version doesn't have that endpoint
+    - the probe has the wrong path or port
   code: NOT-READY
   origin: probe
   patterns:
-    - 'probe (failed|errored).*(: (command )?not found|Command ''[^'']+'' not found|executable file not found|(error|statuscode): 404)'
+    - 'probe (failed|errored).*(error|statuscode): 404'
+  fix: use a TCP probe on the AMQP port
+  computed: simpler-probe
+  risk: none
+  source: RabbitMQ documentation, Management Plugin, "Path Prefix"
+  example: 'Readiness probe failed: HTTP probe failed with statuscode: 404'
+
+- cause: the probe uses a command that this image doesn't have
+  code: NOT-READY
+  origin: probe
+  patterns:
+    - 'probe (failed|errored).*(: (command )?not found|Command ''[^'']+'' not found|executable file not found)'
   fix: use a TCP probe on the AMQP port
   computed: simpler-probe
   risk: none

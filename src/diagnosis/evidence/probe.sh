@@ -88,7 +88,8 @@ done
 # Each VM's open file limit, the container's hard limit (which this shell inherits), and the VM's PID.
 section open-files
 for process in /proc/[0-9]*; do
-  read -r line <"$process/comm" && [ "$line" = beam.smp ] || continue
+  read -r line <"$process/comm" || continue
+  [ "$line" = beam.smp ] || continue
   while read -r _ _ kind limit _; do
     # shellcheck disable=SC3045  # dash, bash and BusyBox all support it
     if [ "$kind" = files ]; then echo "$limit $(ulimit -Hn) ${process##*/}"; fi

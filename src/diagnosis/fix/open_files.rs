@@ -18,7 +18,7 @@ const VARIABLE_SINCE: Version = Version(Series(4, 1), 4);
 
 pub(crate) fn raise(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Fix {
     let find_leak = broker.runs().then(|| {
-        Fix::inspect(mqctl!["clients", snapshot.profile.name])
+        Fix::inspect(mqctl!["clients", "list", snapshot.profile.name])
             .note("shows which applications hold the connections")
     });
 

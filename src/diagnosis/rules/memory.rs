@@ -288,11 +288,7 @@ fn killed_at_launch(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Finding {
 }
 
 fn was_killed_before_logging(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
-    let end = &broker.last_end;
-    let [started, finished] =
-        [&end.started_at, &end.finished_at].map(|time| time.as_deref().and_then(Timestamp::read));
-    let was_brief =
-        started.zip(finished).is_some_and(|(start, end)| end.0 - start.0 < FIRST_LINE_SECONDS);
+    let was_brief = broker.last_end.seconds().is_some_and(|it| it < FIRST_LINE_SECONDS);
 
     // Each log line has an Erlang process ID. A broker that logs to a file still prints its banner.
     let is_silent = |log: &str| !log.contains("] <0.") && !log.contains("Starting broker");

@@ -58,6 +58,7 @@ pub(super) fn kill(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Findi
         Finding::error(ErrorCode::ProbeKill, title)
             .warning_if(broker.runs())
             .evidence(format!("kubelet: {}", found.line))
+            .possible_causes(&found.message.possible_causes)
             .fix(remedy(snapshot, broker, probe, &found))
     } else if had_booted {
         return None;
@@ -103,6 +104,7 @@ pub(super) fn readiness(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<
     // The broker responded to mqctl, so the probe must be at fault.
     let finding = match reason(Some(output)) {
         Some(found) => Finding::error(ErrorCode::NotReady, format!("{title}: {}", found.cause()))
+            .possible_causes(&found.message.possible_causes)
             .fix(remedy(snapshot, broker, probe, &found)),
         None => {
             Finding::error(ErrorCode::NotReady, title).fix(check_port(snapshot, broker, &[probe]))

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::causes::crashed;
 use super::known_messages::with_error;
 use super::scenarios::Scenario;
-use super::symptoms::ended;
+use super::symptoms::{ended, killed_by_probe};
 use crate::harness::world::World;
 
 fn first_finding(scenario: &Scenario) -> Value {
@@ -27,6 +27,14 @@ fn lists_the_possible_causes_of_a_message() {
     for page in [crashed(line).page(), World::new().run(&["explain", line]).stdout] {
         assert!(page.contains("possible causes:") && page.contains("- a startup script"), "{page}");
     }
+}
+
+#[test]
+fn does_not_blame_the_image_for_a_404() {
+    let output = "HTTP probe failed with statuscode: 404";
+    let finding = first_finding(&killed_by_probe(" Server startup complete", output));
+    assert!(!has(&finding, "message", "image"), "{finding}");
+    assert!(has(&finding, "possibleCauses", "path_prefix"), "{finding}");
 }
 
 #[test]
@@ -76,7 +84,7 @@ fn a_kill_before_the_first_log_line_is_not_blamed_on_load() {
 
 #[test]
 fn raises_the_open_file_limit_no_further_than_the_hard_limit() {
-    for (limits, step) in [("1024 20000", "20000"), ("20000 20000", "mqctl clients rmq")] {
+    for (limits, step) in [("1024 20000", "20000"), ("20000 20000", "mqctl clients list rmq")] {
         let mut scenario =
             with_error("Ranch acceptor reducing accept rate: out of file descriptors");
         let section = format!("@@ vms\n999999 7\n\n@@ open-files\n{limits} 7\n\n@@ end");

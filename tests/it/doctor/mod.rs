@@ -207,7 +207,9 @@ fn reports_a_peer_whose_name_does_not_resolve() {
 
       × DNS  prodmq-2 cannot resolve other brokers' hostnames
           prodmq-2 cannot resolve prodmq-0, whose pod IP is 10.42.0.0
-          possible causes: the DNS server is down, or a NetworkPolicy blocks port 53
+          possible causes:
+            - the DNS server is down
+            - a NetworkPolicy blocks port 53
           fix:   kubectl --context test --namespace kube-system get pods --selector k8s-app=kube-dns --output wide
           risk:  none: the brokers will recover on their own once DNS works again
           see:   mqctl explain DNS

@@ -26,7 +26,7 @@ pub fn ended(reason: &str, log: &str) -> Scenario {
     scenario
 }
 
-fn killed_by_probe(log: &str, output: &str) -> Scenario {
+pub fn killed_by_probe(log: &str, output: &str) -> Scenario {
     let mut scenario = ended("Error", log);
     let kill = killed("rmq-2", &at(&scenario, -50));
 

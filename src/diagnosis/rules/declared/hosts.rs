@@ -192,15 +192,16 @@ fn with_cause(snapshot: &Snapshot, name: &Unresolved<'_>, mut finding: Finding) 
             .fix(fix::apply(snapshot, &[Change::Pod(json!({"dnsPolicy": needed}))]));
     }
 
-    let causes = match (has_cluster_dns(name.broker), name.source) {
-        (None, None | Some(HostSource::Setting(_))) => "the name is wrong, the DNS server is down",
-        _ => "the DNS server is down",
-    };
+    let may_be_wrong = matches!(
+        (has_cluster_dns(name.broker), name.source),
+        (None, None | Some(HostSource::Setting(_)))
+    );
     let system = Target { namespace: "kube-system".to_owned(), ..snapshot.target.clone() };
     let servers =
         system.kubectl(&["get", "pods", "--selector", "k8s-app=kube-dns", "--output", "wide"]);
     finding
-        .evidence(format!("possible causes: {causes}, or a NetworkPolicy blocks port 53"))
+        .possible_causes(may_be_wrong.then_some("the name is wrong"))
+        .possible_causes(["the DNS server is down", "a NetworkPolicy blocks port 53"])
         .fix(
             Fix::inspect(snapshot.kubectl(&["get", "networkpolicies"])).then(Fix::inspect(servers)),
         )
