@@ -1,10 +1,12 @@
 //! A problem with a release, along with its evidence and fix.
 
 use schemars::JsonSchema;
-use serde::{Serialize, Serializer};
+use serde::Serialize;
 
+use super::fix::{Fix, Risk};
 use crate::error::code::ErrorCode;
-use crate::text::{FixStep, Style, Text};
+use crate::text::{Style, Text};
+use crate::ui::page::Page;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
@@ -38,24 +40,13 @@ pub struct Finding {
     pub title: String,
     /// The observations that support the finding.
     pub evidence: Vec<String>,
-    /// A command to paste or a profile line to change.
-    #[serde(flatten, serialize_with = "with_steps")]
-    #[schemars(with = "FixWithSteps")]
-    pub fix: Text,
+    /// What may be behind the problem, if the evidence fits several causes. None is confirmed.
+    #[serde(rename = "possibleCauses", default, skip_serializing_if = "Vec::is_empty")]
+    pub possible_causes: Vec<String>,
+    #[serde(flatten)]
+    pub fix: Fix,
     /// The data that this fix, or another obvious one, would lose.
-    pub risk: String,
-}
-
-#[derive(Serialize, JsonSchema)]
-struct FixWithSteps {
-    /// The fix in human-readable form.
-    fix: Text,
-    /// The parts of the fix that a program can carry out, in order.
-    steps: Vec<FixStep>,
-}
-
-fn with_steps<S: Serializer>(fix: &Text, serializer: S) -> Result<S::Ok, S::Error> {
-    FixWithSteps { fix: fix.clone(), steps: fix.steps() }.serialize(serializer)
+    pub risk: Risk,
 }
 
 impl Finding {
@@ -67,8 +58,9 @@ impl Finding {
             subjects: Vec::new(),
             title: title.into(),
             evidence: Vec::new(),
-            fix: Text::default(),
-            risk: "none".to_owned(),
+            possible_causes: Vec::new(),
+            fix: Fix::default(),
+            risk: Risk::of_actions(),
         }
     }
 
@@ -139,15 +131,35 @@ impl Finding {
     }
 
     #[must_use]
-    pub fn fix(mut self, fix: impl Into<Text>) -> Self {
-        self.fix = fix.into();
+    pub(crate) fn possible_causes<S: Into<String>>(
+        mut self,
+        causes: impl IntoIterator<Item = S>,
+    ) -> Self {
+        self.possible_causes.extend(causes.into_iter().map(Into::into));
         self
     }
 
     #[must_use]
-    pub fn risk(mut self, risk: impl Into<String>) -> Self {
-        self.risk = risk.into();
+    pub fn fix(mut self, fix: Fix) -> Self {
+        self.fix = fix;
         self
+    }
+
+    /// Sets what the fix loses beyond what its actions imply.
+    #[must_use]
+    pub fn risk(self, loss: impl Into<String>) -> Self {
+        self.with_risk(Risk::loss(loss))
+    }
+
+    /// Sets a remark on the risk of a fix that loses nothing beyond what its actions imply.
+    #[must_use]
+    pub fn caution(self, caution: impl Into<String>) -> Self {
+        self.with_risk(Risk::of_actions().caution(caution))
+    }
+
+    #[must_use]
+    pub(crate) fn with_risk(self, risk: Risk) -> Self {
+        Self { risk, ..self }
     }
 }
 
@@ -155,4 +167,15 @@ impl Finding {
 pub(crate) fn pods_do(pods: &[&str], singular: &str, plural: &str) -> String {
     let verb = if pods.len() == 1 { singular } else { plural };
     format!("{} {verb}", pods.join(", "))
+}
+
+pub(crate) fn list_possible_causes(causes: &[String]) -> Page {
+    let mut page = Page::new();
+    if !causes.is_empty() {
+        page.line("possible causes:");
+    }
+    for cause in causes {
+        page.fact("  - ", cause);
+    }
+    page
 }

@@ -12,16 +12,20 @@ use super::evidence::saved_readings::SavedReadings;
 use super::evidence::{BrokerEvidence, Evidence};
 use super::finding::Finding;
 use super::health::{ExpectedHealth, Health};
+use super::last_change::LastChange;
 use super::probe_failure::{self, ProbeFailure, ProbeKind};
 use super::rules::logged;
 use super::strategy::{self, StrategyOption};
+use super::symptoms::{Details, Observed};
 use crate::chart::ResourceNames;
+use crate::diagnosis::fix::Fix;
 use crate::kube::lease::Lease;
 use crate::kube::objects::Event;
 use crate::kube::objects::container::Container;
-use crate::kube::objects::pod::StateDetails;
+use crate::kube::objects::pod::{ContainerStatus, StateDetails};
 use crate::kube::target::Target;
 use crate::live::applications::Applications;
+use crate::live::discovery::Correction;
 use crate::live::failed_read::FailedRead;
 use crate::live::journal::recovery::RecoveryInProgress;
 use crate::live::nodes::Eviction;
@@ -34,7 +38,7 @@ use crate::rabbitmq::{self, BootPhase, pod_of};
 use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
 use crate::system::timestamp::Timestamp;
 use crate::system::units::parse_bytes;
-use crate::text::{Command, Text, mqctl, with_remark};
+use crate::text::{Command, mqctl};
 use crate::ui::output;
 
 /// How many seconds a start may take on a slow node. Brokers that started more recently aren't
@@ -82,14 +86,18 @@ pub struct Snapshot {
     /// The entries in `users` whose password the brokers reject, mapped to the Secret that holds
     /// it.
     pub refused_users: BTreeMap<String, String>,
+    /// Only read if the release is in trouble.
+    pub(crate) last_change: Option<LastChange>,
+    /// The review of each Helm revision that a fix proposes to apply.
+    pub rollback_reviews: BTreeMap<u32, Result<(), String>>,
     /// What keeps the release from being healthy.
     pub problems: Vec<Finding>,
     /// Reads that got no usable response.
     pub failed_reads: Vec<FailedRead>,
     /// If this release doesn't exist, a profile change that points to one that does.
-    pub correction: Option<Text>,
+    pub correction: Option<Correction>,
     /// The command to run if the brokers reject the profile's password.
-    pub password_fix: Text,
+    pub password_fix: Fix,
     /// The first user's password is its own name or a well-known default.
     pub has_weak_password: bool,
     /// The location and fingerprint of each Erlang cookie stored outside the brokers.
@@ -114,6 +122,8 @@ pub struct BrokerSnapshot {
     pub previous_log: String,
     /// Both logs, unfiltered. A finding may quote them but must not depend on them.
     pub untrusted_logs: [String; 2],
+    /// Only read if the broker is in trouble.
+    pub(crate) details: Details,
     /// The last time the kubelet killed the container for failing a probe.
     pub probe_failure: Option<ProbeFailure>,
     /// The output of the last failed readiness probe in the current container.
@@ -181,6 +191,8 @@ impl Snapshot {
             missing_references: Vec::new(),
             storage_classes: Vec::new(),
             refused_users: BTreeMap::new(),
+            last_change: None,
+            rollback_reviews: BTreeMap::new(),
             correction: None,
             password_fix: password_fix(profile, &cluster, local),
             has_weak_password: local.get(SecretKind::Password).is_some_and(|password| {
@@ -205,6 +217,15 @@ impl Snapshot {
 
     pub fn not_running(&self) -> impl Iterator<Item = &BrokerSnapshot> {
         self.brokers.iter().filter(|broker| !broker.runs())
+    }
+
+    pub(crate) fn in_trouble(&self) -> impl Iterator<Item = &BrokerSnapshot> {
+        self.brokers.iter().filter(|broker| broker.is_in_trouble(self))
+    }
+
+    pub(super) fn observed<'a>(&'a self, broker: &'a BrokerSnapshot) -> Observed<'a> {
+        let BrokerSnapshot { pod, untrusted_logs: logs, .. } = broker;
+        Observed { target: &self.target, pod, logs, events: &self.cluster.events }
     }
 
     pub fn missing(&self) -> impl Iterator<Item = &BrokerSnapshot> {
@@ -353,6 +374,7 @@ impl BrokerSnapshot {
             claim: claim.cloned(),
             pod: reading.pod.clone(),
             untrusted_logs: reading.untrusted_logs.clone(),
+            details: Details::default(),
             evidence: reading.into_evidence(saved),
             warning,
             claim_warning,
@@ -369,6 +391,18 @@ impl BrokerSnapshot {
     /// Returns whether the broker is serving clients.
     pub fn runs(&self) -> bool {
         self.evidence.runs
+    }
+
+    /// Whether clients should be able to reach the broker, but can't. Even a running broker gets
+    /// no traffic while its readiness probe or a sidecar is failing.
+    pub(super) fn is_in_trouble(&self, snapshot: &Snapshot) -> bool {
+        if self.pod.exists() {
+            return !self.runs() || !self.pod.gets_traffic();
+        }
+        match &snapshot.cluster.stateful_set {
+            Some(set) => snapshot.cluster.pods.len() < set.replicas as usize,
+            None => snapshot.cluster.rabbitmq_cluster.is_some(),
+        }
     }
 
     /// Returns the highest layer that the broker has reached.
@@ -430,18 +464,10 @@ impl BrokerSnapshot {
         parse_bytes(self.container.resources.limit("memory")?)
     }
 
-    /// Describes the failed init container, if any. The broker can't start until they all succeed.
-    pub fn failed_init_container(&self) -> Option<String> {
-        self.pod.object.status.init_container_statuses.iter().find_map(|status| {
-            let end = status.state.terminated.as_ref().or(status.last_state.terminated.as_ref())?;
-            if end.exit_code == 0 || status.ready {
-                return None;
-            }
-
-            let name = &status.name;
-            let reason = if end.reason.is_empty() { "Error" } else { &end.reason };
-            Some(format!("init container {name} failed: {reason}, exit code {}", end.exit_code))
-        })
+    /// The broker can't start until all init containers succeed.
+    pub fn failed_init_container(&self) -> Option<&ContainerStatus> {
+        let mut all = self.pod.object.status.init_container_statuses.iter();
+        all.find(|it| !it.ready && it.latest_exit().is_some_and(|exit| exit.exit_code != 0))
     }
 
     /// Returns the fingerprint of the Erlang cookie in use, falling back to the one on the volume.
@@ -498,18 +524,18 @@ fn find_object(objects: &[Value], kind: &str, name: &str) -> Value {
 /// holds a different password, that one may be right. Otherwise the user needs a new one. If the
 /// profile specifies a password source, or the chart takes the password as a value, `mqctl plan`
 /// shows what to change first.
-fn password_fix(profile: &Profile, cluster: &ClusterState, local: &SecretStore) -> Text {
+fn password_fix(profile: &Profile, cluster: &ClusterState, local: &SecretStore) -> Fix {
     let in_profile = fingerprint(Some(local), SecretKind::Password);
     let in_secret = fingerprint(cluster.secret.as_ref(), SecretKind::Password);
 
     let name = &profile.name;
     if in_profile.is_some() && in_secret.is_some() && in_profile != in_secret {
         let adopt = mqctl!["credentials", "adopt", name];
-        with_remark(adopt, "adopts the password that the brokers accept")
+        Fix::operation(adopt).note("adopts the password that the brokers accept")
     } else if profile.credentials.password.is_none() {
-        with_remark(mqctl!["credentials", "rotate", name], "sets a new password")
+        Fix::operation(mqctl!["credentials", "rotate", name]).note("sets a new password")
     } else {
-        with_remark(mqctl!["plan", name], "shows the commands for this profile")
+        Fix::inspect(mqctl!["plan", name]).note("shows the commands for this profile")
     }
 }
 

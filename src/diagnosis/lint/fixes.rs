@@ -3,8 +3,8 @@
 use serde_json::Value;
 
 use crate::chart::families::hints::{HintValues, LintFixes};
+use crate::diagnosis::fix::Fix;
 use crate::system::yaml;
-use crate::text::Text;
 
 /// A setting that each chart spells differently. See [`LintFixes`] for descriptions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,6 +26,7 @@ pub(crate) enum ChartSetting {
     DiscoveryRole,
     NoForceBoot,
     NoUlimit,
+    OpenFiles,
     PortForStartup,
     PortForLiveness,
     PortForReadiness,
@@ -33,8 +34,9 @@ pub(crate) enum ChartSetting {
 
 impl ChartSetting {
     /// The profile line if there is one, or an instruction in terms of the Kubernetes field.
-    pub(super) fn fix(self, family: &str, number: u64) -> Text {
-        self.line(family, number).map_or_else(|| self.instruction(number).into(), Text::setting)
+    pub(super) fn fix(self, family: &str, number: u64) -> Fix {
+        self.line(family, number)
+            .map_or_else(|| Fix::manual(self.instruction(number)), Fix::edit_profile)
     }
 
     /// The profile line, with `number` substituted for `#`.
@@ -79,6 +81,7 @@ impl ChartSetting {
             Self::DiscoveryRole => fixes.discovery_role,
             Self::NoForceBoot => fixes.no_force_boot,
             Self::NoUlimit => fixes.no_ulimit,
+            Self::OpenFiles => fixes.open_files,
             Self::PortForStartup => None,
             Self::PortForLiveness => fixes.port_for_liveness,
             Self::PortForReadiness => fixes.port_for_readiness,
@@ -104,6 +107,7 @@ impl ChartSetting {
             Self::DiscoveryRole => "give the service account a Role that can list endpoints",
             Self::NoForceBoot => "remove the force-boot setting from the pod template",
             Self::NoUlimit => "remove the open files `ulimit` from the container's startup command",
+            Self::OpenFiles => "make the container's startup command run `ulimit -n #`",
             Self::PortForStartup => "make the startupProbe a TCP check on port #",
             Self::PortForLiveness => "make the livenessProbe a TCP check on port #",
             Self::PortForReadiness => "make the readinessProbe a TCP check on port #",

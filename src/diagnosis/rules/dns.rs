@@ -5,18 +5,12 @@ use crate::chart::settings::Place;
 use crate::diagnosis::boot_failure;
 use crate::diagnosis::catalog::Name;
 use crate::diagnosis::finding::Finding;
-use crate::diagnosis::fix::{self, Change};
+use crate::diagnosis::fix::{self, Change, Fix, Risk};
 use crate::diagnosis::lint::publishing;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
-use crate::kube::target::Target;
-use crate::live::state::{BrokerPod, PodState};
+use crate::live::state::BrokerPod;
 use crate::system::units::is_dns_name;
-use crate::text::mqctl;
-
-/// How many seconds a new address may take to resolve. The Service lists a pod immediately, but DNS
-/// servers cache answers for 30 s.
-const DNS_DELAY: i64 = 60;
 
 /// Symptom: a starting broker finds no peers and waits as if they were all down. Running brokers
 /// aren't affected.
@@ -37,24 +31,12 @@ pub(super) fn no_headless_service(snapshot: &Snapshot) -> Option<Finding> {
         ("selects none of the pods", Some(useless_selector(snapshot)?))
     };
 
-    let fix = match snapshot.cluster.release.get() {
-        _ if fix::is_scaled_up(snapshot) => fix::reapply(snapshot),
-        // A rollback to the current revision creates missing objects and changes nothing else.
-        Some(release) if is_missing => {
-            let name = snapshot.profile.release.as_str();
-            snapshot.target.helm(&["rollback", name, release.revision.as_str()]).into()
-        }
-        // With server-side apply, Helm keeps fields that others have set. `mqctl upgrade` reclaims
-        // them first.
-        _ => mqctl!["upgrade", snapshot.profile.name].into(),
-    };
-
     let title = format!("the headless Service {problem}, so the brokers cannot find each other");
     let finding = Finding::error(ErrorCode::Dns, title)
         .warning_if(snapshot.all_brokers_running())
         .subjects(snapshot.not_running().map(BrokerSnapshot::name))
         .evidence_lines(evidence)
-        .fix(fix);
+        .fix(fix::reapply(snapshot));
     Some(finding)
 }
 
@@ -78,57 +60,12 @@ fn useless_selector(snapshot: &Snapshot) -> Option<String> {
     Some(format!("selector: {}", labels.join(", ")))
 }
 
-/// Symptom: a broker waits for running peers as if they were down.
-/// Cause: its DNS server isn't responding, or has no records for the peers.
-/// Source: RabbitMQ documentation, Clustering Guide, "Hostname Resolution Requirements".
-pub(super) fn unresolved_peers(snapshot: &Snapshot) -> Option<Finding> {
-    if snapshot.headless.is_null() || useless_selector(snapshot).is_some() {
-        return None;
-    }
-
-    let mut pods = Vec::new();
-    let mut evidence = Vec::new();
-    for broker in &snapshot.brokers {
-        if let Some((peer, address)) = unresolved_peer(snapshot, broker) {
-            let pod = broker.name();
-            pods.push(pod);
-            evidence.push(format!("{pod} cannot resolve {peer}, whose pod IP is {address}"));
-        }
-    }
-    if pods.is_empty() {
-        return None;
-    }
-
-    let dns = Target { namespace: "kube-system".to_owned(), ..snapshot.target.clone() };
-    let title = format!("{} cannot resolve other brokers' hostnames", pods.join(", "));
-    let finding = Finding::error(ErrorCode::Dns, title)
-        .subjects(pods)
-        .evidence_lines(evidence)
-        .fix(dns.kubectl(&["get", "pods", "--selector", "k8s-app=kube-dns", "--output", "wide"]))
-        .risk("none: the brokers will recover on their own once DNS works again");
-    Some(finding)
-}
-
-/// Returns the name and address of a peer that this broker can't resolve, even though it has had
-/// that address for a while.
-fn unresolved_peer<'a>(
-    snapshot: &'a Snapshot,
-    broker: &BrokerSnapshot,
-) -> Option<(&'a str, &'a str)> {
-    if broker.runs() || broker.running_for(snapshot) <= DNS_DELAY {
-        return None;
-    }
-
-    snapshot.brokers.iter().filter(|peer| peer.name() != broker.name()).find_map(|peer| {
-        let address = peer.pod.object.status.ip.as_deref()?;
-        let is_published = peer.pod.state == PodState::Ready || !hides_waiting_pods(snapshot);
-        let should_resolve = is_published && peer.running_for(snapshot) > DNS_DELAY;
-
-        let host = format!("{}.", peer.name());
-        let is_unresolved =
-            broker.probe.unresolved_peers.iter().any(|name| name.starts_with(&host));
-        (should_resolve && is_unresolved).then_some((peer.name(), address))
-    })
+/// Whether another rule knows why this broker can't resolve the brokers' hostnames.
+pub(super) fn explains_node_names(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
+    no_headless_service(snapshot).is_some()
+        || wrong_domain(snapshot).is_some()
+        || variables::unexpanded(snapshot).is_some()
+        || (hides_waiting_pods(snapshot) && unresolved_host(snapshot, broker).is_some())
 }
 
 /// Symptom: every start fails immediately with `epmd error for host …: nxdomain`.
@@ -145,9 +82,11 @@ pub(super) fn wrong_domain(snapshot: &Snapshot) -> Option<Finding> {
     })?;
 
     let risk = if snapshot.cluster.secret_annotations.booted.is_none() {
-        "none if no broker has ever booted; the change renames the brokers".to_owned()
+        Risk::loss("the change renames the brokers, which is safe if none has ever booted")
     } else {
-        format!("the brokers will only find data that they wrote with `{actual}` in their names")
+        Risk::loss(format!(
+            "the brokers will only find data that they wrote with `{actual}` in their names"
+        ))
     };
     let title = format!("the brokers' names end in {assumed}, but the cluster domain is {actual}");
     let finding = Finding::error(ErrorCode::Dns, title)
@@ -155,7 +94,7 @@ pub(super) fn wrong_domain(snapshot: &Snapshot) -> Option<Finding> {
         .evidence(format!("log: {event}"))
         .evidence(format!("pod search domain: svc.{actual}"))
         .fix(fix::apply(snapshot, &[Change::field(Place::ClusterDomain, &[], actual)]))
-        .risk(risk);
+        .with_risk(risk);
     Some(finding)
 }
 
@@ -189,23 +128,23 @@ pub(super) fn unresolved_host(snapshot: &Snapshot, broker: &BrokerSnapshot) -> O
     let host = Name::UnresolvedHost.pattern().captures(&event)?.name("host");
     let host = host.map_or("a peer's hostname", |host| host.as_str());
 
-    let risk =
-        "none; but change `clusterDomain` only if it is wrong, because that renames the brokers";
+    let caution =
+        "but change `clusterDomain` only if it is wrong, because that renames the brokers";
     let finding =
         Finding::error(ErrorCode::Dns, format!("{} cannot resolve {host}", broker.name()))
             .evidence(format!("log: {event}"))
-            .risk(risk);
+            .caution(caution);
 
     Some(if hides_waiting_pods(snapshot) {
         let service = snapshot.headless["metadata"]["name"].as_str().unwrap_or_default();
         finding
             .evidence("the headless Service publishes only pods that are ready")
-            .fix(snapshot.kubectl(&publishing(service)))
+            .fix(Fix::in_place(snapshot.kubectl(&publishing(service))))
     } else {
-        finding.fix(snapshot.kubectl(&["get", "services,endpointslices"]))
+        finding.fix(Fix::inspect(snapshot.kubectl(&["get", "services,endpointslices"])))
     })
 }
 
-fn hides_waiting_pods(snapshot: &Snapshot) -> bool {
+pub(super) fn hides_waiting_pods(snapshot: &Snapshot) -> bool {
     !snapshot.headless.is_null() && snapshot.headless["spec"]["publishNotReadyAddresses"] != true
 }

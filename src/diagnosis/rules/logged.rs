@@ -4,7 +4,7 @@ use super::applications::blame;
 use crate::diagnosis::catalog::{self, ComputedFix, Match, Name, Origin};
 use crate::diagnosis::causes::Layer;
 use crate::diagnosis::evidence::last_run;
-use crate::diagnosis::finding::Finding;
+use crate::diagnosis::finding::{Finding, Severity};
 use crate::diagnosis::remedy;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, duration, names};
 use crate::error::code::ErrorCode;
@@ -15,7 +15,7 @@ use crate::system::timestamp::Timestamp;
 use crate::system::units::count;
 
 /// Messages older than this many seconds are ignored. An ongoing problem gets logged again.
-const RECENT: i64 = 600;
+pub(crate) const RECENT: i64 = 600;
 /// How long data lost during a boot is reported, in seconds.
 const DAY: i64 = 86400;
 /// The most characters to quote from a message.
@@ -48,6 +48,9 @@ pub(super) fn add(snapshot: &Snapshot, findings: &mut Vec<(Layer, Finding)>) {
         let needs_other_user = found.message.computed == Some(ComputedFix::OwnUser);
         let confirmed = findings[..rule_findings].iter_mut().find(|(_, finding)| {
             finding.code == code
+                || (finding.code == ErrorCode::MissingUser
+                    && finding.severity > Severity::Info
+                    && code == ErrorCode::CredPvc)
                 || (finding.code == ErrorCode::LoginRefused
                     && (code == ErrorCode::CredPvc || needs_other_user))
         });
@@ -148,9 +151,10 @@ fn finding(snapshot: &Snapshot, group: &[Occurrence<'_>]) -> Finding {
         .subjects(pods)
         .evidence(format!("{} log: {quote}", broker.name()))
         .evidence(frequency)
+        .possible_causes(&message.possible_causes)
         .evidence_lines(blame(snapshot, "client:", clients.iter().collect()))
         .fix(remedy::fix(found, snapshot, broker))
-        .risk(&message.risk)
+        .with_risk(message.risk.clone())
 }
 
 /// One finding for each known message in the recent events of a broker's node.
@@ -173,7 +177,7 @@ pub(super) fn node_events(snapshot: &Snapshot) -> Vec<Finding> {
                 .subjects(pods)
                 .evidence(format!("Kubernetes, {} ago: {}", duration(age), found.line))
                 .fix(remedy::fix(&found, snapshot, broker))
-                .risk(&found.message.risk);
+                .with_risk(found.message.risk.clone());
             findings.push(finding);
         }
     }

@@ -21,6 +21,7 @@ pub struct Container {
     pub liveness_probe: Option<Probe>,
     pub readiness_probe: Option<Probe>,
     pub lifecycle: Lifecycle,
+    security_context: Option<SecurityContext>,
     /// `Always` makes an init container a sidecar.
     pub restart_policy: String,
 }
@@ -64,6 +65,10 @@ impl Container {
         signs.into_iter().filter(|is_present| *is_present).count()
     }
 
+    pub(crate) fn has_read_only_root(&self) -> bool {
+        self.security_context.as_ref().is_some_and(|it| it.read_only_root_filesystem.0 == "true")
+    }
+
     pub fn has_port(&self, number: &str) -> bool {
         self.ports.iter().any(|port| port.container_port.0 == number)
     }
@@ -75,6 +80,12 @@ impl Container {
             .find(|named| named.name == port)
             .map_or(port, |named| &named.container_port.0)
     }
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+struct SecurityContext {
+    read_only_root_filesystem: Scalar,
 }
 
 /// A string that a chart may render unquoted, such as a port or a quantity.
@@ -231,6 +242,9 @@ pub struct Probe {
 struct Action {
     command: Vec<Scalar>,
     port: Option<Scalar>,
+    host: Option<String>,
+    scheme: Option<String>,
+    path: Option<String>,
 }
 
 impl Probe {
@@ -255,6 +269,20 @@ impl Probe {
     /// Returns the port name or number that the kubelet connects to.
     pub fn port(&self) -> Option<&str> {
         Some(&self.tcp_socket.port.as_ref().or(self.http_get.port.as_ref())?.0)
+    }
+
+    /// Returns whether the kubelet connects to something other than the pod's address.
+    pub(crate) fn has_host(&self) -> bool {
+        self.tcp_socket.host.is_some() || self.http_get.host.is_some()
+    }
+
+    /// Returns the path that the kubelet requests, if this is an HTTP probe.
+    pub(crate) fn path(&self) -> Option<&str> {
+        self.http_get.port.as_ref().map(|_| self.http_get.path.as_deref().unwrap_or("/"))
+    }
+
+    pub(crate) fn uses_tls(&self) -> bool {
+        self.http_get.scheme.as_deref() == Some("HTTPS")
     }
 
     pub fn period_seconds(&self) -> u64 {

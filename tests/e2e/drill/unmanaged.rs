@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::advice::Advised;
+use super::advice::{Advised, printed_fix};
 use super::ledger::{Ledger, Loss};
 use crate::discovery::installations;
 use crate::families::plain_helm::{self, PASSWORD};
@@ -30,7 +30,9 @@ pub(super) fn tests() -> Vec<Test> {
         Setup::builtin(Helm::Four, MNESIA, 2).test("no profile: StatefulSet", stateful_set),
         Setup::operator(Helm::Four, MNESIA, 1).test("no profile: operator", operator),
         Setup::builtin(Helm::Four, MNESIA, 1).test("no profile: a first attempt", first_attempt),
+        Setup::builtin(Helm::Four, MNESIA, 1).test("no profile: declared but absent", declared),
         bitnami(Helm::Four).test("no profile: bitnami", chart),
+        bitnami(Helm::Three).test("no profile: bad changes, bitnami", bad_changes),
         bitnami(Helm::Three).test("no profile: subchart, bitnami", subchart),
         bitnami(Helm::Three).with_tag(OLD).test("no profile: version jump, bitnami", version_jump),
     ];
@@ -95,7 +97,8 @@ impl<'a> Installation<'a> {
             finding.unwrap_or_else(|| panic!("no `{words}`: {}", self.mqctl("doctor").stdout));
 
         let mut advised = Advised::default();
-        advised.follow(self.world, &finding);
+        let fix = printed_fix(&finding, || self.mqctl("doctor"));
+        advised.paste(self.world, &fix);
         assert!(advised.transcript().ends_with("[exit 0]\n"), "{}", advised.transcript());
         finding
     }
@@ -239,6 +242,74 @@ fn first_attempt(world: &mut World) {
     });
 }
 
+/// A broker that boots without an error, but lacks much of what its manifests declare.
+fn declared(world: &mut World) {
+    let settings = [
+        "default_user = shop",
+        "load_definitions = /settings/definitions.json",
+        "management.path_prefix = /mq",
+        "management.tcp.port = 8080",
+        "auth_ldap.servers.1 = ldap.absent.svc.cluster.local.",
+    ];
+    let files = json!({
+        "rabbitmq.conf": settings.join("\n") + "\n",
+        "definitions.json": json!({"vhosts": [{"name": "/"}]}).to_string(),
+        "plugins": "[rabbitmq_management, rabbitmq_auth_backend_ldap].\n",
+    });
+    let broker = json!({
+        "name": "rabbitmq",
+        "image": installations::broker_image(world),
+        "env": [
+            {"name": "RABBITMQ_CONFIG_FILE", "value": "/settings/rabbitmq.conf"},
+            {"name": "RABBITMQ_ENABLED_PLUGINS_FILE", "value": "/settings/plugins"},
+            {"name": "RABBITMQ_PLUGINS", "value": "rabbitmq_mqtt"},
+        ],
+        "readinessProbe": {"httpGet": {"port": 8080, "path": "/api/index.html"}},
+        "volumeMounts": [
+            {"name": "settings", "mountPath": "/settings"},
+            {"name": "data", "mountPath": "/var/lib/rabbitmq"},
+        ],
+    });
+    let volume = json!({"name": "settings", "configMap": {"name": NAME}});
+    let claim =
+        json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}});
+    let ports = json!([{"name": "amqp", "port": 5672}, {"name": "ui", "port": 15672}]);
+    let labels = json!({"app": NAME});
+    installations::apply(
+        world,
+        &[
+            json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": NAME}, "data": files}),
+            json!({
+                "apiVersion": "v1", "kind": "Service", "metadata": {"name": NAME},
+                "spec": {"selector": labels, "ports": ports},
+            }),
+            json!({
+                "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": NAME},
+                "spec": {
+                    "replicas": 1, "serviceName": NAME, "selector": {"matchLabels": labels},
+                    "template": {"metadata": {"labels": labels}, "spec": {"containers": [broker], "volumes": [volume]}},
+                    "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": claim}],
+                },
+            }),
+        ],
+    );
+
+    let mut it = Installation::new(world);
+    it.execute_fix("moves the API to /mq/api");
+    assert!(polled(LIMIT, Duration::from_secs(5), &mut || {
+        it.is_rolled_out() && it.finding("has no users").is_some()
+    }));
+
+    // The printed command would prompt for this password.
+    it.world.namespace.shell("mq-0", "rabbitmqctl add_user shop e2e0ShopPassword");
+    it.follow("no user has any permissions");
+    it.follow("port 15672 of Service mq");
+
+    for leftover in ["`rabbitmq_mqtt`", "cannot resolve ldap.absent"] {
+        assert_eq!(it.finding(leftover).expect(leftover)["severity"], "info");
+    }
+}
+
 fn operator(world: &mut World) {
     installations::rabbitmq_cluster(world);
     let mut it = Installation::new(world).with_ledger(&["mq-server-0"]);
@@ -307,6 +378,37 @@ fn chart(world: &mut World) {
         upgrade(world, &json!({"customReadinessProbe": probe}));
     });
     assert_has(&slow, "fix", "customReadinessProbe.timeoutSeconds=20");
+}
+
+/// Each change breaks the broker. `doctor` shows the evidence and the change, and undoes it.
+fn bad_changes(world: &mut World) {
+    let values = bitnami_values(world, json!({}));
+    install(world, &Family::Bitnami.chart(world), &values);
+    let mut it = Installation::new(world).with_ledger(&["mq-0"]);
+    let assert_shows = |finding: &Value, facts: &[&str]| {
+        let evidence = finding["evidence"].to_string();
+        assert!(facts.iter().all(|fact| evidence.contains(fact)), "{facts:?}: {finding:#}");
+    };
+
+    let finding = it.remedy("has a syntax error", |world| {
+        let existing = values["extraConfiguration"].as_str().expect("settings");
+        let text = format!("{existing}\n{SECRET_SETTING}\nheartbeat =");
+        upgrade(world, &json!({"extraConfiguration": text}));
+    });
+    assert_shows(&finding, &[": heartbeat =", "Helm revision 1 to 2", "+ heartbeat ="]);
+    assert_has(&finding, "fix", "rollback mq 1");
+
+    let finding = it.remedy("permission denied for role", |world| {
+        let image = world.namespace.object("pod", "mq-0")["spec"]["containers"][0]["image"].take();
+        let init = json!({
+            "name": "fetch-certs", "image": image,
+            "command": ["sh", "-c", "echo permission denied \"for role\" mq-prod; exit 3"],
+        });
+        let patch = json!({"spec": {"template": {"spec": {"initContainers": [init]}}}}).to_string();
+        world.namespace.kubectl(&["patch", "statefulset", NAME, "--patch", &patch]);
+    });
+    assert_shows(&finding, &["`fetch-certs` last exit: code 3", "spec.initContainers"]);
+    assert_has(&finding, "fix", "rollout undo");
 }
 
 fn subchart(world: &mut World) {

@@ -35,7 +35,7 @@ fn names_the_damaged_file() {
 }
 
 /// A healthy release in which one broker logged these lines as a single error a minute ago.
-fn with_error(lines: &str) -> Scenario {
+pub fn with_error(lines: &str) -> Scenario {
     let mut scenario = recorded("healthy-khepri");
     let time = at(&scenario, -60).replace('T', " ").replace('Z', ".1+00:00");
     for line in lines.lines() {
@@ -139,5 +139,5 @@ fn the_second_equal_failure_ends_a_wait() {
 fn a_failure_that_a_peer_can_end_does_not_end_a_wait() {
     let run = install_with_two_starts("BOOT FAILED\n===========\nexit:timeout_waiting_for_leader");
     assert!(run.stderr.contains("timed out after"), "{run}");
-    assert!(run.stderr.contains("| exit:timeout_waiting_for_leader"), "{run}");
+    assert!(run.stderr.contains("| log: exit:timeout_waiting_for_leader"), "{run}");
 }

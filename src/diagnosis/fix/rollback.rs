@@ -1,0 +1,126 @@
+//! Fixes that apply a stored Helm revision. Anyone who can edit Secrets in the namespace can forge
+//! that record, and Helm applies it with the permissions of whoever pastes the command. So rules
+//! only propose a rollback: `collect` reviews it, and it's withheld unless the review passed.
+
+use super::action::{Action, Alternative, Impact};
+use super::{Fix, Owner, Risk, by_hand, git, helm, is_scaled_up, objects, replace_pods};
+use crate::diagnosis::finding::Finding;
+use crate::diagnosis::last_change::ChangeHistory;
+use crate::diagnosis::snapshot::Snapshot;
+use crate::error::code::ErrorCode;
+use crate::helm::review::{UNREVIEWED, warn_against_rollback};
+use crate::text::mqctl;
+
+/// Problems that a bad change can cause and that undoing it resolves, unlike damaged data, say.
+const UNDOABLE: [ErrorCode; 7] = [
+    ErrorCode::Admission,
+    ErrorCode::Dns,
+    ErrorCode::Img,
+    ErrorCode::MissingObject,
+    ErrorCode::NotReady,
+    ErrorCode::ProbeKill,
+    ErrorCode::Unschedulable,
+];
+
+/// Returns the fix that goes back to a revision, or why there is none. The record is reviewed
+/// later, but the caller must know that the revision's RabbitMQ version and storage fit the data.
+pub(crate) fn to_revision(snapshot: &Snapshot, revision: u32) -> Result<Fix, String> {
+    match Owner::of(snapshot) {
+        Owner::Profile => {
+            let restore =
+                Fix::manual(format!("revert the profile to how it was in revision {revision}"));
+            return Ok(restore.then(Fix::rollout(mqctl!["upgrade", snapshot.profile.name])));
+        }
+        Owner::MissingProfile => return Err("a rollback requires the profile".to_owned()),
+        Owner::Helm(..) | Owner::Objects => {}
+    }
+
+    if let Some(git) = git(snapshot) {
+        return Err(format!("{git} would undo a rollback"));
+    }
+    if is_scaled_up(snapshot) {
+        return Err("a rollback would remove the brokers that were added by hand".to_owned());
+    }
+    if snapshot.cluster.chart_source.as_ref().is_some_and(|source| !source.prefix.is_empty()) {
+        return Err("a rollback would also revert the parent chart's applications".to_owned());
+    }
+    Ok(with_helm(snapshot, revision, true).then(replace_pods(snapshot, true)))
+}
+
+/// Offers to undo the change that preceded a failure, if that's safe.
+pub(crate) fn offer_way_back(snapshot: &Snapshot, finding: &mut Finding) {
+    let is_undoable = finding.is_error()
+        && UNDOABLE.contains(&finding.code)
+        && snapshot.in_trouble().next().is_some();
+    let (true, Some(undo)) = (is_undoable, undo_last_change(snapshot)) else { return };
+
+    // A fix for a known cause comes first, unless it takes manual work and the way back doesn't.
+    let own = std::mem::take(&mut finding.fix);
+    let needs_work = |fix: &Fix| fix.actions.iter().any(|it| matches!(it, Action::Manual(_)));
+    let is_vague = finding.code == ErrorCode::NotReady
+        && own.actions.iter().all(|action| matches!(action, Action::Run(_, Impact::ReadOnly)));
+    let is_quicker =
+        snapshot.profile.unmanaged().is_some() && needs_work(&own) && !needs_work(&undo);
+
+    finding.fix = if is_vague || is_quicker {
+        undo.with_alternative(own, std::mem::replace(&mut finding.risk, Risk::of_actions()))
+    } else {
+        own.or(undo)
+    };
+}
+
+fn undo_last_change(snapshot: &Snapshot) -> Option<Fix> {
+    let change = snapshot.last_change.as_ref().filter(|change| change.is_reversible)?;
+
+    // A controller would put the change right back, so it has to be reverted at its source.
+    let is_controlled = git(snapshot).is_some() || snapshot.target.has_operator;
+    let undo = match change.history {
+        ChangeHistory::Helm => to_revision(snapshot, change.from_revision).ok(),
+        ChangeHistory::Rollout if is_controlled => None,
+        ChangeHistory::Rollout => Some(objects::undo_rollout(snapshot, Some(change.from_revision))),
+    };
+    let undo = undo.unwrap_or_else(|| by_hand(snapshot, "revert the last change", None));
+    Some(undo.note("goes back to before the last change, which may be the cause"))
+}
+
+pub(super) fn with_helm(snapshot: &Snapshot, revision: u32, replaces_pods: bool) -> Fix {
+    let words = ["rollback", &snapshot.target.release, &revision.to_string()];
+    Fix::run(helm::call(snapshot, &words), Impact::RollsBack { revision, replaces_pods })
+}
+
+/// The revisions that a fix or its alternatives would apply.
+pub(crate) fn proposed(fix: &Fix) -> impl Iterator<Item = u32> {
+    fix.alternatives.iter().map(|it| &it.fix).chain([fix]).flat_map(revisions)
+}
+
+pub(super) fn revisions(fix: &Fix) -> impl Iterator<Item = u32> {
+    fix.commands().filter_map(|(_, impact)| match impact {
+        Impact::RollsBack { revision, .. } => Some(*revision),
+        _ => None,
+    })
+}
+
+/// Replaces each rollback that didn't pass its review with a warning.
+pub(crate) fn withhold_unsafe(snapshot: &Snapshot, fix: &mut Fix) {
+    let alternatives = std::mem::take(&mut fix.alternatives);
+    if let Some(warning) = objection(snapshot, fix) {
+        *fix =
+            Fix::manual("upgrade the Helm release with a chart and values that you know are good")
+                .note(warning);
+    }
+
+    for alternative in alternatives {
+        let Alternative { fix: other, .. } = &alternative;
+        match objection(snapshot, other) {
+            Some(warning) => fix.notes.push(warning),
+            None => fix.alternatives.push(alternative),
+        }
+    }
+}
+
+fn objection(snapshot: &Snapshot, fix: &Fix) -> Option<String> {
+    revisions(fix).find_map(|revision| match snapshot.rollback_reviews.get(&revision) {
+        Some(review) => review.clone().err(),
+        None => Some(warn_against_rollback(revision.into(), UNREVIEWED)),
+    })
+}
