@@ -21,6 +21,7 @@ use crate::live::state::pod::image_parts;
 use crate::rabbitmq::log::digest::readable;
 use crate::rabbitmq::log::mask::{MASK, mask_configuration};
 use crate::rabbitmq::versions::Version;
+use crate::system::secret::in_values;
 use crate::system::timestamp::Timestamp;
 use crate::system::{parallel, yaml};
 
@@ -197,6 +198,15 @@ fn in_helm(tools: &Tools, snapshot: &Snapshot) -> Option<LastChange> {
 /// Compares the charts and the user's values. If those values are the same, compares the objects.
 fn helm_fields(old: &ReleaseRecord, new: &ReleaseRecord, diff: ManifestDiff) -> Vec<FieldChange> {
     let mut fields = changed_fields(&old.values(), &new.values());
+
+    // A line that only moved or gained a line break shows up as both removed and added.
+    let all = fields.clone();
+    fields.retain(|field| {
+        let mut others = all.iter().filter(|other| other.path == field.path && *other != field);
+        let is_masked = field.from.iter().chain(&field.to).any(|it| it.contains(in_values::MASK));
+        is_masked || !others.any(|other| (&other.to, &other.from) == (&field.from, &field.to))
+    });
+
     if fields.is_empty() {
         for change in diff.objects {
             for field in change.fields {

@@ -24,7 +24,7 @@ static POSITION: LazyLock<Regex> = LazyLock::new(|| {
 });
 /// The start of a setting or an Erlang term, as opposed to a stray piece of a password.
 static RECOGNIZABLE: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r"^([a-z][a-z0-9_.]*(\s|:)|[\[\]{}])"));
+    LazyLock::new(|| pattern(r"^([a-z][a-z0-9_.]*[\s:=]|[\[\]{}])"));
 
 struct File {
     /// Such as `configmap/mq`.

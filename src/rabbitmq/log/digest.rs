@@ -36,7 +36,7 @@ static STAMP: LazyLock<Regex> = LazyLock::new(|| {
 /// Words that programs commonly use when something goes wrong.
 static TROUBLE: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
-        "(?i-u)(error|exception)\\b|\\b(fatal|panic|fail(ed|ure|s)|cannot|can't|could ?not|couldn't\
+        "(?i)(error|exception)\\b|\\b(fatal|panic|fail(ed|ure|s)|cannot|can't|could ?not|couldn't\
          |unable|denied|refused|rejected|forbidden|unauthorized|invalid|illegal|unsupported\
          |unrecognized|unbound|missing|no such|no space|not (found|permitted|allowed|exist)\
          |(is|not) a directory|read-only|resource busy|timed out|too (many|short|long)\
@@ -71,11 +71,11 @@ static PLUMBING: LazyLock<Regex> = LazyLock::new(|| {
 /// Where a long message most likely states its root cause.
 static ROOT_CAUSE: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
-        "(?-u)\\b(e(acces|noent|nospc|perm|rofs|mfile|isdir|notdir|addr\\w+|conn\\w+|\\w+unreach)\
+        "\\b(e(acces|noent|nospc|perm|rofs|mfile|isdir|notdir|addr\\w+|conn\\w+|\\w+unreach)\
          |nxdomain)\\b|\\{error,[a-z\"]",
     )
 });
-static BAD_SETTING: LazyLock<Regex> = LazyLock::new(|| pattern("(?i-u)pars(e|ing)|invalid"));
+static BAD_SETTING: LazyLock<Regex> = LazyLock::new(|| pattern("(?i)pars(e|ing)|invalid"));
 
 /// A masked and shortened log entry.
 #[derive(Clone, Debug)]

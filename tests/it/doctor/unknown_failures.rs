@@ -50,7 +50,7 @@ fn the_answer_is_the_same_throughout_a_crash_loop() {
             json!({"terminated": {"exitCode": 1, "startedAt": start, "finishedAt": end}});
 
         let page = scenario.page();
-        for words in ["doesn't recognize the cause", "last exit: code 1 after 5s", "unheard_of"] {
+        for words in ["doesn't recognize the cause", "last exit: code 1 after 5 s", "unheard_of"] {
             assert_eq!(page.matches(words).count(), 1, "{words}: {page}");
         }
         assert!(!page.contains("checks passed"), "{page}");
