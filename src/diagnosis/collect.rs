@@ -106,7 +106,7 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
     let now = Timestamp(context.now().as_second());
     let answers = SnapshotInput { state, objects: get.visible(), outputs, now };
     let mut snapshot = Snapshot::new(answers, release, secrets);
-    investigate_trouble(context, secrets, &mut snapshot);
+    investigate_trouble(context, release, secrets, &mut snapshot);
     snapshot.applications.addresses = fetch_addresses(context, &snapshot);
     let fetch = || nodes::fetch_evictions(&context.tools, target, &snapshot.cluster.pods);
     snapshot.evictions = context.tools.local.unrecorded(fetch);
@@ -138,7 +138,12 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
 }
 
 /// Reads the remaining symptoms and the last change. This makes no calls for a healthy release.
-fn investigate_trouble(context: &Context, secrets: &SecretStore, snapshot: &mut Snapshot) {
+fn investigate_trouble(
+    context: &Context,
+    release: &Release,
+    secrets: &SecretStore,
+    snapshot: &mut Snapshot,
+) {
     let redact = |text: &str| snapshot.cluster.redact(secrets, text);
 
     for index in 0..snapshot.brokers.len() {
@@ -152,7 +157,7 @@ fn investigate_trouble(context: &Context, secrets: &SecretStore, snapshot: &mut 
     // A release that is stopped on purpose has problems too, but no broker to be in trouble.
     let is_impaired = !snapshot.problems.is_empty() && snapshot.running().next().is_some();
     if is_impaired || snapshot.in_trouble().next().is_some() {
-        snapshot.last_change = LastChange::fetch(&context.tools, snapshot, &redact);
+        snapshot.last_change = LastChange::fetch(&context.tools, release, snapshot, &redact);
     }
 }
 

@@ -1,6 +1,7 @@
 //! Finds the Helm revision or rollout that preceded a release's trouble, and whether it's safe to
 //! undo. Timing alone doesn't prove that the change is the cause, so the report never says so.
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -10,17 +11,19 @@ use crate::helm::manifest_diff::{FieldChange, ManifestDiff, changed_fields};
 use crate::helm::record::ReleaseRecord;
 use crate::helm::record_secrets;
 use crate::kube::kubectl;
-use crate::kube::objects::pod::{Pod, PodSpec};
+use crate::kube::objects::pod::{Pod, PodSpec, Volume};
 use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
 use crate::kube::objects::stateful_set::{StatefulSet, StatefulSetSpec};
 use crate::kube::objects::{self, Metadata, SecretObject};
 use crate::kube::target::Origin;
 use crate::kube::tools::Tools;
+use crate::live::data_location::Separation;
 use crate::live::state::PodState;
 use crate::live::state::pod::image_parts;
+use crate::profile::Release;
 use crate::rabbitmq::log::digest::readable;
 use crate::rabbitmq::log::mask::{MASK, mask_configuration};
-use crate::rabbitmq::versions::Version;
+use crate::rabbitmq::versions::{Series, Version};
 use crate::system::secret::in_values;
 use crate::system::timestamp::Timestamp;
 use crate::system::{parallel, yaml};
@@ -62,12 +65,16 @@ impl LastChange {
     /// A history that can't be read is skipped, since nothing is concluded from its absence.
     pub(super) fn fetch(
         tools: &Tools,
+        release: &Release,
         snapshot: &Snapshot,
         redact: &dyn Fn(&str) -> String,
     ) -> Option<Self> {
         // Old revisions hold old secrets, so a bundle only gets the masked difference.
         let (helm, rollout) = tools.local.unrecorded(|| {
-            parallel::both(|| in_helm(tools, snapshot), || in_rollouts(tools, snapshot))
+            parallel::both(
+                || in_helm(tools, release, snapshot),
+                || in_rollouts(tools, release, snapshot),
+            )
         });
 
         // If Helm started the rollout, its values say the same thing in the user's own terms.
@@ -76,8 +83,9 @@ impl LastChange {
             (Some(helm), Some(rollout)) if rollout.time > helm.time.plus(HELM_DELAY) => rollout,
             (helm, rollout) => helm.or(rollout)?,
         };
+        change.mask_fields(|value| redact(value) != value);
         for value in change.values_mut() {
-            *value = mask_configuration(&redact(value));
+            *value = mask_configuration(value);
         }
 
         // If a broker has started fine since then, restarting them all again is unlikely to help.
@@ -86,6 +94,17 @@ impl LastChange {
             broker.is_in_trouble(snapshot) || created < Some(change.time)
         });
         Some(change)
+    }
+
+    /// If one of a field's values is a secret, the other one is too.
+    fn mask_fields(&mut self, is_secret: impl Fn(&str) -> bool) {
+        for FieldChange { from, to, .. } in &mut self.fields {
+            if from.iter().chain(&*to).any(|value| is_secret(value)) {
+                for value in from.iter_mut().chain(to) {
+                    MASK.clone_into(value);
+                }
+            }
+        }
     }
 
     pub(crate) fn values_mut(&mut self) -> impl Iterator<Item = &mut String> {
@@ -140,7 +159,7 @@ fn onset(broker: &BrokerSnapshot) -> Option<Timestamp> {
     }
 }
 
-fn in_helm(tools: &Tools, snapshot: &Snapshot) -> Option<LastChange> {
+fn in_helm(tools: &Tools, release: &Release, snapshot: &Snapshot) -> Option<LastChange> {
     if snapshot.target.origin == Origin::Objects || snapshot.cluster.release.get()?.revision == "1"
     {
         return None;
@@ -170,9 +189,16 @@ fn in_helm(tools: &Tools, snapshot: &Snapshot) -> Option<LastChange> {
         object.kind == "PersistentVolumeClaim"
             || (object.kind == "StatefulSet" && object.name != *workload)
     });
+
+    // It would also bring back a replaced credential, and delete a new one.
+    let [old_secrets, new_secrets] = manifests
+        .each_ref()
+        .map(|objects| objects.iter().flat_map(secret_lines).collect::<Vec<_>>());
     let is_reversible = !affects_other_data
+        && old_secrets == new_secrets
         && !new.is_rollback()
-        && workload_in(&manifests[0], workload).is_some_and(|old| can_return_to(snapshot, &old));
+        && workload_in(&manifests[0], workload)
+            .is_some_and(|old| can_return_to(release, snapshot, &old));
 
     let mut change = LastChange {
         history: ChangeHistory::Helm,
@@ -184,14 +210,12 @@ fn in_helm(tools: &Tools, snapshot: &Snapshot) -> Option<LastChange> {
     };
 
     // A value's name doesn't always give it away, but the chart knows what to put in a Secret.
-    let secrets: Vec<String> = manifests.iter().flatten().flat_map(secret_lines).collect();
-    for value in change.values_mut() {
-        let is_part = |whole: &str, part: &str| part.len() > "false".len() && whole.contains(part);
+    let secrets = [old_secrets, new_secrets].concat();
+    let is_part = |whole: &str, part: &str| part.len() > "false".len() && whole.contains(part);
+    change.mask_fields(|value| {
         let bare = value.trim().trim_matches('"');
-        if secrets.iter().any(|it| it == bare || is_part(it, bare) || is_part(bare, it)) {
-            MASK.clone_into(value);
-        }
-    }
+        secrets.iter().any(|it| it == bare || is_part(it, bare) || is_part(bare, it))
+    });
     Some(change)
 }
 
@@ -233,7 +257,14 @@ fn secret_lines(object: &Value) -> Vec<String> {
     let encoded = secret.texts();
     let plain = secret.string_data.iter().filter_map(|(key, it)| Some((&**key, it.as_str()?)));
     let texts = encoded.reveal_all().chain(plain).filter(|(key, _)| *key != "rabbitmq.conf");
-    texts.flat_map(|(_, text)| text.lines()).map(|line| line.trim().to_owned()).collect()
+
+    // Some charts take a value that's already encoded.
+    let mut lines = Vec::new();
+    for (_, text) in texts {
+        lines.push(BASE64_STANDARD.encode(text));
+        lines.extend(text.lines().map(|line| line.trim().to_owned()));
+    }
+    lines
 }
 
 fn workload_in(manifest: &[Value], name: &str) -> Option<StatefulSetSpec> {
@@ -268,7 +299,7 @@ impl Rollout {
     }
 }
 
-fn in_rollouts(tools: &Tools, snapshot: &Snapshot) -> Option<LastChange> {
+fn in_rollouts(tools: &Tools, release: &Release, snapshot: &Snapshot) -> Option<LastChange> {
     let live = snapshot.cluster.stateful_set.as_ref().filter(|set| set.generation > 1)?;
     let kind = if snapshot.profile.is_deployment() { "replicasets" } else { "controllerrevisions" };
     let query =
@@ -302,13 +333,20 @@ fn in_rollouts(tools: &Tools, snapshot: &Snapshot) -> Option<LastChange> {
         fields,
         // Undoing a mere restart would only restart the brokers again.
         is_reversible: old.template().get("spec") != new.template().get("spec")
-            && can_return_to(snapshot, &restored),
+            && can_return_to(release, snapshot, &restored),
     })
 }
 
 /// Whether the brokers would keep their number, their volumes and a version that can read them.
-fn can_return_to(snapshot: &Snapshot, old: &StatefulSetSpec) -> bool {
-    let Some(live) = snapshot.cluster.stateful_set_spec() else { return false };
+fn can_return_to(release: &Release, snapshot: &Snapshot, old: &StatefulSetSpec) -> bool {
+    let Ok(current) = objects::read::<StatefulSet>(&snapshot.set) else { return false };
+    let mut restored = current.clone();
+    restored.spec.clone_from(old);
+    if Separation::between(&current, &restored, release).is_some() {
+        return false;
+    }
+
+    let live = &current.spec;
     let pods = [old, live].map(|spec| &spec.template.spec);
 
     let [old_volumes, volumes] = pods.map(lasting_volumes);
@@ -320,11 +358,14 @@ fn can_return_to(snapshot: &Snapshot, old: &StatefulSetSpec) -> bool {
             .all(|event| old.deletes_claims(event) == live.deletes_claims(event));
 
     // Even a failed boot may have migrated the data, so only an image that never arrived is safe.
+    // An earlier pod may still have run it, which rules out another series.
     let images = pods.map(|pod| pod.container(&snapshot.names.container)?.image.as_deref());
     let [old_version, version] = images.map(|image| Version::parse(image_parts(image?)?.1));
     let mut updated =
         snapshot.cluster.pods.iter().filter(|pod| pod.image.as_deref() != images[0]).peekable();
-    let never_ran = updated.peek().is_some()
+    let [old_series, series] = images.map(|image| Series::parse(image_parts(image?)?.1));
+    let never_ran = old_series == series
+        && updated.peek().is_some()
         && updated
             .all(|pod| matches!(pod.state, PodState::ImagePullFailed(_)) && pod.restarts == 0);
 
@@ -332,7 +373,6 @@ fn can_return_to(snapshot: &Snapshot, old: &StatefulSetSpec) -> bool {
         && (images[0] == images[1] || (version.is_some() && version == old_version) || never_ran)
 }
 
-fn lasting_volumes(pod: &PodSpec) -> Vec<(&str, Option<&str>)> {
-    let lasting = pod.volumes.iter().filter(|volume| !volume.is_temporary());
-    lasting.map(|volume| (volume.name.as_str(), volume.claim())).collect()
+fn lasting_volumes(pod: &PodSpec) -> Vec<&Volume> {
+    pod.volumes.iter().filter(|volume| !volume.is_temporary()).collect()
 }

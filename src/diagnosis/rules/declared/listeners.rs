@@ -321,7 +321,12 @@ fn service_port(
             && !pod.loopback_ports.contains(&listener.port)
             && !service.spec.ports.iter().any(reaches)
     });
-    if let Some(listener) = unreached {
+
+    // A Service may serve TLS on the plain port on purpose.
+    let would_drop_tls = matches!(mismatch, Mismatch::Tls { is_required: true });
+    if let Some(listener) = unreached
+        && !would_drop_tls
+    {
         let patch = json!({"spec": {"ports": [{"port": port.port, "targetPort": listener.port}]}});
         let retarget = snapshot.kubectl(&["patch", "service", name, "--patch", &patch.to_string()]);
         let fix = Fix::in_place(retarget).note("make the same change where the Service is defined");

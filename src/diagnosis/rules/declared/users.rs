@@ -31,7 +31,8 @@ pub(crate) fn missing(snapshot: &Snapshot) -> Option<Finding> {
         format!("the configured user `{name}` doesn't exist")
     };
 
-    let fails_probe = probes::is_login_refused(broker);
+    // The name is only a guess if it's `guest`, so the probe may well use another.
+    let fails_probe = user.name != GUEST && probes::is_login_refused(broker);
     let mut clients = snapshot.applications.traffic.clients.iter();
     let is_in_use = clients.any(|(id, client)| id.user == user.name && client.refused_logins > 0);
 
