@@ -13,7 +13,7 @@ use crate::harness::outage::eval;
 use crate::harness::runner::Test;
 use crate::harness::running::{Running, becomes};
 use crate::harness::setup::Setup;
-use crate::harness::world::World;
+use crate::harness::world::{NAME, World};
 use crate::program::REPOSITORY;
 
 /// Enough 100 kB messages to add up to three times the default memory limit.
