@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::catalog::{self, ComputedFix, Match, Origin, Subject};
 use super::fix::{self, Change, Fix, Risk};
 use super::lint::ChartSetting;
-use super::rules::memory;
+use super::rules::{dns, memory};
 use super::snapshot::{BrokerSnapshot, Snapshot};
 use super::strategy;
 use crate::chart::settings::{Place, Setting};
@@ -94,6 +94,7 @@ pub(super) fn fix(found: &Match, snapshot: &Snapshot, broker: &BrokerSnapshot) -
                 .note("only if the nodes have no access to the current registry")
         }
         ComputedFix::OwnFiles => own_files(&case),
+        ComputedFix::OwnHostname => dns::publish_hostname(snapshot, broker),
         ComputedFix::OwnUser => add_user(&case),
         ComputedFix::PullPolicy => case.set(Place::PullPolicy, &[], "IfNotPresent"),
         ComputedFix::PullSecret => add_pull_secret(&case).note("only if the image is private"),

@@ -70,7 +70,7 @@
   patterns:
     - exceeded quota
     - failed quota
-  fix: lower the resource requests, or ask for a larger quota
+  fix: set or lower the resources named in the error, or ask for a larger quota
   risk: none
   source: Kubernetes documentation, Resource Quotas
   example: 'pods "q-0" is forbidden: exceeded quota: small, requested: limits.cpu=2'
@@ -96,7 +96,10 @@
   source: Kubernetes documentation, Pod Security Admission
   example: 'pods "q-0" is forbidden: violates PodSecurity "restricted:latest": runAsUser=0'
 
-- cause: another Helm operation is in progress or was interrupted
+- cause: Helm cannot change the release in its current state
+  possible_causes:
+    - another Helm operation is in progress or was interrupted
+    - the first install failed
   code: HELM-PENDING
   origin: pasted
   patterns:
@@ -201,14 +204,17 @@
   source: Kubernetes documentation, Storage Classes
   example: storageclass.storage.k8s.io "fast" not found
 
-- cause: the volume's StorageClass doesn't allow expansion
+- cause: the volume cannot be expanded
+  possible_causes:
+    - its StorageClass doesn't allow expansion
+    - its claim has no StorageClass
   code: VOLUMES
   origin: pasted
   patterns:
     - only dynamically provisioned pvc can be resized
   run: kubectl get storageclasses
   risk: none
-  source: Kubernetes documentation, Persistent Volumes
+  source: Kubernetes, the `PersistentVolumeClaimResize` admission plugin
   example: 'persistentvolumeclaims "data-q-0" is forbidden: only dynamically provisioned pvc can be resized'
 
 - cause: no volume is available for a claim
@@ -791,14 +797,14 @@
   source: kubelet, `pkg/kubelet/nodestatus`
   example: 'Node worker-1 has been rebooted, boot id: 7c1e'
 
-- cause: has a damaged file system or disk
+- cause: reported a disk or file system error
   code: NODE-WARNING
   origin: node
   patterns:
     - 'Remounting filesystem read-only'
     - 'EXT4-fs error'
     - 'Buffer I/O error'
-  fix: repair or replace its disk
+  fix: check which device it is, and repair, reattach or replace it
   run: kubectl describe node {node}
   risk: files on its local volumes may be damaged
   source: kubernetes/node-problem-detector, `config`

@@ -167,6 +167,7 @@ pub(crate) enum ComputedFix {
     OpenFiles,
     OtherRegistry,
     OwnFiles,
+    OwnHostname,
     OwnUser,
     PreviousVersion,
     PullPolicy,

@@ -48,7 +48,7 @@
     - Please increase max open file handles limit
   run: mqctl doctor {name}
   risk: none
-  source: docker-library/rabbitmq issue 752
+  source: rabbitmq-server issue 1670; docker-library/rabbitmq issue 752
   example: '{error,emfile}'
 
 - cause: the Erlang VM has reached one of its limits
@@ -76,7 +76,7 @@
     - Failed to create [a-z ]*thread
   run: mqctl doctor {name}
   risk: none
-  source: docker-library/rabbitmq issue 595
+  source: docker-library/rabbitmq issues 595, 650
   example: Failed to create poll thread
 
 - cause: reading or writing a file failed with an I/O error
@@ -109,10 +109,26 @@
   source: Erlang/OTP, `file`
   example: 'sh: /etc/rabbitmq/enabled_plugins: Permission denied'
 
+- cause: a broker cannot create a file or directory
+  possible_causes:
+    - its user has no permission to write there
+    - the volume is full or read-only
+  code: NOT-READY
+  origin: pasted
+  symptom: true
+  patterns:
+    - cannot_create_\w+_dir|could_not_write_file|Failed to write PID file
+    - Ra could not create its data directory
+  run: mqctl doctor {name}
+  risk: none
+  source: rabbitmq-server, `rabbit_db`, `rabbit_prelaunch`; rabbitmq/ra, `ra_system_sup`
+  example: Ra could not create its data directory. See the log for details.
+
 - cause: a broker cannot load a Raft log
   possible_causes:
     - a crash or a full disk left a damaged file
     - the volume is full or isn't writable
+    - if it began with an upgrade, a bug in the new version
   code: DAMAGED-DATA
   origin: pasted
   symptom: true
@@ -120,8 +136,8 @@
     - failed_to_start_child,\s*ra_log_|\{ra_log_wal,\s*recover|pre_init failed in system
   run: mqctl doctor {name}
   risk: none; but deleting the file or the volume loses messages
-  source: rabbitmq-server issue 11789; rabbitmq/ra issue 170
-  example: '{failed_to_start_child,ra_log_wal,{badmatch,eof}}'
+  source: rabbitmq-server issues 11789, 14392; rabbitmq/ra issue 170
+  example: '{failed_to_start_child,ra_log_wal,function_clause}'
 
 - cause: one side uses long node names and the other uses short ones
   code: DNS
@@ -132,7 +148,7 @@
   fix: give the brokers and CLI tools the same `RABBITMQ_USE_LONGNAME`
   run: mqctl doctor {name}
   risk: none
-  source: RabbitMQ documentation, Clustering Guide
+  source: Erlang/OTP, `inet_tcp_dist`
   example: '** System NOT running to use fully qualified hostnames **'
 
 - cause: a broker cannot start because Erlang failed to set up its node name or distribution port
@@ -176,10 +192,10 @@
   origin: pasted
   symptom: true
   patterns:
-    - Could not auto-cluster with|could not discover and join another node
+    - '[Cc]ould not auto-cluster with|could not discover and join another node'
   run: mqctl doctor {name}
   risk: none
-  source: RabbitMQ documentation, Cluster Formation and Peer Discovery
+  source: rabbitmq-server, `rabbit_peer_discovery`
   example: 'Could not auto-cluster with node rabbit@mq-0: {badrpc,nodedown}'
 
 - cause: a broker is waiting for a metadata store leader
@@ -193,7 +209,7 @@
     - Waiting for Khepri leader for [0-9]+ ms, [0-8] retries left
   run: mqctl doctor {name}
   risk: none
-  source: RabbitMQ documentation, Metadata Store
+  source: RabbitMQ 3.13, `rabbit_khepri`
   example: Waiting for Khepri leader for 30000 ms, 8 retries left
 
 # Pod statuses, probes and RabbitMQ's command line tools
@@ -441,12 +457,12 @@
   origin: pasted
   symptom: true
   patterns:
-    - being put into maintenance|\bMarking the node as undergoing maintenance
-    - '(?i:is (currently )?(in|under) maintenance|status: under maintenance)|Will put node \S+ into maintenance'
+    - being put into maintenance|\b(Marking the|Marked this) node as undergoing maintenance
+    - 'Is under maintenance\?: true|status: marked for maintenance|Will put node \S+ into maintenance'
   run: mqctl doctor {name}
   remark: shows whether it still is
   risk: none
-  source: RabbitMQ documentation, Upgrading RabbitMQ, "Maintenance Mode"
+  source: rabbitmq-server, `rabbit_maintenance`, `rabbitmq_cli`
   example: This node is being put into maintenance (drain) mode
 
 - cause: a shovel or federation link cannot connect
@@ -460,7 +476,7 @@
     - Shovel '.*' failed to connect|Federation (exchange|queue) .* did not connect
   run: mqctl doctor {name}
   risk: none
-  source: RabbitMQ documentation, Shovel Plugin
+  source: rabbitmq-server, `rabbit_shovel_util`, `rabbit_federation_link_util`
   example: 'Shovel ''orders'' failed to connect (URI: amqp://upstream): connection to host was refused'
 
 - cause: a policy uses classic queue mirroring, which this broker no longer allows
@@ -471,8 +487,19 @@
     - ha-(mode|params|sync-mode).* not recognised policy settings
   fix: remove the `ha-` keys, and use quorum queues for replication
   risk: none
-  source: RabbitMQ documentation, Deprecated Features
+  source: rabbitmq-server, `rabbit_policy`
   example: '[{<<"ha-mode">>,<<"all">>}] are not recognised policy settings'
+
+- cause: a broker rejected imported definitions
+  code: CLIENT-REFUSED
+  origin: pasted
+  symptom: true
+  patterns:
+    - (?i:error|fail).*(importing|parsing) definitions
+  fix: correct the definitions file
+  risk: none
+  source: rabbitmq-server, `rabbit_mgmt_wm_definitions`
+  example: 'Encountered an error when importing definitions: badarg'
 
 - cause: something connected to a broker but didn't finish the handshake
   possible_causes:
@@ -485,7 +512,7 @@
     - \{handshake_timeout,
   run: mqctl doctor {name}
   risk: none
-  source: RabbitMQ documentation, Networking
+  source: rabbitmq-server, `rabbit_reader`
   example: '{handshake_timeout,frame_header}'
 
 - cause: the HTTP API refused a login
@@ -500,7 +527,7 @@
     - error\W+not_authori[sz]ed
   run: mqctl doctor {name}
   risk: none
-  source: RabbitMQ documentation, Management Plugin
+  source: rabbitmq-server, `rabbit_web_dispatch_access_control`
   example: '{"error":"not_authorised","reason":"Login failed"}'
 
 # Client libraries: the broker responded

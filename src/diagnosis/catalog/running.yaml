@@ -61,7 +61,7 @@
   source: rabbitmq-server, `rabbit_channel`
   example: failed to declare exchange 'x' in vhost '/' because the operation timed out
 
-- cause: a new quorum queue cannot reach a majority of its brokers
+- cause: a new quorum queue could not start on a majority of its brokers
   code: QQ-LEADERLESS
   origin: pasted
   patterns:
@@ -85,17 +85,20 @@
   source: rabbitmq-server issues 9366, 13828
   example: timed out consuming from quorum queue 'q' in vhost '/'
 
-- cause: the stream coordinator has no majority
+- cause: the stream coordinator is unavailable
+  possible_causes:
+    - most of its members are down or unreachable
+    - it's overloaded or still starting
   code: QQ-LEADERLESS
   origin: pasted
   patterns:
     - Stream coordinator unavailable for
   run: mqctl doctor {name}
   risk: none
-  source: rabbitmq-server, `rabbit_stream_queue`
+  source: rabbitmq-server, `rabbit_channel`
   example: Stream coordinator unavailable for queue 's' in vhost '/'
 
-- cause: the broker hosting a classic queue is down
+- cause: the broker hosting a classic queue is down or unreachable
   code: STOPPED-Q
   origin: pasted
   patterns:
@@ -640,7 +643,7 @@
   fix: log in as a user other than `guest` that has the required tag, such as `management`
   minor: true
   risk: none
-  source: RabbitMQ documentation, Management Plugin
+  source: rabbitmq-server, `rabbit_web_dispatch_access_control`
   example: 'HTTP access denied: user ''app'' - Not management user'
 
 - cause: clients are requesting more channels than the broker allows

@@ -219,19 +219,19 @@
   source: docker-library/rabbitmq issues 318, 571
   example: Cookie file /var/lib/rabbitmq/.erlang.cookie must be accessible by owner only
 
-- cause: a broker cannot resolve or reach a host
+- cause: it cannot resolve or reach the host in its node name
   possible_causes:
     - the headless Service is missing or doesn't publish unready pods
     - the node name has the wrong Service or cluster domain
     - a NetworkPolicy or service mesh blocks DNS or port 4369
   code: DNS
-  origin: rule
+  origin: start
   name: unresolved-host
   patterns:
     - 'epmd error for host (?<host>[^:]+): (nxdomain|timeout|address)'
     - no_epmd_port
-  run: mqctl doctor {name}
-  risk: none
+  computed: own-hostname
+  risk: none; but changing the Service or cluster domain renames the brokers
   transient: true
   source: RabbitMQ documentation, Clustering Guide
   example: 'ERROR: epmd error for host q-0.q-headless: nxdomain (non-existing domain)'
@@ -411,7 +411,7 @@
   origin: start
   patterns:
     - '[{,]precondition_failed'
-    - (?i:error|fail).*(importing|parsing) definitions
+    - prior to importing definitions
   fix: correct the `load_definitions` file
   computed: edit
   minor: true
@@ -430,13 +430,12 @@
   source: rabbitmq-server, `rabbit_plugins`
   example: 'Error during startup: {error,{missing_dependencies,[rabbitmq_top],[]}}'
 
-- cause: the plugin `{key}` was built for a different Erlang version
+- cause: a broker cannot load the plugin `{key}`, which may have been built for a newer Erlang
   code: NOT-READY
-  origin: start
+  origin: pasted
   patterns:
     - 'Failed to enable plugin "(?<key>\w+)": it may have been built with'
   fix: use a build of `{key}` that matches this RabbitMQ version
-  computed: edit
   risk: none
   source: rabbitmq-server, `rabbit_plugins`
   example: 'Failed to enable plugin "rabbitmq_top": it may have been built with an incompatible (more recent?) version of Erlang'
@@ -471,20 +470,19 @@
   code: NOT-READY
   origin: start
   patterns:
-    - '/opt/bitnami/scripts/\S+: [Nn]o such file'
+    - '/opt/bitnami/scripts/\S+\.sh: [Nn]o such file'
   fix: use an image that was built for this chart, such as bitnamilegacy/rabbitmq
   computed: edit
   risk: none
   source: Bitnami's chart, the `prepare-plugins-dir` init container
   example: '/bin/bash: line 3: /opt/bitnami/scripts/liblog.sh: No such file or directory'
 
-- cause: it cannot decrypt a configuration value
+- cause: a broker cannot decrypt a configuration value
   code: NOT-READY
-  origin: start
+  origin: pasted
   patterns:
     - Error while decrypting key|Missing passphrase or missing passphrase read method
-  fix: correct the `config_entry_decoder` passphrase
-  computed: edit
+  fix: check the encrypted value and the `config_entry_decoder` settings
   risk: none
   source: rabbitmq-server, `rabbit_prelaunch_errors`
   example: Error while decrypting key 'default_pass'. Please check encrypted value, passphrase, and encryption configuration
@@ -530,7 +528,10 @@
   source: RabbitMQ documentation, Upgrading RabbitMQ
   example: '{error,{schema_integrity_check_failed,[{table_attributes_mismatch,rabbit_user,[],[]}]}}'
 
-- cause: its metadata was migrated to Khepri, but the other brokers still use Mnesia
+- cause: its Khepri migration requires every Mnesia member to be running
+  possible_causes:
+    - its metadata was already migrated, but the other brokers still use Mnesia
+    - another broker is down
   code: NOT-READY
   origin: start
   patterns:
@@ -557,7 +558,10 @@
   source: seen with RabbitMQ 4.3.6
   example: 'Error during startup: {error,{incompatible_feature_flags,timeout}}'
 
-- cause: another broker started or stopped while it was joining
+- cause: another broker was unavailable while it was joining
+  possible_causes:
+    - that broker was starting or stopping
+    - it's down or unreachable
   code: NOT-READY
   origin: start
   patterns:
@@ -638,8 +642,8 @@
 - cause: the Erlang VM cannot allocate enough memory
   possible_causes:
     - the broker needs more memory than it can get
-    - an older image sized Erlang's port table for a huge open file limit
-    - a damaged file made it request an absurd amount
+    - the container's open file limit is huge, which older images can't handle
+    - a bug made it request an absurd amount
   code: MEM
   origin: start
   patterns:
@@ -647,7 +651,7 @@
   fix: if the requested size is plausible, raise the memory limit
   computed: more-memory
   risk: none
-  source: Erlang/OTP, `erl_alloc`
+  source: Erlang/OTP, `erl_alloc`; rabbitmq-server issue 39
   example: 'eheap_alloc: Cannot allocate 1048576 bytes of memory (of type "heap").'
 
 - cause: its container is not allowed to raise the open file limit
@@ -670,15 +674,14 @@
   fix: raise the open file limit
   computed: more-open-files
   risk: none
-  source: docker-library/rabbitmq issue 752
+  source: rabbitmq-server issue 1670
   example: 'Error during startup: {error,emfile}'
 
 - cause: it has no permission to write to its volume
   code: NOT-READY
   origin: start
   patterns:
-    - (cannot_create_\w+_dir|Failed to write PID file).*(eacces|[Pp]ermission denied)
-    - Ra could not create its data directory
+    - (cannot_create_(db|mnesia)_dir|Failed to create Ra data directory).*eacces
     - ([\s'"‘]/(var/lib|bitnami)/rabbitmq|/mnesia)\b.*([Pp]ermission denied|\beacces\b|Operation not permitted)
   fix: set `fsGroup` to the broker's group
   computed: writable-volume
@@ -698,7 +701,10 @@
   source: RabbitMQ documentation, Feature Flags
   example: 'Error during startup: {error,incompatible_feature_flags}'
 
-- cause: a network partition separated the brokers
+- cause: the brokers lost contact and kept running separately
+  possible_causes:
+    - the network between them failed
+    - one of them was suspended or starved of CPU
   code: SPLIT
   origin: rule
   patterns:
@@ -709,7 +715,10 @@
   source: rabbitmq-server issues 2230, 8110
   example: mnesia_event got {inconsistent_database, running_partitioned_network, 'rabbit@q-1'}
 
-- cause: a broker timed out waiting for the brokers that stopped after it
+- cause: a broker timed out waiting for its peers
+  possible_causes:
+    - the brokers that stopped after it aren't running
+    - it cannot resolve or reach them
   code: BOOT-MNESIA
   origin: rule
   name: no-tables
@@ -721,7 +730,10 @@
   source: RabbitMQ documentation, Clustering Guide
   example: 'Error while waiting for Mnesia tables: {timeout_waiting_for_tables,[rabbit_user]}'
 
-- cause: a broker is waiting for the brokers that stopped after it
+- cause: a broker is waiting for its peers
+  possible_causes:
+    - the brokers that stopped after it aren't running
+    - it cannot resolve or reach them
   code: BOOT-MNESIA
   origin: rule
   patterns:

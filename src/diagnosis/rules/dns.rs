@@ -60,12 +60,11 @@ fn useless_selector(snapshot: &Snapshot) -> Option<String> {
     Some(format!("selector: {}", labels.join(", ")))
 }
 
-/// Whether another rule knows why this broker can't resolve the brokers' hostnames.
-pub(super) fn explains_node_names(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
+/// Whether another rule knows why the brokers' hostnames don't resolve.
+pub(super) fn explains_node_names(snapshot: &Snapshot) -> bool {
     no_headless_service(snapshot).is_some()
         || wrong_domain(snapshot).is_some()
         || variables::unexpanded(snapshot).is_some()
-        || (hides_waiting_pods(snapshot) && unresolved_host(snapshot, broker).is_some())
 }
 
 /// Symptom: every start fails immediately with `epmd error for host …: nxdomain`.
@@ -113,36 +112,15 @@ fn cluster_domain(snapshot: &Snapshot) -> Option<&str> {
     })
 }
 
-/// Symptom: the log contains `epmd error for host …: nxdomain`.
-/// Cause: the headless Service only publishes ready pods, or the cluster has a different DNS
-/// domain. A stale DNS cache looks the same, but clears up within a few restarts.
-/// Source: RabbitMQ documentation, Clustering Guide, "Hostname Resolution Requirements".
-pub(super) fn unresolved_host(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    let is_explained =
-        wrong_domain(snapshot).is_some() || variables::unexpanded(snapshot).is_some();
-    if broker.is_young(snapshot) || broker.pod.restarts == 1 || is_explained {
-        return None;
+/// The fix for a broker whose own hostname doesn't resolve.
+pub(crate) fn publish_hostname(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Fix {
+    if broker.runs() || !hides_waiting_pods(snapshot) {
+        return Fix::inspect(snapshot.kubectl(&["get", "services,endpointslices"]));
     }
 
-    let event = boot_failure::stopped_broker_event(broker, Name::UnresolvedHost.pattern())?;
-    let host = Name::UnresolvedHost.pattern().captures(&event)?.name("host");
-    let host = host.map_or("a peer's hostname", |host| host.as_str());
-
-    let caution =
-        "but change `clusterDomain` only if it is wrong, because that renames the brokers";
-    let finding =
-        Finding::error(ErrorCode::Dns, format!("{} cannot resolve {host}", broker.name()))
-            .evidence(format!("log: {event}"))
-            .caution(caution);
-
-    Some(if hides_waiting_pods(snapshot) {
-        let service = snapshot.headless["metadata"]["name"].as_str().unwrap_or_default();
-        finding
-            .evidence("the headless Service publishes only pods that are ready")
-            .fix(Fix::in_place(snapshot.kubectl(&publishing(service))))
-    } else {
-        finding.fix(Fix::inspect(snapshot.kubectl(&["get", "services,endpointslices"])))
-    })
+    let service = snapshot.headless["metadata"]["name"].as_str().unwrap_or_default();
+    Fix::in_place(snapshot.kubectl(&publishing(service)))
+        .note("the headless Service currently publishes only ready pods")
 }
 
 pub(super) fn hides_waiting_pods(snapshot: &Snapshot) -> bool {

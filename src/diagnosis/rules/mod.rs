@@ -25,7 +25,7 @@ mod declared;
 mod deletion;
 mod deprecated;
 mod disk;
-mod dns;
+pub(super) mod dns;
 mod drain;
 mod exchanges;
 mod force_boot;
@@ -111,7 +111,6 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Boot, Verdict(&[ErrorCode::AppStopped])),
     (Layer::Boot, Broker(disk::full)),
     (Layer::Boot, Broker(serving::frozen)),
-    (Layer::Boot, Broker(dns::unresolved_host)),
     (Layer::Boot, Broker(boot::inconsistent)),
     (Layer::Boot, Broker(cluster::empty_broker)),
     (Layer::Boot, Release(boot::mnesia)),

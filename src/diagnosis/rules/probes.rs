@@ -13,10 +13,9 @@ use crate::diagnosis::finding::Finding;
 use crate::diagnosis::fix::{self, Change, Fix};
 use crate::diagnosis::lint::{self, ChartSetting};
 use crate::diagnosis::probe_failure::ProbeKind;
-use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, TYPICAL_START_TIME, duration};
+use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, TYPICAL_START_TIME};
 use crate::error::code::ErrorCode;
 use crate::live::state::PodState;
-use crate::system::timestamp::Timestamp;
 use crate::system::units::count;
 
 /// The recommended probe timeout, in seconds. A probe starts an Erlang VM, which is slow on a busy
@@ -70,11 +69,9 @@ pub(super) fn kill(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Findi
             .caution("each interrupted boot makes the next one longer")
     };
 
-    let started = end.started_at.as_deref().and_then(Timestamp::read);
-    let finished = end.finished_at.as_deref().and_then(Timestamp::read);
-    let lifetime = duration(started.zip(finished).map_or(0, |(start, end)| end.0 - start.0));
-    let restarts = count(restarts, "restart");
-    Some(finding.evidence(format!("exit code {} after {lifetime}, {restarts}", end.exit_code)))
+    // The report only shows the last exit of a broker that's still in trouble.
+    let has_recovered = !broker.is_in_trouble(snapshot);
+    Some(finding.evidence_lines(has_recovered.then(|| count(restarts, "restart"))))
 }
 
 /// Symptom: the broker is running, but the Service doesn't route any clients to it.

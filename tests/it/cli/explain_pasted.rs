@@ -45,7 +45,7 @@ fn names_the_failure_within_a_list_of_several_lines() {
     );
     assert_snapshot!(explain_piped(&log, &["explain"]).assert_exit(0).stdout, @r#"
     decoded: 2026-03-02 08:00:01.2+00:00 [error] <0.1.0> {error,"queue b1: cluster_not_formed"}
-    QQ-LEADERLESS  a new quorum queue cannot reach a majority of its brokers
+    QQ-LEADERLESS  a new quorum queue could not start on a majority of its brokers
       fix:   mqctl doctor NAME
       risk:  none
     see: mqctl explain QQ-LEADERLESS

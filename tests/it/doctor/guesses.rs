@@ -44,6 +44,25 @@ fn blames_the_volume_only_for_a_path_on_it() {
 }
 
 #[test]
+fn an_epmd_timeout_is_not_blamed_on_dns_alone() {
+    for is_published in [true, false] {
+        let mut scenario = crashed("ERROR: epmd error for host rmq-2: timeout (timed out)");
+        scenario.object("Service", "rmq-headless")["spec"]["publishNotReadyAddresses"] =
+            json!(is_published);
+
+        let finding = first_finding(&scenario);
+        assert!(has(&finding, "possibleCauses", "port 4369"), "{finding}");
+        assert_eq!(has(&finding, "steps", "publishNotReadyAddresses"), !is_published, "{finding}");
+    }
+}
+
+#[test]
+fn the_status_of_a_healthy_broker_is_not_maintenance_mode() {
+    let run = World::new().run(&["explain", "-o", "json", "Is under maintenance?: false"]);
+    assert!(!run.stdout.contains("entered maintenance mode"), "{run}");
+}
+
+#[test]
 fn blames_a_read_only_root_only_if_the_path_is_on_it() {
     for (is_read_only, mount, is_confirmed) in
         [(true, "/data", true), (true, "/etc/rabbitmq", false), (false, "/data", false)]

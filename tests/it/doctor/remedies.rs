@@ -108,7 +108,7 @@ const STARTS: [(&str, [&str; 3]); 13] = [
     (
         "BOOT FAILED\n===========\nError during startup: {error,{khepri_mnesia_migration_ex,all_mnesia_nodes_must_run,#{}}}",
         [
-            "its metadata was migrated to Khepri, but the other brokers still use Mnesia",
+            "its Khepri migration requires every Mnesia member to be running",
             "{error,{khepri_mnesia_migration_ex,all_mnesia_nodes_must_run,#{}}}",
             "mqctl recover rmq",
         ],
@@ -116,7 +116,7 @@ const STARTS: [(&str, [&str; 3]); 13] = [
     (
         "BOOT FAILED\n===========\nException during startup:\n\nerror:{case_clause,{error,{node_not_running,'rabbit@rmq-1'}}}",
         [
-            "another broker started or stopped while it was joining",
+            "another broker was unavailable while it was joining",
             "error:{case_clause,{error,{node_not_running,'rabbit@rmq-1'}}}",
             "kubectl --namespace rabbitmq delete pod rmq-2   # restarts it without waiting for the backoff",
         ],

@@ -103,7 +103,7 @@ fn assess<'a>(
 
 /// Describes a broker's hostname, if Kubernetes has had time to publish it.
 fn node_name(snapshot: &Snapshot, broker: &BrokerSnapshot, lookup: &Lookup) -> Option<String> {
-    if dns::explains_node_names(snapshot, broker) || broker.running_for(snapshot) <= DNS_DELAY {
+    if dns::explains_node_names(snapshot) || broker.running_for(snapshot) <= DNS_DELAY {
         return None;
     }
     if lookup.source == HostSource::OwnName {
@@ -169,6 +169,9 @@ fn with_cause(snapshot: &Snapshot, name: &Unresolved<'_>, mut finding: Finding) 
             return finding
                 .evidence("cluster DNS works in the pod, so the name may be wrong")
                 .fix(fix::by_hand(snapshot, "correct the hostname", Some(key)));
+        }
+        (Some(true), Some(HostSource::OwnName)) => {
+            return finding.fix(dns::publish_hostname(snapshot, name.broker));
         }
         (Some(true), _) => {
             return finding
