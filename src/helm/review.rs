@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::hooks::{self, Hook, Operation, RevisionHooks};
 use super::manifest_diff::object_name;
 use super::privileges::{self, Privilege, PrivilegeKind};
+use super::record::ReleaseRecord;
 use crate::kube::objects;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
@@ -125,6 +126,51 @@ pub(crate) fn check_rollback(tools: &Tools, target: &Target, revision: u64) -> R
 
 pub(crate) fn warn_against_rollback(revision: u64, reason: &str) -> String {
     format!("don't roll back to revision {revision} without checking it: {}", one_line(reason))
+}
+
+/// Returns a reason not to suggest `helm upgrade --reuse-values`, which applies the record's values
+/// and defaults, and may delete the objects in its manifest. There's no chart to render here, so
+/// finding nothing doesn't prove that the record is harmless.
+pub(crate) fn concern_about_reuse(record: &ReleaseRecord, target: &Target) -> Option<String> {
+    let release = record.reveal();
+    for (values, are_defaults) in [(&release["config"], false), (&release["chart"]["values"], true)]
+    {
+        for (path, value) in values.as_object().map(yaml::walk).unwrap_or_default() {
+            // A chart's own defaults are full of templates.
+            let is_template = !are_defaults && value.as_str().is_some_and(|it| it.contains("{{"));
+            if is_template || adds_objects(&path, value, &target.namespace) {
+                let name = path.join(".");
+                return Some(format!(
+                    "the value `{}` can add objects or permissions",
+                    one_line(&name)
+                ));
+            }
+        }
+    }
+
+    privileges::in_manifest(record.manifest(), &target.namespace)
+        .iter()
+        .find(|it| it.is_outside_namespace() || it.kind == PrivilegeKind::Unknown)
+        .map(ToString::to_string)
+}
+
+fn adds_objects(path: &[String], value: &Value, namespace: &str) -> bool {
+    // Charts insert many values without quotes, so any of them could start a new YAML document.
+    let is_separator = |line: &str| line.starts_with("---") && !line.starts_with("-----");
+    let is_set = match value {
+        Value::String(text) if text.lines().any(is_separator) => return true,
+        Value::String(text) => !text.is_empty(),
+        Value::Array(items) => !items.is_empty(),
+        Value::Object(fields) => !fields.is_empty(),
+        Value::Null | Value::Bool(_) | Value::Number(_) => false,
+    };
+
+    let keys: Vec<&str> = path.iter().map(String::as_str).collect();
+    match keys[..] {
+        [.., "extraDeploy" | "extraObjects" | "extraManifests"] | [.., "rbac", "rules"] => is_set,
+        [.., "namespaceOverride"] => is_set && value != namespace,
+        _ => false,
+    }
 }
 
 /// With no profile to compare them to, roles may only allow peer discovery, and bindings may only

@@ -243,7 +243,7 @@ pub struct BrokerStatus {
     #[serde(skip_serializing)]
     #[schemars(skip)]
     pub listeners: Option<setup::Listeners>,
-    /// Only with [`Detail::Accounts`].
+    /// Only with [`Detail::Accounts`], or if `users` is empty.
     #[serde(skip_serializing)]
     #[schemars(skip)]
     pub accounts: Option<setup::Accounts>,

@@ -97,11 +97,11 @@ for process in /proc/[0-9]*; do
 done 2>/dev/null
 
 # Mnesia's own log records when the broker saw each peer go down. This VM counts against the broker container's memory, so its heaps are
-# capped at 8 million words.
+# capped at 8 million words. Without +Q, its port table grows with the open-files limit and can take gigabytes.
 peers() {
   if [ -z "$node" ] || ! [ -f "$dir/LATEST.LOG" ]; then return; fi
   section peers
-  HOME=/tmp ERL_CRASH_DUMP_SECONDS=0 timeout -k 2 15 erl -noinput -boot start_clean +S 1:1 +sbwt none +hmax 8000000 \
+  HOME=/tmp ERL_CRASH_DUMP_SECONDS=0 timeout -k 2 15 erl -noinput -boot start_clean +S 1:1 +Q 1024 +sbwt none +hmax 8000000 \
     -eval "[Dir | _] = init:get_plain_arguments(), $mnesia_log, halt()." -extra "$dir" </dev/null 2>&1
 }
 

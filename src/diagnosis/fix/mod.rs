@@ -101,7 +101,7 @@ impl<'a> Owner<'a> {
             .chart_source
             .as_ref()
             .filter(|source| !discovered.has_operator && !source.regenerates_secrets)
-            .filter(|_| !is_scaled_up(snapshot));
+            .filter(|source| source.reuse_concern.is_none() && !is_scaled_up(snapshot));
         match source.and_then(|source| Some((source, source.family()?))) {
             Some((source, family)) => Self::Helm(source, family),
             None => Self::Objects,

@@ -422,7 +422,13 @@ fn reminder(snapshot: &Snapshot) -> String {
             "don't use `helm upgrade`: this chart would generate a new password and Erlang cookie"
                 .to_owned()
         }
-        (_, Some(_)) => "the next `helm upgrade` may undo this".to_owned(),
+        (_, Some(source)) => {
+            let reminder = "the next `helm upgrade` may undo this";
+            match &source.reuse_concern {
+                Some(concern) => format!("{reminder}; check Helm's record before then: {concern}"),
+                None => reminder.to_owned(),
+            }
+        }
         (Some(discovered), None) => format!("make the same change in {}", discovered.source()),
     }
 }

@@ -13,7 +13,7 @@ use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::rabbitmq::queues::{ClusterQueues, QueueType};
 use crate::system::units::{count, named};
-use crate::text::mqctl;
+use crate::text::{Command, mqctl};
 
 /// What a fix could lose, and what to avoid.
 #[derive(Clone, Debug, PartialEq, Eq, JsonSchema)]
@@ -83,6 +83,36 @@ fn add_risks(snapshot: &Snapshot, fix: &mut Fix, risk: &mut Risk) {
     }
     losses.extend(fix.commands().filter_map(|(_, impact)| beyond_pods(impact)));
     risk.losses.splice(..0, losses);
+
+    // A rule that names no loss hasn't shown that its commands are harmless.
+    if risk.losses.is_empty() {
+        let changes = fix
+            .commands()
+            .filter(|(_, impact)| matches!(impact, Impact::Planned | Impact::InPlace));
+        let mut general: Vec<&str> =
+            changes.filter_map(|(command, _)| general_risk(snapshot, command, risk)).collect();
+        general.dedup();
+        risk.losses.extend(general.into_iter().map(str::to_owned));
+    }
+}
+
+/// What a command may do, whichever problem it's meant to fix.
+fn general_risk(snapshot: &Snapshot, command: &Command, stated: &Risk) -> Option<&'static str> {
+    let is_down = snapshot.running().next().is_none();
+    Some(match command.of_mqctl() {
+        Some("init" | "start") => return None,
+        Some("install" | "upgrade") if is_down => return None,
+        // There's no client to interrupt, and the rule has already weighed the recovery.
+        Some("recover") if is_down && !stated.is_empty() => return None,
+
+        Some("install" | "upgrade") => "applies the whole profile, which may restart the brokers",
+        Some("abandon") => "the operation can't be resumed afterward",
+        Some("credentials") => "brokers may restart, and clients may need new credentials",
+        Some("migrate") => "clients have to reconnect to the new brokers",
+        Some("rebuild") => "all messages will be lost",
+        Some("ctl") | None => "takes effect immediately, with no plan to review",
+        Some(_) => "depends on the plan, which lists any restart or data loss before you confirm",
+    })
 }
 
 /// The risk of an action apart from the pods that it replaces.

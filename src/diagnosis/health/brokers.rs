@@ -63,6 +63,9 @@ impl ExpectedHealth {
             );
             let fix = Fix::manual("put the volumes' original password in the secrets file");
             problems.push(problem(ErrorCode::CredMismatch, title).fix(fix));
+        } else if answer.accounts.as_ref().is_some_and(|accounts| accounts.count == 0) {
+            let title = format!("`{pod}` has no users, so nobody can log in");
+            problems.push(problem(ErrorCode::MissingUser, title));
         }
         problems
     }

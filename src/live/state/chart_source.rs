@@ -9,6 +9,7 @@ use crate::chart::families::table::{FamilySpec, NO_SECRET};
 use crate::chart::version::Version;
 use crate::chart::{self, ChartFamily, ProfileField, split_title};
 use crate::helm::record::ReleaseRecord;
+use crate::helm::review;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::objects::{self};
 use crate::kube::target::Target;
@@ -29,6 +30,8 @@ pub struct ChartSource {
     pub(crate) is_public: bool,
     /// An upgrade would replace the password or the Erlang cookie with a random one.
     pub(crate) regenerates_secrets: bool,
+    /// Why an upgrade shouldn't reuse the stored values, which anyone in the namespace can forge.
+    pub(crate) reuse_concern: Option<String>,
     /// The broker count in Helm's manifest.
     pub(crate) replicas: Option<u64>,
     /// Helm 4 uses server-side apply, so fields set by kubectl cause conflicts.
@@ -70,6 +73,9 @@ impl ChartSource {
             table.regenerates_secrets.contains(version) && !pins_secrets(table, &values)
         });
 
+        // After a failed upgrade, Helm starts from the revision that's still deployed.
+        let mut reusable = earlier.iter().filter(|it| it.status() == "deployed").chain([record]);
+
         let mut source = Self {
             title: record.listed().chart,
             family: family.map(|family| family.as_str().to_owned()),
@@ -77,6 +83,7 @@ impl ChartSource {
                 && family.is_some_and(|family| family.is_publisher_of(chart_yaml)),
             applies_server_side: release["apply_method"] == "ssa",
             regenerates_secrets,
+            reuse_concern: reusable.find_map(|it| review::concern_about_reuse(it, target)),
             replicas: workload.storage[0].as_u64(),
             changed_values: paths_where(&values, |value| !chart::is_empty(value)),
             turned_off: paths_where(&values, |value| *value == false),

@@ -17,12 +17,15 @@ read(#{<<"details">> := Details} = Input) ->
     Peers = if_available(peers, fun() -> mqctl_health:peers() end, #{}),
     Facts = facts(Always ++ Credentials ++ Others, Input),
 
+    %% Only a broker without any of the expected users can have none at all.
+    Accounts = facts([ accounts || maps:get(users, Facts, null) =:= [] ] -- Others, Input),
+
     %% The queues are read once, and last. Each garbage collection moves them to a new heap, and RabbitMQ has the
     %% VM keep up to 30 old ones around, so every copy costs the broker several times its size.
     Queues = if_available(queues, fun() -> IsRunning =:= true andalso mqctl_versions:queues() end, false),
     QueueFacts = facts(AboutQueues, Peers#{queues => Queues}),
     Totals = if_available(queueTotals, fun() -> totals(Queues) end, #{}),
-    lists:foldl(fun maps:merge/2, #{running => IsRunning}, [Peers, Facts, QueueFacts, Totals]).
+    lists:foldl(fun maps:merge/2, #{running => IsRunning}, [Peers, Facts, Accounts, QueueFacts, Totals]).
 
 
 facts(Fields, Input) ->

@@ -166,6 +166,29 @@ fn helm_is_avoided_if_it_would_remove_brokers() {
 }
 
 #[test]
+fn helm_is_avoided_if_its_stored_values_can_add_objects() {
+    for (key, value, is_default) in [
+        ("extraDeploy", json!([{"kind": "ClusterRole"}]), false),
+        ("extraObjects", json!(["kind: ClusterRole"]), true),
+        ("rbac", json!({"rules": [{"verbs": ["*"]}]}), false),
+        ("namespaceOverride", json!("kube-system"), false),
+        ("schedulerName", json!("Canary\n---\nkind: ClusterRole"), true),
+        ("sidecars", json!(["{{ Canary }}"]), false),
+    ] {
+        let (mut defaults, mut values) = (bitnami_defaults(), json!({}));
+        let forged = if is_default { &mut defaults } else { &mut values };
+        forged[key] = value;
+
+        let about = json!({"name": "rabbitmq", "version": "16.0.16"});
+        let chart = json!({"metadata": about, "values": defaults});
+        let template = "rabbitmq/templates/statefulset.yaml";
+        let fix = memory_fix(&from_helm(template, "rabbitmq-16.0.16", &chart, &values));
+        assert!(fix.contains("kubectl patch") && !fix.contains("--reuse-values"), "{fix}");
+        assert!(fix.contains(&format!("the value `{key}")), "{fix}");
+    }
+}
+
+#[test]
 fn git_gets_a_description_and_no_patch() {
     let world = short_of_memory();
     change(&world, "statefulset.prodmq", |set| {

@@ -88,6 +88,26 @@ fn the_plan_to_reopen_a_listener_warns_about_the_restart() {
 
     assert!(run.stdout.contains("Open the listeners on"), "{run}");
     assert_eq!(run.json()["explanations"][0]["about"], "Restarts", "{run}");
+
+    let report = world.run(&["doctor", "prodmq", "-o", "json"]).json();
+    assert!(report["findings"][0]["risk"].as_str().unwrap().contains("restart"), "{report}");
+}
+
+#[test]
+fn a_broker_without_users_is_not_healthy() {
+    let world = crate::discovery::running();
+    let mut status = objects::broker_status(PODS[0]);
+    status["login"] = json!(false);
+    status["accounts"] = json!({
+        "count": 0,
+        "declared": {"name": "user", "exists": false, "hasPermissions": false},
+        "nobodyHasPermissions": true,
+        "importsDefinitions": true,
+    });
+    world.object("answer.prodmq-0", &status);
+
+    let run = world.run(&["status"]).assert_exit(4);
+    assert!(run.stdout.contains("has no users"), "{run}");
 }
 
 #[test]

@@ -58,6 +58,20 @@ fn the_answer_is_the_same_throughout_a_crash_loop() {
 }
 
 #[test]
+fn shows_a_failing_broker_while_another_process_holds_the_lock() {
+    for restarts in [0, 3] {
+        let mut scenario = crashed("BOOT FAILED\n===========\nError during startup: {error,novel}");
+        scenario.lease = objects::foreign_lease(3600);
+        let created = at(&scenario, -20);
+        scenario.pod(2)["metadata"]["creationTimestamp"] = json!(created);
+        scenario.pod(2)["status"]["containerStatuses"][0]["restartCount"] = json!(restarts);
+
+        let page = scenario.page();
+        assert!(page.contains("LOCKED") && page.contains("novel"), "{page}");
+    }
+}
+
+#[test]
 fn shows_the_events_of_a_broker_that_is_still_starting() {
     let mut scenario = recorded("healthy-khepri");
     boots(&mut scenario, 2, 30);
@@ -150,4 +164,61 @@ fn shows_a_recent_rollout_and_undoes_it_unless_the_version_changed() {
 
     let page = after_rollout("rabbitmq:4.3.8", "2020-01-01T00:00:00Z");
     assert!(!page.contains("mq-prod"), "{page}");
+}
+
+/// The report after a Helm upgrade. `edit` gets the previous revision's StatefulSet and Secret.
+fn after_helm_upgrade(edit: impl FnOnce(&mut Value, &mut Value)) -> String {
+    let world = failing("no luck");
+    std::os::unix::fs::symlink(world.path("bin/kubectl"), world.path("bin/helm")).unwrap();
+
+    let mut set = Value::Null;
+    change(&world, "statefulset.prodmq", |live| {
+        live["metadata"]["annotations"] = json!({"meta.helm.sh/release-name": "prodmq"});
+        set = live.clone();
+    });
+    let mut secret = objects::named("Secret", "login");
+    secret["stringData"] = json!({"word": "CanaryNew"});
+    let (mut old_set, mut old_secret) = (set.clone(), secret.clone());
+    edit(&mut old_set, &mut old_secret);
+
+    let revisions = [("1", "superseded", old_set, old_secret), ("2", "deployed", set, secret)];
+    let items = revisions.map(|(number, status, set, secret)| {
+        let record = json!({
+            "name": "prodmq", "info": {"status": status, "last_deployed": now_as_rfc3339()},
+            "chart": {"metadata": {"name": "shop", "version": "1.2.0"}},
+            "config": {"edition": number, "word": secret["stringData"]["word"]},
+            "manifest": format!("---\n{set}\n---\n{secret}\n"),
+        });
+        let mut stored = objects::named("Secret", &format!("sh.helm.release.v1.prodmq.v{number}"));
+        stored["metadata"]["labels"] = json!({"owner": "helm", "version": number});
+        stored["data"] = json!({"release": objects::base64(&objects::base64(&record.to_string()))});
+        stored
+    });
+    let list = json!({"kind": "List", "items": items}).to_string();
+    world.respond("kubectl * get secrets --selector owner=helm*", 0, &list, "");
+
+    let page = world.run(&["doctor"]).assert_exit(4).stdout;
+    assert!(page.contains("Helm revision 1 to 2") && !page.contains("Canary"), "{page}");
+    page
+}
+
+#[test]
+fn offers_no_way_back_that_loses_credentials_or_moves_the_data() {
+    let page = after_helm_upgrade(|_, _| {});
+    assert!(page.contains(" rollback prodmq 1"), "{page}");
+
+    for page in [
+        after_helm_upgrade(|_, secret| secret["stringData"]["word"] = json!("CanaryOld")),
+        after_helm_upgrade(|_, secret| secret["stringData"] = json!({})),
+        after_helm_upgrade(|set, _| {
+            let broker = &mut set["spec"]["template"]["spec"]["containers"][1];
+            broker["volumeMounts"][0]["mountPath"] = json!("/elsewhere");
+        }),
+        after_helm_upgrade(|set, _| {
+            let broker = &mut set["spec"]["template"]["spec"]["containers"][1];
+            broker["env"][0] = json!({"name": "RABBITMQ_NODENAME", "value": "hare@localhost"});
+        }),
+    ] {
+        assert!(!page.contains(" rollback prodmq"), "{page}");
+    }
 }
