@@ -121,8 +121,9 @@ fn first_quoted(line: &str) -> &str {
 #[test]
 fn layers_import_only_from_lower_layers() {
     let page = read("CONTRIBUTING.md");
-    let (_, table) = page.split_once("\n| layer | ").expect("CONTRIBUTING.md lists the layers");
-    let rows = table.lines().skip(2).take_while(|line| line.starts_with("| `"));
+    let mut sections = page.split("\n## ");
+    let map = sections.find(|it| it.starts_with("The map")).expect("a list of the layers");
+    let rows = map.lines().filter(|line| line.starts_with("- `"));
     let layers: Vec<&str> = rows.map(first_quoted).collect();
 
     assert_eq!(violations(&[], |from, to| precedes(&layers, from, to)), [""; 0]);
