@@ -3,7 +3,6 @@
 use anyhow::Result;
 use clap::Args;
 
-use crate::commands::options::operator::OperatorArgs;
 use crate::context::Context;
 use crate::context::globals::profile_as_file;
 use crate::error::exit_code::ExitCode;
@@ -43,15 +42,12 @@ pub struct InstallArgs {
     /// `mqctl export`.
     #[arg(long, conflicts_with = "adopt_objects")]
     pub without_chart: bool,
-    #[command(flatten)]
-    pub operator: OperatorArgs,
 }
 
 pub(crate) fn run(args: &InstallArgs, context: &Context) -> Result<ExitCode> {
     let opt_ins = OptIns {
         adopt: context.allows(args.adopt_objects),
         without_chart: args.without_chart,
-        operator_manifest: args.operator.install_operator.as_deref(),
         ..OptIns::default()
     };
 

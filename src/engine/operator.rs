@@ -1,17 +1,15 @@
 //! Adapts a plan to a release managed by the RabbitMQ Cluster Operator. mqctl pauses the operator
 //! when it would undo a step, waits for it to apply each change, and keeps the volumes from being
-//! deleted along with the RabbitmqCluster. This module also plans the operator's installation.
+//! deleted along with the RabbitmqCluster.
 
 use std::time::Duration;
 
 use anyhow::Result;
-use serde_json::Value;
 
 use super::execution::{Execution, timed_out};
 use super::{Action, Condition, Plan, Step, Task, Verb, wait};
 use crate::chart::ResourceNames;
 use crate::error::code::ErrorCode;
-use crate::helm::manifest_diff::object_name;
 use crate::kube::objects::Kind;
 use crate::kube::objects::rabbitmq_cluster::RabbitmqCluster;
 use crate::kube::op::{Effect, Op};
@@ -21,7 +19,6 @@ use crate::live::state::ClusterState;
 use crate::live::state::operator::show_pods;
 use crate::profile::Release;
 use crate::system::units::format_duration;
-use crate::text::{Style, Text};
 
 /// A running operator applies a change in about a second. One that just restarted first waits up to
 /// 15 seconds for its Lease.
@@ -260,56 +257,4 @@ impl Task for DisownClaims {
         }
         Ok(())
     }
-}
-
-/// Plans to install the operator from a manifest file or URL. The plan lists and applies the
-/// `objects` that were already read from it, so later changes to the manifest have no effect.
-pub(crate) fn install(
-    release: &Release,
-    command: &'static str,
-    manifest: &str,
-    objects: &[Value],
-    timeout: Duration,
-) -> Plan {
-    let target = &release.target;
-    let checksum = format!("{}{}", operator::CHECKSUM_PREFIX, operator::checksum(objects));
-    let steps = vec![
-        Step::changes(Verb::INSTALL, "the operator", manifest)
-            .effects([format!(
-                "To accept only these objects, append {checksum} to the manifest's path or URL"
-            )])
-            .notes(objects.iter().map(describe_added))
-            .run(operator::install(target, objects)),
-        Step::reads(Verb::WAIT_FOR, "the operator", format!("up to {}", format_duration(timeout)))
-            .run(operator::wait_until_available(target, timeout))
-            .done("The operator is running"),
-    ];
-
-    let warning = "the operator watches all namespaces, can read their Secrets, and isn't removed by \
-         `mqctl delete`";
-    Plan {
-        summary: "Install the RabbitMQ Cluster Operator".to_owned(),
-        warnings: vec![warning.into()],
-        lease: None,
-        ..Plan::new(command, release, &ClusterState::default(), steps)
-    }
-}
-
-/// An object's kind and name, plus the images it runs or the role it grants. This reads the raw
-/// JSON, so that a field with an unexpected type can't hide an image from the user.
-fn describe_added(object: &Value) -> Text {
-    let mut line = format!("+ {}", object_name(object));
-
-    let pod = &object["spec"]["template"]["spec"];
-    for list in [&pod["initContainers"], &pod["containers"]] {
-        let containers = list.as_array().into_iter().flatten();
-        for image in containers.filter_map(|container| container["image"].as_str()) {
-            line += &format!(", runs {image}");
-        }
-    }
-
-    if let Some(role) = object["roleRef"]["name"].as_str() {
-        line += &format!(", grants {role}");
-    }
-    Style::Added.text(line)
 }

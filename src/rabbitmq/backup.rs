@@ -96,8 +96,6 @@ pub(crate) struct BrokerCopy {
     pub(crate) node: String,
     pub(crate) version: String,
     pub(crate) khepri: bool,
-    // The aliases keep backups from earlier builds restorable.
-    #[serde(alias = "folder")]
     pub(crate) dir: String,
     /// The broker's own name for `dir`, which may contain symbolic links.
     #[serde(skip_serializing)]
@@ -111,14 +109,12 @@ pub(crate) struct BrokerCopy {
     pub(crate) disk_limit: u64,
     pub(crate) links: Vec<Link>,
     /// The directory of each virtual host that may be held back while the broker boots.
-    #[serde(alias = "vhostFolders")]
     pub(crate) vhost_dirs: BTreeMap<String, String>,
     /// The size of the files at first, and the size of the archive once they've been copied.
     pub(crate) bytes: u64,
     pub(crate) sha256: String,
     /// The members of quorum queues that were deleted before the last copy. If such a queue was
     /// declared again, its old members would outvote the new ones.
-    #[serde(alias = "staleFolders")]
     pub(crate) stale_dirs: Vec<String>,
 }
 

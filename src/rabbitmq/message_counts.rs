@@ -53,8 +53,6 @@ pub(crate) struct CountedQueue {
     /// Changes if a quorum queue or a stream is deleted and declared again.
     #[serde(default, skip_serializing)]
     pub(crate) identity: String,
-    /// Zero in backups from earlier versions, which don't have any of the optional fields either.
-    #[serde(default)]
     pub(crate) counted_at: u64,
 
     /// If dead letters were moving during the count, this is the lower reading.

@@ -9,11 +9,6 @@ use crate::{Call, Reply, broker, lease, logs, trial};
 const VERSION: &str =
     r#"{"clientVersion":{"gitVersion":"v1.34.0"},"serverVersion":{"gitVersion":"v1.34.1"}}"#;
 
-/// What `create --dry-run=client` prints for the operator's manifest.
-const OPERATOR: &str = r#"{"kind":"ClusterRoleBinding","metadata":{"name":"operator"},"roleRef":{"name":"operator-role"}}
-{"kind":"Deployment","metadata":{"name":"operator"},"spec":{"template":{"spec":{"containers":[{"image":"operator:2"}]}}}}
-"#;
-
 pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
     if call.is_trial() {
         return trial::answer(cluster, call);
@@ -28,7 +23,6 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
         ["logs", ..] => logs::answer(cluster, call),
         ["exec", ..] => broker::answer(cluster, call)?,
 
-        ["create", ..] if call.is_dry_run() => Reply::success(OPERATOR),
         ["apply", ..] if call.is_dry_run() => {
             cluster.text("conflicts").map(Reply::failure).unwrap_or_default()
         }

@@ -10,8 +10,8 @@ use super::table::{
     OWN_SECRET, OWN_VOLUMES, OverrideValue, PasswordRule, PluginFormat, RENAMES_NODES,
     ShortcutValues, VolumePaths, ignored, key, repository, reserved,
 };
-use super::translation::Rule::{Configuration, EnvironmentFrom, Line, To};
-use super::translation::{Rows, TranslationSpec};
+use super::translation::Rows;
+use super::translation::Rule::{Configuration, Line, To};
 use crate::chart::version::{ALL, NONE, VersionRange, before, between, from};
 
 /// The versions whose liveness probe fails until the broker has booted. In all others it only
@@ -219,11 +219,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
             port_for_readiness: Some("customReadinessProbe: {tcpSocket: {port: #}}"),
         },
     },
-    translation: TranslationSpec {
-        rows: TRANSLATED,
-        annotates_for_prometheus: true,
-        assumes_network_policy: true,
-    },
+    translation: TRANSLATED,
 };
 
 const TRANSLATED: Rows = &[
@@ -238,10 +234,6 @@ const TRANSLATED: Rows = &[
     ("tcpListenOptions.keepalive", Line("tcp_listen_options.keepalive")),
     ("tcpListenOptions.linger.lingerOn", Line("tcp_listen_options.linger.on")),
     ("tcpListenOptions.linger.timeout", Line("tcp_listen_options.linger.timeout")),
-    ("extraEnvVarsCM", EnvironmentFrom("configMapRef")),
-    ("extraEnvVarsSecret", EnvironmentFrom("secretRef")),
-    ("initContainers", To("initContainers")),
-    ("sidecars", To("sidecars")),
     ("metrics.serviceMonitor.default.enabled", To("serviceMonitor.enabled")),
     ("metrics.serviceMonitor.default.interval", To("serviceMonitor.interval")),
 ];

@@ -11,8 +11,8 @@ use super::table::{
     OWN_SECRET, OWN_VOLUMES, OverrideValue, PluginFormat, RENAMES_NODES, ShortcutValues,
     VolumePaths, ignored, key, repository, reserved,
 };
-use super::translation::Rule::{Configuration, Environment, Line, Ports, To};
-use super::translation::{Rows, TranslationSpec};
+use super::translation::Rows;
+use super::translation::Rule::{Configuration, Line, To};
 use crate::chart::version::{ALL, NONE, VersionRange, before, between, from};
 
 /// The versions whose keys were verified. Later ones may add support for keys that these ignore.
@@ -190,11 +190,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
             port_for_readiness: None,
         },
     },
-    translation: TranslationSpec {
-        rows: TRANSLATED,
-        annotates_for_prometheus: false,
-        assumes_network_policy: true,
-    },
+    translation: TRANSLATED,
 };
 
 const TRANSLATED: Rows = &[
@@ -211,13 +207,6 @@ const TRANSLATED: Rows = &[
     ),
     ("config.extraConfiguration", Configuration),
     ("config.advancedConfiguration", To("advancedConfiguration")),
-    ("extraEnv", Environment),
-    ("extraPorts", Ports),
-    ("customScripts.initContainers", To("initContainers")),
-    ("gatewayAPI.httpRoute.enabled", To("httpRoute.enabled")),
-    ("gatewayAPI.httpRoute.annotations", To("httpRoute.annotations")),
-    ("gatewayAPI.httpRoute.hostnames", To("httpRoute.hostnames")),
-    ("gatewayAPI.httpRoute.parentRefs", To("httpRoute.parentRefs")),
 ];
 
 fn defaults(volume: &str) -> Value {

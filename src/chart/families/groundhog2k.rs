@@ -11,8 +11,8 @@ use super::table::{
     OverrideValue, PluginFormat, RENAMES_NODES, ShortcutValues, VolumePaths, ignored, key,
     repository, reserved,
 };
-use super::translation::Rule::{Configuration, Environment, EnvironmentFrom, Line, Mounts, To};
-use super::translation::{Rows, TranslationSpec};
+use super::translation::Rows;
+use super::translation::Rule::{Configuration, Line, To};
 use crate::chart::version::{ALL, NONE, between};
 
 pub(super) const TABLE: FamilySpec = FamilySpec {
@@ -176,11 +176,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
             port_for_readiness: None,
         },
     },
-    translation: TranslationSpec {
-        rows: TRANSLATED,
-        annotates_for_prometheus: false,
-        assumes_network_policy: true,
-    },
+    translation: TRANSLATED,
 };
 
 const TRANSLATED: Rows = &[
@@ -189,29 +185,11 @@ const TRANSLATED: Rows = &[
     ("customAnnotations", To("annotations")),
     ("options.memory.calculationStrategy", Line("vm_memory_calculation_strategy")),
     ("options.memory.totalAvailableOverrideValue", Line("total_memory_available_override_value")),
-    ("options.memoryHighWatermark.pagingRatio", Line("vm_memory_high_watermark_paging_ratio")),
-    ("options.ssl.port", Line("listeners.ssl.default")),
-    ("options.ssl.depth", Line("ssl_options.depth")),
-    ("options.ssl.failIfNoPeerCert", Line("ssl_options.fail_if_no_peer_cert")),
-    ("options.ssl.certPaths.cacert", Line("ssl_options.cacertfile")),
-    ("options.ssl.certPaths.cert", Line("ssl_options.certfile")),
-    ("options.ssl.certPaths.key", Line("ssl_options.keyfile")),
     ("customConfig", Configuration),
     ("customAdvancedConfig", To("advancedConfiguration")),
-    ("env", Environment),
-    ("extraEnvSecrets", EnvironmentFrom("secretRef")),
-    ("extraSecrets", Mounts("secret")),
-    ("extraConfigs", Mounts("configMap")),
-    ("extraStorage", Mounts("persistentVolumeClaim")),
-    ("extraInitContainers", To("initContainers")),
-    ("extraContainers", To("sidecars")),
     ("serviceMonitor.enabled", To("serviceMonitor.enabled")),
     ("serviceMonitor.additionalLabels", To("serviceMonitor.labels")),
     ("serviceMonitor.default.interval", To("serviceMonitor.interval")),
-    ("httpRoute.enabled", To("httpRoute.enabled")),
-    ("httpRoute.annotations", To("httpRoute.annotations")),
-    ("httpRoute.hostnames", To("httpRoute.hostnames")),
-    ("httpRoute.parentRefs", To("httpRoute.parentRefs")),
 ];
 
 fn defaults(_volume: &str) -> Value {

@@ -11,8 +11,8 @@ use super::table::{
     OWN_VOLUMES, PasswordRule, PluginFormat, ShortcutValues, VolumePaths, ignored, key, repository,
     reserved,
 };
-use super::translation::Rule::{Configuration, Environment, To};
-use super::translation::{Rows, TranslationSpec};
+use super::translation::Rows;
+use super::translation::Rule::{Configuration, To};
 use crate::chart::version::{ALL, NONE, before, between};
 
 pub(super) const TABLE: FamilySpec = FamilySpec {
@@ -157,11 +157,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
             port_for_readiness: None,
         },
     },
-    translation: TranslationSpec {
-        rows: TRANSLATED,
-        annotates_for_prometheus: true,
-        assumes_network_policy: false,
-    },
+    translation: TRANSLATED,
 };
 
 const TRANSLATED: Rows = &[
@@ -169,7 +165,6 @@ const TRANSLATED: Rows = &[
     ("rabbitmq.extraConfiguration", Configuration),
     ("rabbitmq.advancedConfiguration", To("advancedConfiguration")),
     ("rabbitmq.clustering.k8s_domain", To("clusterDomain")),
-    ("rabbitmq.env", Environment),
     ("metrics.serviceMonitor.release", To("serviceMonitor.labels.release")),
 ];
 

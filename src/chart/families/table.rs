@@ -5,7 +5,7 @@ use std::fmt;
 use serde_json::Value;
 
 use super::hints::HintValues;
-use super::translation::TranslationSpec;
+use super::translation::Rows;
 use super::{BUILTIN, ChartFamily, ProfileField};
 use crate::chart::version::{Version, VersionRange};
 
@@ -107,7 +107,7 @@ pub(crate) struct FamilySpec {
     pub(crate) ignored: &'static [IgnoredValue],
 
     pub(crate) hints: HintValues,
-    pub(crate) translation: TranslationSpec,
+    pub(crate) translation: Rows,
 }
 
 impl FamilySpec {

@@ -77,7 +77,6 @@ pub struct DoctorArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum FailOn {
     Error,
-    #[value(alias = "warn")]
     Warning,
 }
 

@@ -4,7 +4,6 @@ use anyhow::Result;
 use clap::Args;
 use serde_json::Value;
 
-use crate::commands::options::operator::OperatorArgs;
 use crate::context::Context;
 use crate::engine::Plan;
 use crate::error::exit_code::ExitCode;
@@ -15,8 +14,8 @@ use crate::kube::objects;
 use crate::live::state::ClusterState;
 use crate::live::{Live, discovery};
 use crate::operations::definitions::{backup, export_first};
+use crate::operations::deploy::prepare;
 use crate::operations::deploy::release_change::{DeployCommand, Mode, OptIns};
-use crate::operations::deploy::{prepare, prerequisites};
 use crate::operations::expose::open_users;
 use crate::operations::lifecycle::{self, delete, stop};
 use crate::operations::migration::planner::{self, MigrationInput, RetirementCheck};
@@ -85,8 +84,6 @@ pub struct MigrateArgs {
     /// Its volumes, Secret and profile are kept. A release without a profile is only stopped.
     #[arg(long)]
     pub retire: bool,
-    #[command(flatten)]
-    pub operator: OperatorArgs,
 }
 
 impl MigrateArgs {
@@ -121,18 +118,6 @@ pub(crate) fn run(args: &MigrateArgs, context: &Context) -> Result<ExitCode> {
     if args.only_changes_chart() && !has_begun && fits {
         let chart = args.to_chart.as_deref().unwrap_or_default();
         return Ok(in_place::show(context, &old, &new.release.profile, chart, &layouts));
-    }
-
-    // The new release can't be planned until its operator is installed.
-    let manifest = args.operator.install_operator.as_deref();
-    if let Some(plan) = prerequisites::operator(context, &new.release, "migrate", manifest)? {
-        if context.globals.dry_run {
-            return context.run_plan(&plan);
-        }
-        let exit_code = context.run_secondary_plan(&plan)?;
-        if !exit_code.is_done() {
-            return Ok(exit_code);
-        }
     }
 
     side_by_side(args, context, old, &new, &layouts)

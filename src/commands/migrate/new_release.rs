@@ -401,17 +401,14 @@ fn require_tls(translation: &Translation, new: &Profile, old: &str) -> Result<()
         return Ok(());
     }
 
-    let message = format!(
-        "`{old}` has TLS listeners, but its values do not refer to a Secret with a \
-         certificate and an unencrypted key"
+    let message =
+        format!("`{old}` has TLS listeners, but mqctl cannot carry over their certificate");
+    let hint = format!(
+        "write {} yourself, with `tls` and the {} plugin",
+        new.path.display(),
+        shovels::PLUGIN
     );
-    Err(Failure::before_changes(ErrorKind::Mismatch, message)
-        .hint(format!(
-            "put both in a Secret of type kubernetes.io/tls, and refer to it in the values \
-             of `{old}`"
-        ))
-        .hint(format!("or write {} yourself and set `tls`", new.path.display()))
-        .into())
+    Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into())
 }
 
 fn require_tag(existing: &Profile, tag: Option<&str>) -> Result<()> {

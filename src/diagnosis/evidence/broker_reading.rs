@@ -40,7 +40,6 @@ pub struct BrokerReading {
     #[serde(skip)]
     pub misplaced: Option<String>,
     /// The events from Mnesia's own log, oldest first. Empty if the log cannot be read.
-    #[serde(alias = "sights")]
     pub peer_events: Vec<PeerEvent>,
     /// The last modification time of each file, by file name.
     pub written: BTreeMap<String, Timestamp>,
@@ -61,7 +60,6 @@ pub struct BrokerReading {
     pub cookie: Option<String>,
     pub vm: Option<VmReport>,
     /// The CLI's error message if the VM did not respond.
-    #[serde(alias = "silent")]
     pub vm_error: Option<String>,
     /// What the broker's log says about the run before the outage.
     pub last_run: Option<LastRun>,

@@ -33,7 +33,6 @@ pub struct LastRun {
     pub ended: Timestamp,
     /// The broker received SIGTERM rather than being killed outright.
     pub asked_to_stop: bool,
-    #[serde(alias = "sights")]
     pub peer_events: Vec<PeerEvent>,
 }
 

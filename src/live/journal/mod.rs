@@ -30,7 +30,7 @@ mod saved_stateful_set;
 mod stored;
 mod verify;
 
-/// The journal's contents. Bump `FORMAT` in `stored.rs` when changing these fields.
+/// The journal's contents. Bump `FORMAT` in `stored.rs` when these fields change between releases.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct Journal {

@@ -94,7 +94,6 @@ pub enum RestoreStage {
 pub struct ReplacedRelease {
     /// The backup that replaced it.
     pub backup: BackupRecord,
-    #[serde(default)]
     pub since: Timestamp,
     /// The names of its `PersistentVolumes`.
     pub volumes: Vec<String>,

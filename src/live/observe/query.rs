@@ -181,7 +181,7 @@ impl<'a> StateQuery<'a> {
     pub(super) fn parse_objects(&self, read: &Objects) -> Result<ClusterState> {
         let Release { profile, target, names } = self.release;
         if operator::is_missing(read) {
-            return Err(not_installed(profile).into());
+            return Err(not_installed(target).into());
         }
 
         let mut found = read.clone().visible();

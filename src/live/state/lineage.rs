@@ -122,7 +122,7 @@ impl CurrentData<'_> {
             .filter(|broker| self.data_ids.contains_key(broker.pod.as_str()))
             .partition(|broker| self.data_ids[broker.pod.as_str()] == broker.data_id.as_str());
 
-        // Older backups have no IDs, and brokers that are down report none.
+        // Brokers that are down report no IDs.
         if intact.is_empty() && lost.is_empty() {
             let is_replaced = self.state.has_only_volumes_newer_than(backup.time)
                 && !self.state.journal.was_restored_since(backup.time);

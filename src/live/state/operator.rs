@@ -70,11 +70,14 @@ impl ClusterState {
 }
 
 /// The error for a cluster without the RabbitmqCluster CRD.
-pub(crate) fn not_installed(profile: &Profile) -> Failure {
+pub(crate) fn not_installed(target: &Target) -> Failure {
     let text = "the RabbitMQ Cluster Operator is not installed in this cluster";
-    let install = mqctl!["install", profile.name, "--install-operator"];
+
+    // kubectl rejects a manifest whose objects are outside the namespace on its command line.
+    let target = Target { namespace: operator::NAMESPACE.to_owned(), ..target.clone() };
+    let install = target.kubectl(&["apply", "--filename", operator::MANIFEST]);
     Failure::before_changes(ErrorKind::Mismatch, text)
-        .hint(install.comment("installs it for all namespaces"))
+        .hint(install.comment("as a cluster administrator"))
         .code(ErrorCode::Operator)
 }
 

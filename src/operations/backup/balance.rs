@@ -104,9 +104,8 @@ impl<'a> Ledger<'a> {
         let ids = manifest.queues.iter().map(|queue| (&*queue.id.vhost, &*queue.id.name));
         let attributed = now.queues.iter().map(|queue| queue.delivered);
 
-        let account = |saved: &CountedQueue| {
-            Account::new(saved, present.get(&saved.id).copied(), manifest, now)
-        };
+        let account =
+            |saved: &CountedQueue| Account::new(saved, present.get(&saved.id).copied(), manifest);
         Self {
             now,
             accounts: manifest.queues.iter().map(account).collect(),
@@ -249,14 +248,8 @@ impl<'a> Account<'a> {
         saved: &CountedQueue,
         present: Option<&'a CountedQueue>,
         manifest: &'a Manifest,
-        now: &'a MessageCounts,
     ) -> Self {
-        let saved = match present {
-            Some(present) if saved.counted_at == 0 => with_evidence(saved, present, manifest),
-            _ => saved.clone(),
-        };
-        let route = saved.route.as_ref();
-        let route = route.and_then(|id| manifest.routes.get(id).or_else(|| now.routes.get(id)));
+        let route = saved.route.as_ref().and_then(|id| manifest.routes.get(id));
 
         let (restored, delivered, first_offset) =
             present.map_or((0, 0, 0), |it| (it.most(), it.delivered, it.first_offset));
@@ -270,7 +263,7 @@ impl<'a> Account<'a> {
             delivered: if saved.kind == QueueType::Stream { 0 } else { delivered },
             trimmed: if saved.has_retention { trimmed } else { 0 },
             guesses: Vec::new(),
-            saved,
+            saved: saved.clone(),
         }
     }
 
@@ -327,26 +320,6 @@ impl<'a> Account<'a> {
     }
 }
 
-/// Backups from earlier versions of mqctl only contain counts, so take the settings from the
-/// restored queue. Their `in_flight` was based on the cluster-wide delivery rate.
-fn with_evidence(
-    saved: &CountedQueue,
-    present: &CountedQueue,
-    manifest: &Manifest,
-) -> CountedQueue {
-    let began = u64::try_from(manifest.began.0).unwrap_or(0).saturating_mul(1000);
-    let may_be_due = present.message_ttl.is_some() || present.route.is_some();
-
-    CountedQueue {
-        counted_at: began,
-        message_ttl: present.message_ttl,
-        first_expiry: may_be_due.then_some(began),
-        route: present.route.clone(),
-        in_flight: if saved.consumers > 0 { saved.in_flight } else { saved.unacked },
-        ..saved.clone()
-    }
-}
-
 /// Subtracts the smaller of the two numbers from both, and returns it.
 fn settle(gone: &mut u64, explanation: &mut u64) -> u64 {
     let explained = (*gone).min(*explanation);
@@ -396,7 +369,7 @@ mod tests {
             if let Some(id) = &queue.route {
                 let targets = id.split(['+', '|']).map(str::to_owned).collect();
                 let route = Route { vhost: "/".into(), targets, is_certain: !id.contains('|') };
-                now.routes.insert(id.clone(), route);
+                manifest.routes.insert(id.clone(), route);
             }
             now.queues.extend(after.map(|messages| CountedQueue { messages, ..queue.clone() }));
             manifest.queues.push(queue);
@@ -515,12 +488,5 @@ mod tests {
         assert_missing(&queue("classic", 30 * MINUTE, None), &[("session", 9)]);
         assert_missing(&queue("classic", 1000, None), &[]);
         assert_missing(&queue("classic", 1000, Some(0)), &[("session", 9)]);
-    }
-
-    #[test]
-    fn an_older_backup_gets_its_routes_from_the_restored_brokers() {
-        let delay = ("delay", 600, Some(0), json!({"countedAt": 0, "route": "due"}));
-        let idle = ("idle", 120, Some(0), json!({"countedAt": 0, "inFlight": 900}));
-        assert_missing(&[delay, idle, plain("due", 0, 90)], &[("delay", 510), ("idle", 120)]);
     }
 }

@@ -260,7 +260,7 @@ mod tests {
         let queue = json!({
             "vhost": "/", "name": name, "type": kind, "members": Vec::from_iter(broker),
             "messages": messages, "transient": 0, "unacked": 0, "consumers": 0,
-            "isTemporary": false, "hasRetention": false, "isAtMostOnce": true,
+            "isTemporary": false, "hasRetention": false, "countedAt": 0, "isAtMostOnce": true,
         });
         serde_json::from_value(queue).unwrap()
     }

@@ -50,20 +50,16 @@ pub struct Manifest {
     /// Empty if mqctl didn't install the release.
     pub(crate) profile: String,
     /// The checksum of the file with the Secrets, ConfigMaps and files that the profile refers to.
-    #[serde(default)]
-    pub(crate) attachments_sha256: Option<String>,
+    pub(crate) attachments_sha256: String,
     /// The production namespace, if this is a backup of a rehearsal.
-    #[serde(default)]
     pub(crate) rehearsal_of: Option<String>,
     pub(crate) username: String,
     pub(crate) password_fingerprint: Option<String>,
-    #[serde(default)]
     pub(crate) lineage: Lineage,
     /// Indexed by ordinal, so the newest copy comes first. Never empty.
     pub(crate) copies: Vec<BrokerCopy>,
     pub(crate) queues: Vec<CountedQueue>,
     /// The queues' dead-letter routes, by ID.
-    #[serde(default)]
     pub(crate) routes: BTreeMap<String, Route>,
 }
 

@@ -136,12 +136,6 @@ pub(crate) fn prepare(
     context.require_tools()?;
     let local = read_local_credentials(context, &release.profile)?;
 
-    if mode == Mode::Apply(DeployCommand::Install)
-        && let Some(plan) =
-            prerequisites::operator(context, &release, "install", opt_ins.operator_manifest)?
-    {
-        return Ok(PreparedPlan::prerequisite(plan, local));
-    }
     prepare_for(context, &release, local, mode, opt_ins)
 }
 

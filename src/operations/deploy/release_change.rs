@@ -103,8 +103,6 @@ pub struct OptIns<'a> {
     pub replaces_release: bool,
     /// Delete definitions that aren't in the profile's definitions file.
     pub prune: bool,
-    /// The manifest to install the operator from, if it's missing.
-    pub operator_manifest: Option<&'a str>,
     /// The image tags that the user chose for intermediate versions.
     pub intermediate_tags: &'a [String],
 }

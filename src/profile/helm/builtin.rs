@@ -72,7 +72,7 @@ pub(super) fn objects(profile: &Profile) -> Vec<(String, String)> {
 }
 
 impl Profile {
-    /// A default from the built-in chart or the profile's copy of it. An older copy may not have
+    /// A default from the built-in chart or the profile's copy of it. An edited copy may not have
     /// the key.
     pub(crate) fn builtin_default(&self, key: &str) -> Option<Value> {
         match (&self.chart, &self.exported) {

@@ -38,7 +38,7 @@ fn let_namespace_admins_use_it(world: &World) {
     ONCE.call_once(|| world.namespace.apply(&[role]));
 }
 
-/// Has mqctl install the operator if this is the first test that needs it.
+/// Installs the operator as mqctl suggests, if this is the first test that needs it.
 fn install_operator(world: &World) {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
@@ -64,20 +64,19 @@ fn install_operator(world: &World) {
         ]))
         .expect(0);
     }
+
     world
         .mqctl(&["install", NAME, "--yes"])
         .expect(78)
-        .assert_stderr(&["mqctl install mq --install-operator"]);
-    let flag = format!("--install-operator={dir}/cluster-operator.yml");
-    world.mqctl(&["install", NAME, &flag]).expect(64);
+        .assert_stderr(&["rabbitmq-system", "cluster-operator.yml"]);
     world.assert_nothing_changed();
-    // Skip the chart and delete the namespace afterward, so that the test still starts clean.
-    world
-        .mqctl(&["install", NAME, &flag, "--yes", "--without-chart"])
-        .expect(0)
-        .assert_stderr(&["The operator is running"]);
-    world.namespace.kubectl(&["delete", "namespace", &world.namespace.0]);
-    std::fs::remove_file(world.secrets_file()).expect("the secrets file");
+
+    let kubectl = |args: &[&str]| {
+        World::run(world.command("kubectl").args(["--namespace", "rabbitmq-system"]).args(args))
+            .expect(0);
+    };
+    kubectl(&["apply", "--filename", &format!("{dir}/cluster-operator.yml")]);
+    kubectl(&["wait", "deployment", "--all", "--for=condition=Available", "--timeout=300s"]);
 }
 
 /// Checks that the operator is not paused and that it owns no volume. Does nothing for other

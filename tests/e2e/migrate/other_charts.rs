@@ -13,7 +13,7 @@ use crate::harness::messages::{MESSAGES, with_messages};
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
-use crate::migrate::load::{SETTING, accepts_tls, assert_configured, create_certificate};
+use crate::migrate::load::{SETTING, assert_configured};
 use crate::migrate::to_builtin::{
     NEW, RETIRE, assert_empty, assert_nothing_of_a_move, drained, install_and_fill,
 };
@@ -64,14 +64,8 @@ fn foreign(world: &World, password: &str) {
 }
 
 fn add_settings(world: &mut World) {
-    create_certificate(world, NEW);
-    let configuration = format!(
-        "{SETTING}\nssl_options.certfile = /ssl/tls.crt\nssl_options.keyfile = /ssl/tls.key"
-    );
     world.set_field("/values/plugins", json!(["rabbitmq_stomp"]));
-    world.set_field("/values/options", json!({"ssl": {"enabled": true}}));
-    world.set_field("/values/extraSecrets", json!([{"name": "mq-tls", "mountPath": "/ssl"}]));
-    world.set_field("/values/customConfig", json!(configuration));
+    world.set_field("/values/customConfig", json!(SETTING));
 }
 
 fn from_groundhog2k() {
@@ -96,7 +90,6 @@ fn from_groundhog2k() {
     uncounted(&world);
 
     assert_configured(&world, "mq-next-0");
-    assert!(accepts_tls(&world, NEW, ""));
     let listeners = world.namespace.shell("mq-next-0", "rabbitmq-diagnostics -q listeners");
     assert!(listeners.contains("61613"), "{listeners}");
 

@@ -124,22 +124,12 @@ pub(crate) fn assert_healthy(world: &World) {
 
 fn add_settings(world: &mut World) {
     create_certificate(world, NEW);
-    let image = format!("{}:{MNESIA}", crate::harness::environment::image());
-    let mounts = json!([{"name": "config", "mountPath": "/shared"}]);
-    let command = ["sh", "-c", "echo sidecar >/shared/note; trap exit TERM; sleep infinity & wait"];
     world.set_field("/values/auth", json!({"tls": {"enabled": true, "existingSecret": "mq-tls"}}));
     world.set_field("/values/extraConfiguration", json!(SETTING));
-    world.set_field("/values/extraVolumes", json!([{"name": "config", "emptyDir": {}}]));
-    world.set_field(
-        "/values/sidecars",
-        json!([{"name": "note", "image": image, "command": command, "volumeMounts": mounts}]),
-    );
-    world.set_field("/values/extraVolumeMounts", mounts);
 }
 
 fn assert_settings(world: &World) {
     assert_configured(world, "mq-next-0");
-    assert_eq!(world.namespace.shell("mq-next-0", "cat /shared/note").trim(), "sidecar");
     assert!(accepts_tls(world, NEW, "-cert tls.crt -key tls.key"));
     assert!(!accepts_tls(world, NEW, ""), "clients still need a certificate");
 }

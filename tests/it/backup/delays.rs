@@ -96,34 +96,6 @@ fn the_plan_of_a_restore_says_whether_it_can_save_overdue_messages() {
     assert!(unprotected.contains("mqctl can't prevent that"), "{unprotected}");
 }
 
-/// Unknown keys are ignored, so a missing alias could silently restore the wrong data.
-#[test]
-fn restores_a_manifest_with_the_former_key_names() {
-    const VHOST: &str = "628WB79CIFDYO9LJI6DKMI09L";
-    let world = backup_with_delays(&json!({"/": VHOST}));
-    let file = format!("work/backups/rabbitmq/prodmq/{ID}/manifest.json");
-    let mut manifest: Value =
-        serde_json::from_str(&std::fs::read_to_string(world.path(&file)).unwrap()).unwrap();
-
-    for copy in manifest["copies"].as_array_mut().unwrap() {
-        copy["staleFolders"] = json!([format!("{}/quorum/2F_OLD", copy["dir"].as_str().unwrap())]);
-        for (current, former) in [("dir", "folder"), ("vhostDirs", "vhostFolders")] {
-            let value = copy.as_object_mut().unwrap().remove(current).unwrap();
-            copy[former] = value;
-        }
-    }
-    world.write(&file, &manifest.to_string());
-
-    let restore = [&RESTORE[..], &[ID, "--dry-run", "-o", "json"]].concat();
-    let plan = world.run(&restore).assert_exit(0).json();
-    let steps = plan["steps"].as_array().unwrap();
-    let unpack = steps.iter().find(|step| step["title"] == "Restore prodmq-0's data").unwrap();
-
-    let calls = unpack["calls"].to_string();
-    let dir = "/var/lib/rabbitmq/mnesia/rabbit@prodmq-0.prodmq-headless";
-    assert!(calls.contains(&format!("{dir} false {VHOST} {dir}/quorum/2F_OLD")), "{calls}");
-}
-
 #[test]
 fn refuses_a_virtual_host_outside_the_message_store() {
     let world = backup_with_delays(&json!({"/": "../../.."}));

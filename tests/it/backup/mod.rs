@@ -4,6 +4,7 @@ mod delays;
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 
 use crate::harness::objects;
 use crate::harness::world::{PROFILE, World};
@@ -40,6 +41,7 @@ fn queue(messages: u64, transient: u64) -> Value {
         "vhost": "/", "name": "thumbs", "type": "classic", "members": ["rabbit@prodmq-0"],
         "messages": messages, "transient": transient,
         "unacked": 0, "consumers": 0, "isTemporary": false, "hasRetention": false,
+        "countedAt": 0,
     })
 }
 
@@ -96,7 +98,8 @@ pub fn with_manifest(pointer: &str, value: Value) -> World {
         "format": 1, "began": "2026-01-01T02:00:00Z", "isCold": false, "image": "rabbitmq",
         "pullSecrets": [], "resources": {}, "mount": "/var/lib/rabbitmq", "profile": PROFILE,
         "claimAnnotations": {"mqctl/node-names": "portable"}, "username": "user",
-        "copies": copies, "queues": [],
+        "copies": copies, "queues": [], "routes": {}, "lineage": {},
+        "attachmentsSha256": format!("{:x}", Sha256::digest("{}")),
     });
     *manifest.pointer_mut(pointer).unwrap() = value;
 
@@ -105,6 +108,7 @@ pub fn with_manifest(pointer: &str, value: Value) -> World {
     let dir = format!("work/backups/rabbitmq/prodmq/{ID}");
     std::fs::create_dir_all(world.path(&dir)).unwrap();
     world.write(&format!("{dir}/manifest.json"), &manifest.to_string());
+    world.write(&format!("{dir}/attachments.json"), "{}");
     for ordinal in 0..3 {
         world.write(&format!("{dir}/prodmq-{ordinal}.tar"), "");
     }

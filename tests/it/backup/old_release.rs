@@ -8,6 +8,8 @@ use crate::discovery::change;
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
 
+const LONG_AGO: &str = "1970-01-01T00:00:00Z";
+
 const RESTORE: [&str; 6] = ["backup", "restore", "prodmq", ID, "--confirm", "prodmq"];
 
 /// A running release whose claims are bound to the volumes `pv-0` to `pv-2`.
@@ -80,7 +82,9 @@ fn refuses_if_the_old_volumes_cannot_be_kept() {
 fn a_forged_record_cannot_make_abandon_or_a_restore_delete_volumes_early() {
     let world = with_bound_volumes();
     world.record("operation", &restore_at("filling"));
-    world.record("replaced", &json!({"backup": backup_note(), "volumes": ["pv-0"], "revision": 7}));
+    let replaced =
+        json!({"backup": backup_note(), "since": LONG_AGO, "volumes": ["pv-0"], "revision": 7});
+    world.record("replaced", &replaced);
 
     let abandon = outline(&world, &["abandon", "prodmq"]);
     assert!(abandon.contains("Set aside 3 volumes") && !abandon.contains("Gi)"), "{abandon}");
@@ -91,7 +95,10 @@ fn a_forged_record_cannot_make_abandon_or_a_restore_delete_volumes_early() {
 #[test]
 fn another_change_ends_the_way_back() {
     let world = with_bound_volumes();
-    world.record("replaced", &json!({"backup": backup_note(), "volumes": ["pv-0"]}));
+    world.record(
+        "replaced",
+        &json!({"backup": backup_note(), "since": LONG_AGO, "volumes": ["pv-0"]}),
+    );
     world.run(&["abandon", "prodmq", "--yes"]).assert_exit(64).assert_unchanged();
 
     world.run(&["stop", "prodmq", "--yes"]).assert_exit(0);

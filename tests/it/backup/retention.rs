@@ -189,7 +189,7 @@ fn ordinary_changes_are_not_losses() {
 }
 
 #[test]
-fn protects_a_backup_of_an_earlier_version_when_all_volumes_are_newer() {
+fn protects_a_backup_without_data_ids_when_all_volumes_are_newer() {
     let world = super::restorable();
     super::let_brokers_be_copied(&world);
     world.write(&format!("{DIR}/{}/origin-", super::ID), "");

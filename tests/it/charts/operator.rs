@@ -101,67 +101,16 @@ fn findings(world: &World) -> String {
 }
 
 #[test]
-fn installs_the_operator_only_with_its_own_flag() {
+fn prints_the_command_that_installs_the_operator() {
     let world = without_operator();
     let refused = world.run(&["install", "prodmq", "--yes"]);
     refused.assert_unchanged();
     assert_snapshot!(refused.output(), @"
     $ mqctl install prodmq --yes   [exit 78]
     error: the RabbitMQ Cluster Operator is not installed in this cluster; nothing was changed
-    hint: mqctl install prodmq --install-operator   # installs it for all namespaces
+    hint: kubectl --context test --namespace rabbitmq-system apply --filename https://github.com/rabbitmq/cluster-operator/releases/download/v2.20.0/cluster-operator.yml   # as a cluster administrator
     see: mqctl explain OPERATOR
     ");
-    assert_snapshot!(world.run(&["install", "prodmq", "--install-operator", "--dry-run"]).output(), @"
-    $ mqctl install prodmq --install-operator --dry-run   [exit 0]
-    test / rabbitmq / prodmq     Install the RabbitMQ Cluster Operator
-
-      +  Install the operator  https://github.com/rabbitmq/cluster-operator/releases/download/v2.20.0/cluster-operator.yml
-           + ClusterRoleBinding/operator, grants operator-role
-           + Deployment/operator, runs operator:2
-           To accept only these objects, append #sha256=56217e794340cbf2ca7db805d3d75743a65a80e164c49479430805339a311cba to the manifest's path or URL
-
-    warning: the operator watches all namespaces, can read their Secrets, and isn't removed by `mqctl delete`
-
-    Use -v to see both steps.
-    ");
-}
-
-#[test]
-fn refuses_a_manifest_from_an_unencrypted_address() {
-    let run = without_operator().run(&[
-        "install",
-        "prodmq",
-        "--yes",
-        "--install-operator=http://mirror/operator.yml",
-    ]);
-    run.assert_unchanged();
-    assert!(run.assert_exit(64).stderr.contains("is not encrypted"));
-}
-
-#[test]
-fn applies_the_objects_that_the_plan_has_listed() {
-    let run = without_operator().run(&[
-        "install",
-        "prodmq",
-        "--yes",
-        "--install-operator=https://mirror/operator.yml",
-    ]);
-    let apply = run.calls.iter().find(|call| call.verb() == "apply").unwrap();
-    assert!(
-        apply.stdin.contains("operator:2") && !apply.args.iter().any(|arg| arg.contains("mirror")),
-        "{run}"
-    );
-}
-
-#[test]
-fn completes_an_interrupted_installation_of_the_operator() {
-    let world = running();
-    assert_eq!(
-        steps(&world, &["install", "--install-operator"]),
-        "Install the operator; Wait for the operator"
-    );
-    world.object("deployment.operator", &objects::named("Deployment", "operator"));
-    assert_eq!(steps(&world, &["install", "--install-operator"]), "");
 }
 
 #[test]
@@ -348,7 +297,7 @@ fn check_names_the_missing_operator() {
     test / rabbitmq / prodmq
     tools         passed    helm 3.19, kubectl 1.34, Kubernetes 1.34
     operator      failed    the RabbitMQ Cluster Operator is not installed in this cluster
-      hint: mqctl install prodmq --install-operator   # installs it for all namespaces
+      hint: kubectl --context test --namespace rabbitmq-system apply --filename https://github.com/rabbitmq/cluster-operator/releases/download/v2.20.0/cluster-operator.yml   # as a cluster administrator
       hint: mqctl explain OPERATOR
     storage       failed    `storage.class`: the cluster has no default StorageClass; available: standard
       hint: storage: {class: NAME}   # in the profile
@@ -374,12 +323,14 @@ fn migrate_refuses_a_name_whose_service_would_select_the_old_pods() {
 }
 
 #[test]
-fn migrate_installs_the_operator_first() {
+fn migrate_needs_the_operator() {
     let world = leaving();
     let stderr = "error: the server doesn't have a resource type \"rabbitmqclusters\"";
     world.respond("kubectl * get *rabbitmqclusters*", 1, "", stderr);
-    let migrate = ["migrate", "--chart", "operator", "--install-operator"];
-    assert_eq!(steps(&world, &migrate), "Install the operator; Wait for the operator");
+
+    let run = world.run(&["migrate", "prodmq", "--chart", "operator", "--yes"]).assert_exit(78);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("cluster-operator.yml"), "{run}");
 }
 
 #[test]

@@ -37,7 +37,6 @@ pub fn given(state: &str) -> World {
         "a full shutdown without a profile" => crate::discovery::after_a_shutdown(),
         "a release of Helm alone" => installed_by_helm(),
         "a release of another chart" => migrate::leaving(),
-        "a cluster without the operator" => operator::without_operator(),
         "a release of the operator" => operator::running(),
         _ => panic!("unknown state `{state}`"),
     }

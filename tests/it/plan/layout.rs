@@ -204,7 +204,7 @@ fn a_restart_counts_connections_and_transient_messages() {
     let client = json!({"user": "shop", "vhost": "/"});
     let queue = json!({
         "vhost": "/", "name": "thumbs", "type": "classic", "messages": 500, "transient": 120,
-        "unacked": 0, "consumers": 0, "isTemporary": false, "hasRetention": false,
+        "unacked": 0, "consumers": 0, "isTemporary": false, "hasRetention": false, "countedAt": 0,
     });
     world.answer("*mqctl_clients:list*", &json!([client, client]));
     world.answer("*mqctl_backup:count*", &json!({"queues": [queue]}));

@@ -20,7 +20,7 @@ fn field(world: &World, path: &str) -> Value {
 
 #[test]
 fn inspect_shows_the_file_of_each_value_of_the_page() {
-    let page = Page::read("docs/environments.md");
+    let page = Page::read("docs/write-a-profile.md");
     let files: Vec<&str> = page.blocks("text").collect();
     let world = with(files[0], files[1]);
 

@@ -4,7 +4,6 @@ use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use crate::charts::external::{release, speak};
-use crate::charts::operator::without_operator;
 use crate::harness::objects::{self, PASSWORD};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
@@ -312,20 +311,4 @@ fn an_error_quotes_nothing_that_was_rendered_from_a_secret() {
             "{output}"
         );
     }
-}
-
-#[test]
-fn the_operator_is_installed_only_with_a_matching_checksum() {
-    let world = without_operator();
-    let install = |checksum: &str| {
-        let manifest = format!("--install-operator=https://mirror/operator.yml{checksum}");
-        world.run(&["install", "prodmq", &manifest, "--dry-run"])
-    };
-
-    let shown = install("").assert_exit(0).stdout;
-    let checksum = shown.split(' ').find(|word| word.starts_with("#sha256=")).unwrap();
-    install(checksum).assert_exit(0);
-
-    world.respond("kubectl * create --dry-run=client *", 0, r#"{"kind":"ClusterRole"}"#, "");
-    assert!(install(checksum).assert_exit(78).stderr.contains("have the checksum"));
 }

@@ -152,11 +152,8 @@ volumes:
     - {name: prometheus, containerPort: 15692}
     - {name: epmd, containerPort: 4369}
     - {name: dist, containerPort: 25672}
-    {{- /* The Services don't need these entries. Adding them when only `plugins` is set would restart older releases' pods. */}}
-    {{- if or .Values.extraPlugins (include "mqctl-rabbitmq.tlsSecret" .) }}
     {{- range $name, $port := include "mqctl-rabbitmq.ports" . | fromYaml }}
     - {name: {{ $name }}, containerPort: {{ $port }}}
-    {{- end }}
     {{- end }}
   # There is no startup probe, and the liveness probe never queries the broker. A broker that is waiting for its peers hasn't failed:
   # killing it only restarts the wait, and it exits on its own if it gives up. The AMQP port opens once it has booted.

@@ -4,12 +4,11 @@ use std::mem;
 
 use serde_json::{Value, json};
 
-use super::{TEMPLATE, Translator, items, keys, refusal, table, text, tls};
+use super::{TEMPLATE, Translator, keys, refusal, table, text};
 use crate::system::conf::{self, ConfSetting};
 
 /// Directories that exist in the new pods without an extra volume.
-const OWN_DIRS: [&str; 6] =
-    [tls::DIR, "/etc/ssl", "/usr", "/dev", "/var/lib/rabbitmq", "/var/log/rabbitmq"];
+const OWN_DIRS: [&str; 5] = ["/etc/ssl", "/usr", "/dev", "/var/lib/rabbitmq", "/var/log/rabbitmq"];
 
 impl Translator<'_> {
     pub(super) fn set_line(&mut self, key: &str, value: &str) {
@@ -28,27 +27,16 @@ impl Translator<'_> {
         }
 
         for ConfSetting { key, value, .. } in conf::settings(&content) {
+            if key == "default_user" || key.starts_with("cluster_formation.") {
+                continue;
+            }
+
             if key.ends_with("load_definitions") || key.starts_with("definitions.") {
                 self.leave_behind(key, table::DEFINITIONS);
-            } else if key != "default_user" && !key.starts_with("cluster_formation.") {
+            } else if needs_old_pod(key, value) {
+                self.leave_behind(key, "it uses a file or variable that the new pods don't have");
+            } else {
                 self.set_line(key, value);
-            }
-        }
-    }
-
-    /// Removes settings that refer to a file the new pods won't have, since those would keep the
-    /// broker from starting.
-    pub(super) fn remove_missing_files(&mut self) {
-        let mut dirs = OWN_DIRS.map(str::to_owned).to_vec();
-        dirs.extend(
-            items(&self.values["extraVolumeMounts"]).iter().map(|mount| text(&mount["mountPath"])),
-        );
-
-        for (key, value) in self.settings.clone() {
-            let is_path = value.starts_with('/') && (key.contains("file") || key.contains("dir"));
-            if is_path && !dirs.iter().any(|dir| value.starts_with(dir)) {
-                self.settings.remove(&key);
-                self.leave_behind(&key, "this path isn't mounted in the new pods");
             }
         }
     }
@@ -66,22 +54,10 @@ impl Translator<'_> {
             self.add("configuration", lines.into());
         }
     }
+}
 
-    pub(super) fn memory_watermark(&mut self) {
-        for section in
-            ["memoryHighWatermark", "config.memoryHighWatermark", "options.memoryHighWatermark"]
-        {
-            if !self.take_switch(&format!("{section}.enabled")) {
-                continue;
-            }
-
-            let kind = text(&self.take(&format!("{section}.type")).unwrap_or(json!("relative")));
-            let mut value = text(&self.take(&format!("{section}.value")).unwrap_or(json!(0.4)));
-            // Kubernetes uses `Mi` where RabbitMQ uses `MiB`.
-            if value.ends_with('i') {
-                value.push('B');
-            }
-            self.set_line(&format!("vm_memory_high_watermark.{kind}"), &value);
-        }
-    }
+/// Volumes and variables aren't carried over, and a broker may not start if it refers to one.
+fn needs_old_pod(key: &str, value: &str) -> bool {
+    let is_path = value.starts_with('/') && (key.contains("file") || key.contains("dir"));
+    value.contains("$(") || (is_path && !OWN_DIRS.iter().any(|dir| value.starts_with(dir)))
 }

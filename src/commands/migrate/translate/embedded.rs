@@ -8,10 +8,6 @@ use crate::system::yaml;
 impl Translator<'_> {
     /// Carries all values over, except for those that two releases cannot share.
     pub(super) fn shared_values(&mut self) {
-        self.service();
-        if self.take("stream.brokers").is_some() {
-            self.leave_behind("stream.brokers", table::address_reason());
-        }
         if self.take_switch("ingress.enabled") {
             self.add("ingress.enabled", false.into());
             self.leave_behind(
@@ -21,11 +17,10 @@ impl Translator<'_> {
         }
         self.shared_certificate();
 
+        let excluded = [table::ADDRESS, table::POD_RULES, &["rabbitmqCluster"]].concat();
         for (path, value) in yaml::leaves("values", &self.rest) {
             let path: Vec<&str> = path[1..].iter().map(String::as_str).collect();
-            // `service` skips the type on purpose if it would expose the new Service to more
-            // clients.
-            if path[0] != "rabbitmqCluster" && path != ["service", "type"] {
+            if !excluded.iter().any(|section| path.starts_with(&keys(section))) {
                 remove(&mut self.rest, &path);
                 chart::set(&mut self.values, &path, value);
             }
@@ -35,7 +30,11 @@ impl Translator<'_> {
     fn shared_certificate(&mut self) {
         if self.old.certificate.is_generated {
             self.take("tls.existingSecret");
-            self.generate_certificate();
+            self.generates_certificate = true;
+            let note =
+                "mqctl will generate a new certificate authority, and clients will need its ca.crt";
+            self.notes.push(note.to_owned());
+
             if !self.old.certificate.names.is_empty() {
                 self.leave_behind(
                     "tls.names",
@@ -43,7 +42,10 @@ impl Translator<'_> {
                 );
             }
         } else if self.old.tls_secret().is_some() {
-            self.note_shared_certificate();
+            let host = format!("{}.{}.svc", self.release, self.old.namespace);
+            self.notes.push(format!(
+                "both releases will share a certificate, so it must also be valid for {host}"
+            ));
         }
     }
 

@@ -3,25 +3,23 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::slice;
 
 use serde_json::{Map, Value, json};
 
-use crate::chart::families::translation::{Rule, TranslationSpec};
+use crate::chart::families::translation::{Rows, Rule};
 use crate::chart::{self, ChartRef};
-use crate::kube::target::INSTANCE;
 use crate::profile::Profile;
+use crate::profile::listeners::Listeners;
 use crate::system::secret::references;
 use crate::system::yaml;
 
 mod configuration;
 mod embedded;
-mod network;
 mod pod;
 mod table;
 mod tls;
 
-const NO_VALUE: &str = "no known equivalent in the new chart";
+const BY_HAND: &str = "add what you still need to the new profile";
 const REFUSED: &str = "the new chart either sets this itself or doesn't accept the value";
 const SECRET_VALUE: &str = "it refers to a secret value that only the old release has";
 const TEMPLATE: &str = "only the old chart can render this template";
@@ -54,18 +52,18 @@ pub fn translate(old: &Profile, new: &Profile) -> Translation {
     for path in table::PORTABLE {
         translator.apply(path, Rule::To(path));
     }
-    translator.selectors();
-    translator.admit_shovels();
+    translator.pod_labels();
 
     let mut loses_tls = false;
     if old.chart == ChartRef::Builtin {
         translator.shared_values();
     } else {
-        if let Some(family) = translator.family() {
-            translator.family_values(family);
+        if let Some(family) = old.chart.family() {
+            translator.family_values(family.table().translation);
         }
         translator.memory_limit();
-        loses_tls = !translator.keeps_tls();
+        loses_tls =
+            Listeners::from_profile(old).have_tls() && translator.values.get("tls").is_none();
         translator.write_configuration();
     }
 
@@ -81,38 +79,23 @@ struct Translator<'a> {
     old: &'a Profile,
     /// The new release name.
     release: &'a str,
-    /// The label selector for the new pods.
-    new_pods: Value,
     /// Old values that haven't been translated yet.
     rest: Map<String, Value>,
     values: Value,
     /// The settings for rabbitmq.conf.
     settings: BTreeMap<String, String>,
     /// The settings that are left behind, grouped by reason.
-    left_behind: BTreeMap<String, Vec<String>>,
+    left_behind: BTreeMap<&'static str, Vec<String>>,
     notes: Vec<String>,
     generates_certificate: bool,
 }
 
 impl<'a> Translator<'a> {
     fn new(old: &'a Profile, new: &'a Profile) -> Self {
-        // The new chart doesn't render templates in values, so resolve the two simplest ones here.
-        let resolved = Value::Object(old.values.clone())
-            .to_string()
-            .replace("{{ .Release.Name }}", old.release.as_str())
-            .replace("{{ .Release.Namespace }}", old.namespace.as_str());
-
-        let labels = if new.uses_operator() {
-            new.pod_labels()
-        } else {
-            json!({pod::NAME: "rabbitmq", INSTANCE: new.release})
-        };
-
         Self {
             old,
             release: new.release.as_str(),
-            new_pods: json!({"matchLabels": labels}),
-            rest: serde_json::from_str(&resolved).unwrap_or_else(|_| old.values.clone()),
+            rest: old.values.clone(),
             values: json!({}),
             settings: BTreeMap::new(),
             left_behind: BTreeMap::new(),
@@ -140,11 +123,6 @@ impl<'a> Translator<'a> {
         Translation { values, fields, warnings, loses_tls }
     }
 
-    /// `None` if the old chart is unknown or one of mqctl's own.
-    fn family(&self) -> Option<&'static TranslationSpec> {
-        Some(&self.old.chart.family()?.table().translation)
-    }
-
     fn remove_unneeded(&mut self) {
         for section in table::OPTIONAL {
             if self.old_value(section)["enabled"] != true {
@@ -156,13 +134,12 @@ impl<'a> Translator<'a> {
         }
     }
 
-    fn family_values(&mut self, family: &TranslationSpec) {
-        // These go first, so that the old rabbitmq.conf can override them.
-        self.tls_switches();
-        self.memory_watermark();
-        self.schedulers();
+    fn family_values(&mut self, rows: Rows) {
+        // This goes first, so that the old rabbitmq.conf can override it.
+        self.tls("auth.tls");
+        self.tls("rabbitmq.tls");
 
-        for (path, rule) in table::SHARED.iter().chain(family.rows) {
+        for (path, rule) in table::SHARED.iter().chain(rows) {
             self.apply(path, *rule);
         }
         for path in table::IMPLIED {
@@ -170,16 +147,6 @@ impl<'a> Translator<'a> {
                 self.take(path);
             }
         }
-
-        self.grace_period();
-        self.mounted_certificate();
-        self.volumes();
-        self.remove_missing_files();
-
-        self.listener_ports();
-        self.service();
-        self.http_route();
-        self.scrape_annotations();
     }
 
     fn apply(&mut self, from: &str, rule: Rule) {
@@ -188,14 +155,6 @@ impl<'a> Translator<'a> {
             Rule::To(path) => self.carry(from, path, value),
             Rule::Line(key) => self.set_line(key, &text(&value)),
             Rule::Configuration => self.read_configuration(from, &value),
-            Rule::Environment => self.environment(from, &value),
-            Rule::EnvironmentFrom(kind) => {
-                for name in items(&value) {
-                    self.carry(from, "extraEnvFrom", json!([{kind: {"name": name}}]));
-                }
-            }
-            Rule::Mounts(kind) => self.mounts(kind, &value),
-            Rule::Ports => self.ports(from, &value),
         }
     }
 
@@ -238,16 +197,10 @@ impl<'a> Translator<'a> {
         }
     }
 
-    /// Removes a list from the new values, so that the caller can add back the entries to keep.
-    fn remove_list(&mut self, key: &str) -> Vec<Value> {
-        let list = self.values.as_object_mut().and_then(|values| values.remove(key));
-        items(&list.unwrap_or_default()).to_vec()
-    }
-
     /// Reports that a setting isn't carried over.
-    fn leave_behind(&mut self, name: &str, why: impl Into<String>) {
+    fn leave_behind(&mut self, name: &str, why: &'static str) {
         let name = format!("`{}`", name.escape_debug());
-        let names = self.left_behind.entry(why.into()).or_default();
+        let names = self.left_behind.entry(why).or_default();
         if !names.contains(&name) {
             names.push(name);
         }
@@ -263,7 +216,7 @@ impl<'a> Translator<'a> {
             }
             match known_reason(&path) {
                 Some((section, why)) => self.leave_behind(section, why),
-                None => self.leave_behind(&path.join("."), NO_VALUE),
+                None => self.leave_behind(&path.join("."), BY_HAND),
             }
         }
 
@@ -274,17 +227,11 @@ impl<'a> Translator<'a> {
 }
 
 /// The section that contains this value, and why it is not translated.
-fn known_reason(path: &[&str]) -> Option<(&'static str, String)> {
-    let find_section = |sections: &[&'static str]| {
-        sections.iter().copied().find(|section| path.starts_with(&keys(section)))
-    };
-
-    for &(sections, why) in table::REASONS {
-        if let Some(section) = find_section(sections) {
-            return Some((section, why.to_owned()));
-        }
-    }
-    Some((find_section(table::ADDRESS)?, table::address_reason()))
+fn known_reason(path: &[&str]) -> Option<(&'static str, &'static str)> {
+    table::REASONS.iter().find_map(|&(sections, why)| {
+        let section = sections.iter().find(|section| path.starts_with(&keys(section)))?;
+        Some((*section, why))
+    })
 }
 
 /// Why this value can't be used with the built-in chart, or `None` if it can.
@@ -310,13 +257,4 @@ fn keys(path: &str) -> Vec<&str> {
 /// Formats a value the way a template would print it.
 fn text(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
-}
-
-/// The entries of a list. A single value counts as a list with one entry.
-fn items(value: &Value) -> &[Value] {
-    match value {
-        Value::Array(list) => list,
-        Value::Null => &[],
-        single => slice::from_ref(single),
-    }
 }

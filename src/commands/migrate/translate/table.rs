@@ -1,17 +1,15 @@
 //! Maps values that several chart families share to the built-in chart. Family-specific values are
-//! in each family's own table, and the sibling modules handle anything too complex for a table row.
-//! Values that nothing translates are reported.
+//! in each family's own table. Values that nothing translates are reported.
 //!
 //! Source: values.yaml and templates of stable 6.18.2, bitnami 16.0.16, cloudpirates 0.21.18,
 //! groundhog2k 2.3.6.
 
 use crate::chart::families::translation::Rows;
-use crate::chart::families::translation::Rule::{Environment, Ports, To};
-use crate::text::mqctl;
+use crate::chart::families::translation::Rule::To;
 
 /// Values with the same path and meaning in all charts.
 pub(super) const PORTABLE: &[&str] = &[
-    "affinity",
+    "affinity.nodeAffinity",
     "clusterDomain",
     "nodeSelector",
     "podAnnotations",
@@ -20,7 +18,6 @@ pub(super) const PORTABLE: &[&str] = &[
     "resources",
     "serviceAccount.annotations",
     "tolerations",
-    "topologySpreadConstraints",
 ];
 
 /// Sections that have no effect without `enabled: true`.
@@ -79,7 +76,6 @@ pub(super) const REPLACED: &[&str] = &[
 pub(super) const IMPLIED: &[&str] = &[
     "clustering.enabled",
     "managementPlugin.enabled",
-    "metrics.enabled",
     "persistence.enabled",
     "prometheusPlugin.enabled",
     "queueBalancing.enabled",
@@ -93,10 +89,6 @@ pub(super) const SHARED: Rows = &[
     ("global.imagePullSecrets", To("image.pullSecrets")),
     ("persistence.accessModes", To("storage.accessModes")),
     ("statefulsetAnnotations", To("annotations")),
-    ("extraEnvVars", Environment),
-    ("extraVolumes", To("extraVolumes")),
-    ("extraVolumeMounts", To("extraVolumeMounts")),
-    ("service.extraPorts", Ports),
     ("pdb.create", To("podDisruptionBudget.enabled")),
     ("pdb.maxUnavailable", To("podDisruptionBudget.maxUnavailable")),
     ("podDisruptionBudget.maxUnavailable", To("podDisruptionBudget.maxUnavailable")),
@@ -121,10 +113,9 @@ pub(super) const REASONS: &[(&[&str], &str)] = &[
     (&["ldap"], "LDAP users can't log in until you add the `auth_ldap` lines to `configuration`"),
     (&["networkPolicy"], "any client can reach the new brokers until you set `networkPolicy`"),
     (&["ingress"], "set the new chart's `ingress` once the old release is retired"),
-    (
-        &["podAffinityPreset", "podAntiAffinityPreset", "nodeAffinityPreset"],
-        "add these rules to `affinity`",
-    ),
+    (&["metrics.enabled"], "the new pods serve metrics, but have no scrape annotations"),
+    (POD_RULES, "add these rules again, with the new pods' labels"),
+    (ADDRESS, "give the new release its own external address, for example with `expose`"),
     (
         &["extraSecrets", "extraDeploy", "extraObjects"],
         "Helm will delete these objects along with the old release; recreate any that the \
@@ -150,16 +141,10 @@ pub(super) const REASONS: &[(&[&str], &str)] = &[
     ),
 ];
 
-/// Values that give the old release its external address.
-pub(super) const ADDRESS: &[&str] = &[
-    "service.type",
-    "service.loadBalancerIP",
-    "service.loadBalancerSourceRanges",
-    "service.nodePort",
-    "service.nodePorts",
-];
+/// Scheduling rules whose selectors may refer to the old pods.
+pub(super) const POD_RULES: &[&str] =
+    &["affinity.podAffinity", "affinity.podAntiAffinity", "topologySpreadConstraints"];
 
-/// Why address-related values aren't translated.
-pub(super) fn address_reason() -> String {
-    format!("use `{}` to give the new release its own external address", mqctl!["expose"])
-}
+/// Values that give the old release its external address. The type must not be carried over without
+/// the annotations, which may be what keeps a load balancer private.
+pub(super) const ADDRESS: &[&str] = &["service.type", "service.annotations", "stream.brokers"];

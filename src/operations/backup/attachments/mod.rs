@@ -53,12 +53,8 @@ struct Content {
 }
 
 impl Attachments {
-    /// Backups made by earlier versions of mqctl have no attachments.
     pub(crate) fn read(backup: &Backup) -> Result<Self> {
-        let Some(expected) = &backup.manifest.attachments_sha256 else {
-            return Ok(Self::default());
-        };
-
+        let expected = &backup.manifest.attachments_sha256;
         backup.repository.get(&backup.entry, FILE, &mut |file| {
             let text = io::read_to_string(file.take(MAX_FILE_SIZE))?;
             ensure!(checksum(&text) == *expected, "the checksum doesn't match");

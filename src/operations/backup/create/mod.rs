@@ -109,7 +109,7 @@ pub(crate) fn plan(
     require_restorable(&manifest)?;
 
     let attachments = Collected::fetch(context, &volumes, &manifest.profile, &repository)?;
-    manifest.attachments_sha256 = Some(attachments.checksum()?);
+    manifest.attachments_sha256 = attachments.checksum()?;
 
     // Compare the release with its earlier backups to find the ones that must be kept.
     let entry = Entry::new(target, now);

@@ -148,7 +148,7 @@ fn last_backup(world: &World) -> String {
     list["backups"][0]["id"].as_str().expect("a backup").to_owned()
 }
 
-/// Uses the node names from an earlier mqctl version, whose profiles don't mention them.
+/// Uses full node names that the profile doesn't mention, as after switching charts in place.
 fn page(release: &mut Release) {
     let Release { world, ledger, .. } = release;
     world.profile["values"].as_object_mut().unwrap().remove("nodeNames");

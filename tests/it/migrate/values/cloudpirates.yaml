@@ -3,11 +3,8 @@ config:
   logging: {level: warning}
   memoryHighWatermark: {enabled: true}
   extraConfiguration: |
-    listeners.ssl.default = 5671
-    ssl_options.certfile = /certs/server.pem
-    ssl_options.keyfile = /certs/key.pem
-extraVolumes: [{name: tls, secret: {secretName: certificate}}]
-extraVolumeMounts: [{name: tls, mountPath: /certs}]
+    heartbeat = 30
+    cluster_name = $(CLUSTER)
 extraPorts: [{name: mqtt, port: 11883, targetPort: mqtt, containerPort: 1883}]
 installPlugins: [https://plugins.example/rabbitmq_delayed_message_exchange.ez]
 resources: {limits: {memory: 400Mi}}

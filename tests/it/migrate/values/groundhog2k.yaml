@@ -1,7 +1,4 @@
 imagePullSecrets: [{name: registry}]
-options:
-  ssl: {enabled: true, verify: true, certPaths: {cacert: /ssl/ca.crt, cert: /ssl/tls.crt, key: /ssl/tls.key}}
-extraSecrets: [{name: certificate, mountPath: /ssl}]
 extraConfigs: [{name: shop, mountPath: /shop}]
 extraEnvSecrets: [variables]
 extraSecretConfigs: settings
