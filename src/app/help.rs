@@ -3,7 +3,7 @@
 use anyhow::Result;
 use clap::{Args, Command};
 
-use crate::app::{self, OVERVIEW};
+use crate::app::{self, MAIN_COMMANDS, OVERVIEW};
 use crate::commands::explain::{PROFILE_TOPIC, synonyms};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
@@ -102,20 +102,19 @@ pub(super) fn command() -> Command {
 }
 
 fn overview() -> String {
-    let mut commands = String::new();
-    for (group, rows) in OVERVIEW {
-        commands.push_str(&format!("\n{group}:\n"));
-        for (name, summary) in rows {
-            commands.push_str(&format!("  {name:<13} {summary}\n"));
-        }
-    }
+    let row = |label: &str, text: &str| format!("  {label:<13} {text}\n");
+    let main = MAIN_COMMANDS.map(|(name, summary)| row(name, summary)).concat();
+    let others = OVERVIEW.map(|(group, names)| row(group, &names.join(", "))).concat();
 
     let program = command_name::typed();
     format!(
         "\
 Usage: {program} COMMAND [NAME] [FLAGS]
 Run RabbitMQ on Kubernetes. Each cluster is described by profiles/NAME.yaml.
-{commands}
+
+{main}
+More commands:
+{others}
 Flags: -n NAMESPACE, --context NAME, -o json, --dry-run, --yes, --version
 Help:  {program} help COMMAND | flags | exit-codes | profile (memory, TLS, ...)
 "

@@ -1,7 +1,7 @@
 //! The CLI definition, its help and command dispatch.
 //!
-//! To add a command, add a [`Command`] variant, an arm in `run` and a row in `OVERVIEW`. If it can
-//! leave a release partly changed, also add an arm in `operation_of`. NAME is required unless
+//! To add a command, add a [`Command`] variant, an arm in `run` and its name in `OVERVIEW`. If it
+//! can leave a release partly changed, also add an arm in `operation_of`. NAME is required unless
 //! `omitted_name` says otherwise.
 
 use anyhow::Result;
@@ -223,81 +223,27 @@ fn omitted_name(command: &Command) -> OmittedName {
     if is_harmless { OmittedName::MeansOnlyProfileOrRelease } else { OmittedName::Refused }
 }
 
-/// The command groups and summaries in `mqctl --help`.
-const OVERVIEW: [(&str, &[(&str, &str)]); 7] = [
-    (
-        "Get started",
-        &[
-            ("init", "Create a profile"),
-            ("check", "Check the profile, tools, permissions and storage"),
-            ("install", "Install a cluster, or resume an installation"),
-            ("connect", "Connect local clients, or open the management UI"),
-        ],
-    ),
-    (
-        "Monitor",
-        &[
-            ("list", "List all RabbitMQ releases"),
-            ("status", "Show whether a cluster is healthy"),
-            ("logs", "Show logs from all brokers"),
-            ("queues", "List queues, and view, move or purge messages"),
-            ("clients", "List or disconnect client applications"),
-            ("history", "Show who changed what, and when"),
-        ],
-    ),
-    (
-        "Configure",
-        &[
-            ("plan", "Preview an installation or upgrade"),
-            ("upgrade", "Apply profile changes, or upgrade RabbitMQ"),
-            ("definitions", "Export, import or sync users, queues and policies"),
-            ("credentials", "Show or rotate the password and Erlang cookie"),
-            ("expose", "Make a cluster reachable from outside Kubernetes"),
-            ("inspect", "Show each setting and where it comes from"),
-            ("chart", "Export the built-in chart, or show its values"),
-            ("export", "Export a release for Flux, Argo CD, Helmfile or kubectl"),
-        ],
-    ),
-    (
-        "Operate",
-        &[
-            ("scale", "Add or remove brokers"),
-            ("restart", "Restart the brokers one at a time"),
-            ("stop", "Stop all brokers in a safe order"),
-            ("start", "Start a stopped cluster"),
-            ("ctl", "Run rabbitmqctl or another CLI tool on a broker"),
-            ("delete", "Uninstall a cluster but keep its data"),
-        ],
-    ),
-    (
-        "Back up and migrate",
-        &[
-            ("backup", "Back up and restore a cluster, including its messages"),
-            ("migrate", "Move definitions and messages to a new release"),
-        ],
-    ),
-    (
-        "Troubleshoot",
-        &[
-            ("doctor", "Find the cause of a problem"),
-            ("recover", "Repair brokers and queues that won't start"),
-            ("force-boot", "Start a broker without waiting for its peers"),
-            ("rebuild", "Start over with empty volumes and the same definitions"),
-            ("abandon", "Back out of an interrupted command"),
-            ("bundle", "Collect diagnostics in a file you can share"),
-            ("explain", "Explain an error code, or search by keyword"),
-        ],
-    ),
-    (
-        "Help and setup",
-        &[
-            ("help", "Show help for a command or topic"),
-            ("man", "Print or install the man pages"),
-            ("completions", "Generate a shell completion script"),
-            ("profile", "Print the profile schema for your editor"),
-            ("version", "Show the mqctl, helm and kubectl versions"),
-        ],
-    ),
+/// The commands that `mqctl --help` opens with.
+const MAIN_COMMANDS: [(&str, &str); 9] = [
+    ("init", "Create a profile, for a new cluster or an existing one"),
+    ("install", "Install a cluster, or bring it up to date with its profile"),
+    ("upgrade", "Apply profile changes, or upgrade RabbitMQ"),
+    ("delete", "Uninstall a cluster but keep its data"),
+    ("expose", "Make a cluster reachable from outside Kubernetes"),
+    ("status", "Show whether a cluster is healthy"),
+    ("doctor", "Find the cause of a problem"),
+    ("recover", "Repair brokers and queues that won't start"),
+    ("force-boot", "Start a broker without waiting for its peers"),
+];
+
+/// The other commands get one line per group, so that the help fits on one screen.
+const OVERVIEW: [(&str, &[&str]); 6] = [
+    ("Monitor", &["list", "logs", "queues", "clients", "history"]),
+    ("Configure", &["check", "plan", "inspect", "definitions", "credentials", "chart", "export"]),
+    ("Operate", &["connect", "scale", "restart", "stop", "start", "ctl"]),
+    ("Move data", &["backup", "migrate"]),
+    ("Troubleshoot", &["explain", "bundle", "abandon", "rebuild"]),
+    ("Set up mqctl", &["completions", "man", "profile", "version", "help"]),
 ];
 
 /// Returns the full CLI definition, including every command's arguments and help.
@@ -329,8 +275,8 @@ mod tests {
 
     #[test]
     fn each_command_is_in_the_overview_once() {
-        let rows = OVERVIEW.iter().flat_map(|(_, rows)| *rows);
-        let mut listed: Vec<&str> = rows.map(|(name, _)| *name).collect();
+        let mut listed = MAIN_COMMANDS.map(|(name, _)| name).to_vec();
+        listed.extend(OVERVIEW.iter().flat_map(|(_, names)| *names).copied());
         listed.sort_unstable();
 
         let parser = parser();

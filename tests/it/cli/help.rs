@@ -87,21 +87,14 @@ fn help_fits_into_100_columns() {
 }
 
 #[test]
-fn overview_groups_commands_by_task() {
+fn overview_opens_with_the_main_commands() {
     let overview = page(&[], "--help");
-    for (command, heading) in [
-        ("init", "Get started:"),
-        ("export", "Configure:"),
-        ("ctl", "Operate:"),
-        ("backup", "Back up and migrate:"),
-        ("recover", "Troubleshoot:"),
-    ] {
-        let row = format!("\n  {command} ");
-        let group = overview.split("\n\n").find(|group| group.contains(&row)).unwrap();
-        assert!(group.starts_with(heading), "{group}");
-    }
-    assert!(!overview.contains("\nMore"), "{overview}");
-    assert!(overview.lines().all(|line| line.len() <= 80), "{overview}");
+    let rows = overview.split("\n\n").nth(1).unwrap().lines();
+    let names: Vec<&str> = rows.filter_map(|row| row.split_whitespace().next()).collect();
+    assert_eq!(
+        names.join(" "),
+        "init install upgrade delete expose status doctor recover force-boot"
+    );
 }
 
 #[test]
