@@ -193,18 +193,19 @@ pub(crate) fn operation_of(command: &Command) -> Option<OperationKind> {
 /// What the command does if the user leaves out NAME.
 fn omitted_name(command: &Command) -> OmittedName {
     let is_harmless = match command {
-        Command::Recover(_) | Command::ForceBoot(_) | Command::Restart(_) => {
-            return OmittedName::MeansOnlyRelease;
-        }
+        // The repairs among these ask for the release name before they lose any data.
         Command::Bundle(_)
         | Command::Check(_)
         | Command::Connect(_)
         | Command::Doctor(_)
+        | Command::ForceBoot(_)
         | Command::History(_)
         | Command::Inspect(_)
         | Command::Install(_)
         | Command::Logs(_)
         | Command::Plan(_)
+        | Command::Recover(_)
+        | Command::Restart(_)
         | Command::Start(_)
         | Command::Status(_)
         | Command::Upgrade(_) => true,
@@ -214,6 +215,7 @@ fn omitted_name(command: &Command) -> OmittedName {
         Command::Clients(args) => matches!(args.command, ClientsCommand::List(_)),
         Command::Credentials(args) => matches!(args.command, CredentialsCommand::Show(_)),
         Command::Definitions(args) => matches!(args.command, DefinitionsCommand::Export(_)),
+        Command::Expose(args) => !args.remove,
         Command::Queues(args) => matches!(
             args.command,
             QueuesCommand::List(_) | QueuesCommand::Show(_) | QueuesCommand::Peek(_)

@@ -15,9 +15,6 @@ pub enum OmittedName {
     /// --yes` must not select a cluster.
     #[default]
     Refused,
-    /// The command is a repair that leaves the brokers running and asks for the name before losing
-    /// any data. It defaults to the cluster's only release, but never to a profile.
-    MeansOnlyRelease,
     MeansOnlyProfileOrRelease,
 }
 

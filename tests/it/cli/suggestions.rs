@@ -3,6 +3,7 @@
 use clap::Parser as _;
 use mqctl::app::Cli;
 
+use crate::doctor::probed;
 use crate::harness::world::{PROFILE, World};
 
 #[test]
@@ -59,15 +60,23 @@ fn uses_the_only_profile_and_says_so() {
 #[test]
 fn destructive_commands_need_the_name() {
     let world = World::new();
-    for command in
-        ["delete", "stop", "recover", "force-boot", "abandon", "expose", "credentials rotate"]
-    {
+    for command in ["delete", "stop", "abandon", "credentials rotate"] {
         let args: Vec<&str> = command.split(' ').chain(["--confirm", "prodmq"]).collect();
         let run = world.run(&args).assert_exit(64);
         assert!(
             run.calls.is_empty() && run.stderr.contains(&format!("hint: mqctl {command} prodmq ")),
             "{run}"
         );
+    }
+    world.run(&["expose", "--remove", "--yes"]).assert_exit(64);
+}
+
+#[test]
+fn repairs_and_expose_use_the_only_profile() {
+    let world = probed(World::installed());
+    for command in ["expose", "recover", "force-boot", "restart"] {
+        let run = world.run(&[command, "--dry-run"]);
+        assert!(run.stderr.contains("Using the only profile"), "{run}");
     }
 }
 
