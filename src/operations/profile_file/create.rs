@@ -84,7 +84,7 @@ fn profile_args(profile: &Profile) -> Vec<String> {
 pub(crate) fn write_profile(files: &ProfileFiles<'_>) -> Result<Option<Step>> {
     let (verb, detail, diff) = match &files.existing {
         ExistingFile::Same => return Ok(None),
-        ExistingFile::Missing => (Verb::CREATE, "with every field documented", None),
+        ExistingFile::Missing => (Verb::CREATE, "safe to commit", None),
         _ if !files.may_replace => return Err(already_exists(files).into()),
         ExistingFile::Different(diff) => (
             Verb::REPLACE,

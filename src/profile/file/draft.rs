@@ -17,74 +17,41 @@ use crate::system::yaml;
 /// Fields are padded to this width, which leaves 41 of 80 columns for the comment.
 const CODE_WIDTH: usize = 36;
 
-/// The lines of a new profile, each with its comment. NAME is replaced with the profile name.
-const LINES: [(&str, &str); 42] = [
+/// The lines that a new profile can have, each with its comment. A line that's still commented out
+/// is only written if it's one of `InitAnswers::examples`.
+const LINES: &[(&str, &str)] = &[
     ("format: 1", "file format version"),
-    ("# release: NAME", "Helm release name, used in object names"),
-    ("namespace: rabbitmq", "created if it doesn't exist"),
-    ("# context: prod-eu1", "refuse to use any other kube context"),
-    (
-        "# protected: false",
-        "if true, deleting data requires typing\nthe release name in a terminal",
-    ),
+    ("# release:", "Helm release name, used in object names"),
+    ("namespace:", "created if it doesn't exist"),
+    ("# context:", "refuse to use any other kube context"),
+    ("# protected:", "deleting data requires a terminal"),
     ("# chart:", "Helm chart to install"),
-    ("#   ref: builtin", "builtin is mqctl's own chart;\noperator uses the Cluster Operator"),
-    ("#   version: 1.0.0", "exact version"),
-    ("#   dialect: bitnami", "chart family"),
+    ("#   ref:", "builtin, operator, a path or REPO/CHART"),
+    ("#   version:", "exact version"),
+    ("#   dialect:", "chart family"),
     ("# image:", "broker container image"),
-    (
-        "#   repository: rabbitmq",
-        "without the tag; the built-in chart\nneeds the official image's layout",
-    ),
-    ("#   tag: 4.0.5", "RabbitMQ version; replaces `version`"),
-    ("# version: 4.3.8", "RabbitMQ version; or set image.tag"),
-    ("# replicas: 3", "1 to 9 brokers; use an odd number"),
+    ("#   repository:", "without the tag"),
+    ("#   tag:", "RabbitMQ version"),
+    ("# version: 4.3.8", "RabbitMQ version"),
+    ("# replicas:", "1 to 9 brokers; use an odd number"),
     ("# resources:", "CPU and memory per broker"),
-    ("#   requests: {cpu: 100m}", "reserved on the node"),
     ("#   limits:", "the most a broker can use"),
-    ("#     memory: 1Gi", "publishers block at about half of this"),
+    ("#     memory:", "a broker is killed above this"),
     (
-        "# plugins: [rabbitmq_mqtt]",
-        "in addition to management and Prometheus;\ntheir ports are added to the Service",
+        "# defaultQueueType:",
+        "classic isn't replicated; quorum is, but\ndrops a message after 20 redeliveries\n\
+         and rejects some client features",
     ),
-    ("# configuration: heartbeat = 30", "rabbitmq.conf; use `|` for several lines"),
-    (
-        "# defaultQueueType: classic",
-        "for durable queues declared with no type\nclassic: stored on one broker, and\n  \
-         unavailable while that broker is down\nquorum: replicated across brokers, but\n  \
-         drops a message after 20 redeliveries\n  and rejects x-max-priority, global\n  \
-         prefetch, and clean-session MQTT QoS 1",
-    ),
-    ("# tls:", "adds TLS listeners (off by default)"),
-    (
-        "#   secret: rabbitmq-tls",
-        "kubernetes.io/tls Secret; to have mqctl\ncreate one, use `generate: true` instead",
-    ),
-    (
-        "#   generate: true",
-        "mqctl creates the certificate; to bring\nyour own, use `secret` instead",
-    ),
+    ("# tls:", "adds TLS listeners"),
+    ("#   generate:", "or use `secret` for your own certificate"),
     ("# storage:", "each broker's volume"),
-    ("#   class: standard", "omit to use the default StorageClass"),
-    ("#   size: 8Gi", "at least 64Mi"),
+    ("#   class:", "omit to use the default StorageClass"),
+    ("#   size:", "at least 64Mi"),
     ("# credentials:", "secret sources, never the actual secrets"),
-    ("#   username: user", "the initial administrator"),
-    (
-        "#   password: {env: PASSWORD}",
-        "env, file, command or secret;\ndefaults to NAME.secrets.yaml",
-    ),
-    ("#   erlangCookie: {env: COOKIE}", "same options as the password"),
-    ("# expose:", "adds an external Service (off by default)"),
-    ("#   type: LoadBalancer", "or NodePort; see mqctl expose --help"),
-    ("#   sourceRanges: [10.0.0.0/8]", "networks allowed to connect"),
-    ("# users: []", "application users; see mqctl help profile"),
-    ("# definitions: definitions.json", "users, queues and policies to import"),
-    ("# values: {}", "additional chart values"),
-    ("# backup: {repository: ../backups}", "a directory or a restic repository"),
-    ("# doctor: {ignoreQueues: []}", "don't warn when these queues fill up"),
-    ("# timeouts:", "how long mqctl waits"),
-    ("#   install: 10m", "for Helm"),
-    ("#   boot: 10m", "for the brokers to form a cluster"),
+    ("#   username:", "the initial administrator"),
+    ("#   password:", "env, file, command or secret"),
+    ("#   erlangCookie:", "env, file, command or secret"),
+    ("# values:", "additional chart values"),
 ];
 
 /// A field that `mqctl init` sets from a prompt or a flag.
@@ -263,44 +230,34 @@ impl InitAnswers {
             .map(|diagnostic| diagnostic.message)
     }
 
-    /// Returns the prefixes of the examples that would be errors if uncommented in this profile.
-    fn hidden_examples(&self) -> Vec<&'static str> {
-        let mut hidden = vec!["#   version", "#   dialect"];
-        hidden.push(if self.get(InitField::Tag).is_some() { "# version" } else { "#   tag" });
-        let generates_tls = self.get(InitField::GeneratedTls).is_some();
-        hidden.push(if generates_tls { "#   secret" } else { "#   generate" });
-        if self.get(InitField::QueueType).is_none() {
-            hidden.push("# defaultQueueType");
-        }
+    /// Returns the prefixes of the commented-out defaults to show. Each must be safe to uncomment.
+    fn examples(&self) -> Vec<&'static str> {
+        let mut examples = vec!["# replicas", "# storage", "#   size"];
 
-        // An imported release may already have these settings in its values.
-        if self.imported.is_some() {
-            hidden.extend([
-                "# resources",
-                "#   requests",
-                "#   limits",
-                "#     memory",
-                "# plugins",
-                "# configuration",
-                "# tls",
-                "#   secret",
-            ]);
+        // Other charts have their own defaults, and an imported release may set these in its values.
+        let chart = self.get(InitField::Chart);
+        let is_own_chart = chart.is_none_or(|chart| EmbeddedChart::from_reference(chart).is_some());
+        if is_own_chart && self.imported.is_none() {
+            examples.extend(["# resources", "#   limits", "#     memory"]);
+            if self.get(InitField::Tag).is_none() {
+                examples.push("# version");
+            }
         }
-        hidden
+        examples
     }
 
     /// Renders the file. Removing the leading `# ` is all it takes to enable a commented-out field.
     pub(super) fn text(&self, name: &str) -> String {
-        let mut template = Template::new(name);
+        let mut template = Template::new();
         self.fill_in(&mut template, name);
 
         let mut text = format!(
-            "# Profile for the RabbitMQ cluster `{name}`.\n# This file contains no secrets, \
-             so it's safe to commit.\n# Commented-out lines show defaults and examples.\n\n"
+            "# Profile for the RabbitMQ cluster `{name}`. It's safe to commit.\n\
+             # See `mqctl help profile` for more settings, or `mqctl profile schema` for all.\n\n"
         );
-        let hidden = self.hidden_examples();
+        let examples = self.examples();
         for Line { code, comment } in template.lines {
-            if hidden.iter().any(|start| code.starts_with(start)) {
+            if code.starts_with('#') && !examples.iter().any(|start| code.starts_with(start)) {
                 continue;
             }
 
@@ -322,15 +279,6 @@ impl InitAnswers {
                 (None, Some(default)) => template.replace_value(field.path(), default),
                 (None, None) => {}
             }
-        }
-
-        // Most external charts don't tell RabbitMQ about the limit.
-        let chart = self.get(InitField::Chart);
-        if chart.is_some_and(|chart| EmbeddedChart::from_reference(chart).is_none())
-            && let Some(index) = template.positions(InitField::Memory.path()).pop()
-        {
-            "a broker is killed above this; run\n`mqctl check` after you set or change it"
-                .clone_into(&mut template.lines[index].comment);
         }
 
         let Some(imported) = &self.imported else { return };
@@ -358,15 +306,12 @@ struct Template {
 struct Line {
     /// Begins with `# ` if the field is commented out.
     code: String,
-    comment: String,
+    comment: &'static str,
 }
 
 impl Template {
-    fn new(name: &str) -> Self {
-        let lines = LINES.iter().map(|(code, comment)| Line {
-            code: code.replace("NAME", name),
-            comment: comment.replace("NAME", name),
-        });
+    fn new() -> Self {
+        let lines = LINES.iter().map(|&(code, comment)| Line { code: code.to_owned(), comment });
         Self { lines: lines.collect() }
     }
 

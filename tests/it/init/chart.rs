@@ -23,7 +23,7 @@ fn every_known_chart_installs_without_editing() {
         let chart = format!("charts/{family}-like");
         world.run(&[&INIT[..], &[&chart]].concat()).assert_exit(0);
         assert!(settings(&world).contains(&format!("ref: ../{chart}")), "{}", settings(&world));
-        assert!(read(&world, FILE).contains("# a broker is killed above this"));
+        assert!(!read(&world, FILE).contains("# resources"));
         world.run(&["check", "prodmq", "--offline"]).assert_exit(0);
 
         let again = world.run(&[&INIT[..], &[&chart]].concat()).assert_exit(0);
