@@ -137,7 +137,7 @@ const SYNONYMS: &[Synonyms] = &[
     },
     Synonyms {
         words: "render template",
-        command: "inspect NAME",
+        command: "inspect NAME -v",
         effect: "shows a profile's settings and objects",
     },
     Synonyms {

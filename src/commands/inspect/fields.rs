@@ -102,11 +102,27 @@ fn helm(argument: &'static str) -> FieldDestination {
 impl Inspection<'_> {
     /// All fields, in display order.
     pub(super) fn fields(&self) -> Vec<Field> {
+        let mut fields = self.target_fields();
+        fields.extend(self.settings());
+        fields.extend(self.added_values());
+        fields
+    }
+
+    /// The settings that the user chose, and the defaults that shape the brokers.
+    pub(super) fn main_fields(&self) -> Vec<Field> {
+        let mut fields = self.settings();
+        fields.retain(|field| {
+            !matches!(field.from, FieldOrigin::Default | FieldOrigin::Derived { .. })
+                || matches!(field.passed_as, FieldDestination::Value { .. })
+        });
+        fields
+    }
+
+    fn settings(&self) -> Vec<Field> {
         let profile = &self.release.profile;
         let credentials = &profile.credentials;
 
-        let mut fields = self.target_fields();
-        fields.push(self.field("protected", profile.protected, FieldDestination::None));
+        let mut fields = vec![self.field("protected", profile.protected, FieldDestination::None)];
         fields.extend(self.chart_fields());
 
         let storage_class = profile.storage.class.as_deref().unwrap_or("(cluster default)");
@@ -137,7 +153,6 @@ impl Inspection<'_> {
         fields.push(self.field("definitions", definitions, FieldDestination::Broker));
 
         fields.extend(self.values());
-        fields.extend(self.added_values());
         fields
     }
 

@@ -18,14 +18,15 @@ pub(crate) mod page;
 
 /// Show a profile's settings and objects, without a cluster
 ///
-/// Shows each field's value, where it comes from and how it reaches the chart, followed by the
-/// chart, the image, the objects an install would create, and any known risks. Secrets appear as
-/// fingerprints. If Helm isn't installed, the objects come from a built-in list.
+/// Shows the main settings, where each one comes from, and any known risks. Secrets appear as
+/// fingerprints. With -v, it shows every field and how it reaches the chart, the chart defaults
+/// that mqctl overrides, the objects an install would create, and a fix for each risk.
 ///
 /// Exits with 65 if the profile is invalid or the chart rejects its values.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  mqctl inspect prodmq                           show everything
+  mqctl inspect prodmq                           show the main settings
+  mqctl inspect prodmq -v                        show everything
   mqctl inspect prodmq -o json | jq .objects     print the objects only")]
 pub struct InspectArgs {
     /// Profile name (reads profiles/NAME.yaml)
@@ -50,6 +51,8 @@ pub(crate) fn run(args: &InspectArgs, context: &Context) -> Result<ExitCode> {
 
     if context.json() {
         output::print_json(inspection.document());
+    } else if context.globals.verbose > 0 {
+        output::print_result(inspection.verbose_page());
     } else {
         output::print_result(inspection.page());
     }

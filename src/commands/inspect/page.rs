@@ -99,6 +99,34 @@ impl Inspection<'_> {
     }
 
     pub(super) fn page(&self) -> Page {
+        let Release { profile, target, .. } = self.release;
+        let about = format!("{} · {}", profile.path.display(), profile.chart_title());
+
+        let mut rows = vec![["field", "value", "from"].map(str::to_owned)];
+        for field in self.main_fields() {
+            rows.push([field.path, output::truncate(&field.value), field.from.to_string()]);
+        }
+
+        let mut page = Page::new();
+        page.line(format!("{}     {about}", target.headline()));
+        page.blank();
+        page.table(Table::new(rows).gap(2));
+        page.blank();
+
+        let risks: Vec<&str> = self.forecast().iter().map(|risk| risk.code.as_str()).collect();
+        if let Some(reason) = self.why_not_rendered() {
+            page.append(format!("Risks weren't checked: {reason}"));
+        } else if !risks.is_empty() {
+            page.line(format!("Risks: {}", risks.join(", ")));
+        }
+        for warning in self.warnings() {
+            page.warning(warning);
+        }
+        page.line("Use -v to see all settings, chart overrides, objects and risks.");
+        page
+    }
+
+    pub(super) fn verbose_page(&self) -> Page {
         let profile = &self.release.profile;
 
         let mut page = Page::new();
@@ -122,7 +150,10 @@ impl Inspection<'_> {
 
         // The heading may quote a multi-line error.
         page.blank();
-        page.append(self.object_heading());
+        page.append(match self.why_not_rendered() {
+            Some(reason) => format!("Objects from mqctl's built-in list ({reason})"),
+            None => "Objects rendered by `helm template`".to_owned(),
+        });
         page.table(self.object_table());
 
         let forecast = self.forecast();
@@ -216,14 +247,13 @@ impl Inspection<'_> {
         all
     }
 
-    fn object_heading(&self) -> String {
-        let reason = match &self.rendered {
-            ObjectSource::ByHelm(_) => return "Objects rendered by `helm template`".to_owned(),
+    fn why_not_rendered(&self) -> Option<&str> {
+        Some(match &self.rendered {
+            ObjectSource::ByHelm(_) => return None,
             ObjectSource::ByNames => "helm is not on PATH",
             ObjectSource::Unreached(reason) => reason.split("; nothing").next().unwrap_or(reason),
             ObjectSource::Refused(_) => "`helm template` rejected the values",
-        };
-        format!("Objects from mqctl's built-in list ({reason})")
+        })
     }
 
     /// One row for each kind of object and its creator.

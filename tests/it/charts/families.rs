@@ -81,7 +81,7 @@ fn does_not_correct_values_of_the_profile() {
 fn inspect_names_corrected_chart_defaults() {
     let world = World::new();
     speak(&world, "groundhog2k", "");
-    let run = world.run(&["inspect", "prodmq"]).assert_exit(0);
+    let run = world.run(&["inspect", "prodmq", "-v"]).assert_exit(0);
     let told = run.stdout.lines().skip_while(|line| !line.starts_with("image.registry"));
     let told: Vec<&str> = told.take_while(|line| !line.starts_with("Objects")).collect();
     assert_snapshot!(told.join("\n"), @"

@@ -292,7 +292,7 @@ fn asks_for_an_unclear_chart_family_at_a_terminal() {
 #[test]
 fn inspect_marks_values_that_need_the_chart() {
     let world = with("ref: bitnami/rabbitmq, version: 16.0.16", World::new());
-    let run = world.run(&["inspect", "prodmq"]).assert_exit(0);
+    let run = world.run(&["inspect", "prodmq", "-v"]).assert_exit(0);
     assert!(
         run.calls.iter().all(|call| call.verb() != "template"),
         "no render without a chart: {run}"

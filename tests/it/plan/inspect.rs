@@ -105,10 +105,10 @@ fn shows_a_complete_profile() {
 fn shows_a_minimal_profile_without_helm_and_kubectl() {
     let world = World::new();
     ["bin/kubectl", "bin/helm"].iter().for_each(|file| world.remove(file));
-    let run = world.run(&["inspect", "prodmq", "-n", "shop", "--context", "other"]).assert_exit(0);
+    let run =
+        world.run(&["inspect", "prodmq", "-n", "shop", "--context", "other", "-v"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(steady(&world, &run.output()), @"
-    $ mqctl inspect prodmq -n shop --context other   [exit 0]
+    assert_snapshot!(steady(&world, &run.stdout), @"
     other / shop / prodmq
 
     field                        value                      from                      passed as
@@ -217,8 +217,7 @@ fn reports_values_that_helm_rejects() {
     hint: mqctl chart values   # lists the available `values`
     ");
     assert!(
-        run.stdout
-            .contains("Objects from mqctl's built-in list (`helm template` rejected the values)"),
+        run.stdout.contains("Risks weren't checked: `helm template` rejected the values"),
         "{run}"
     );
 }

@@ -70,7 +70,7 @@ fn built_in_chart_has_no_risks() {
     world.respond("helm template *", 0, &manifest("builtin"), "");
     let page = world.run(&["inspect", "prodmq", "-o", "json"]).assert_exit(0).json();
     assert_eq!((&page["rendered"], &page["forecast"]), (&json!(true), &json!([])));
-    assert!(!world.run(&["inspect", "prodmq"]).assert_exit(0).stdout.contains("forecast"));
+    assert!(!world.run(&["inspect", "prodmq"]).assert_exit(0).stdout.contains("Risks"));
 }
 
 #[test]
@@ -299,7 +299,7 @@ fn warns_before_a_first_install_of_stable() {
 
     Use -v to see all 6 steps.
     "#);
-    assert_eq!(section(&world.run(&["inspect", "prodmq"]).assert_exit(0)), section(&run));
+    assert_eq!(section(&world.run(&["inspect", "prodmq", "-v"]).assert_exit(0)), section(&run));
 }
 
 #[test]
@@ -440,7 +440,7 @@ fn warns_about_the_number_of_brokers_once() {
     world.object("next", &json!({"manifest": two}));
     for verb in ["plan", "inspect"] {
         let run = world.run(&[verb, "prodmq"]).assert_exit(0);
-        assert!(section(&run).contains("TWO-NODES") && !run.stdout.contains("warning"), "{run}");
+        assert!(run.stdout.contains("TWO-NODES") && !run.stdout.contains("warning"), "{run}");
         let json = world.run(&[verb, "prodmq", "-o", "json"]).assert_exit(0).json();
         assert_eq!(
             (&json["forecast"][0]["code"], &json["warnings"]),
