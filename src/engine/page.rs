@@ -177,7 +177,7 @@ impl Plan {
 
             // Notes go between the steps, so each step is a one-row table with a padded title.
             let title = if remark.is_empty() { title } else { title.padded(title_width) };
-            page.table(Table::new([[sign_of(step), title, remark]]).indent(2).gap(2));
+            page.step(sign_of(step), title, remark);
 
             let notes = if detail == Detail::Normal { &step.notes } else { step.all_notes() };
             let lines = notes.iter().cloned().chain(step.consent_lines());

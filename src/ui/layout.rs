@@ -34,16 +34,30 @@ impl Layout {
     pub(super) const PLAIN: Self = Self { width: usize::MAX, has_color: false };
 
     pub(super) fn render(self, page: &Page) -> String {
+        let stacks_steps = page.blocks.iter().any(|block| self.is_cramped_step(block));
+
         let mut lines = Vec::new();
         for block in &page.blocks {
             match block {
                 Block::Line { head, body } => {
                     lines.extend(self.fact(head, body));
                 }
+                Block::Table(table) if table.is_step && stacks_steps => {
+                    lines.extend(self.table(&stacked(table)));
+                }
                 Block::Table(table) => lines.extend(self.table(table)),
             }
         }
         lines.join("\n").replace([GLUE, SHELL_SPACE], " ")
+    }
+
+    /// Whether this is a step whose detail neither fits beside its title nor has room to wrap there.
+    fn is_cramped_step(self, block: &Block) -> bool {
+        let Block::Table(Table { rows, indent, gap, is_step: true }) = block else { return false };
+        let [sign, title, detail] = [0, 1, 2].map(|at| display_width(&self.paint(&rows[0][at])));
+
+        let start = indent + sign + title + 2 * gap;
+        detail > 0 && start > self.width / 2 && start + detail > self.width
     }
 
     /// Applies colors, and joins words that must stay together with [`GLUE`].
@@ -141,6 +155,17 @@ impl Layout {
         let body = line.split_off(body_start);
         (line, body)
     }
+}
+
+/// Moves a step's detail below its title.
+fn stacked(step: &Table) -> Table {
+    let [sign, title, detail] = [0, 1, 2].map(|at| step.rows[0][at].clone());
+
+    let mut rows = vec![vec![sign, title.trim_end()]];
+    if !detail.is_empty() {
+        rows.push(vec![Text::default(), detail]);
+    }
+    Table { rows, ..*step }
 }
 
 /// Moves whatever follows a command in the last cell to a row of its own.
@@ -483,6 +508,18 @@ mod tests {
     fn aligns_columns_without_trailing_spaces() {
         let page = Page::from(Table::new([["node", "state"], ["prodmq-0", ""]]));
         assert_eq!(page.to_string(), "node       state\nprodmq-0");
+    }
+
+    #[test]
+    fn details_are_all_beside_their_steps_or_all_below() {
+        let mut page = Page::new();
+        page.step("+".into(), "Create a Secret".into(), "new".into());
+        page.step("~".into(), "Stop mq-0      ".into(), "after the others".into());
+
+        let beside = "  +  Create a Secret  new\n  ~  Stop mq-0        after the others";
+        let below = "  +  Create a Secret\n     new\n  ~  Stop mq-0\n     after the others";
+        assert_eq!(at_width(38, page.clone()), beside);
+        assert_eq!(at_width(37, page), below);
     }
 
     #[test]

@@ -28,12 +28,14 @@ pub struct Table {
     pub(super) indent: usize,
     /// The number of spaces between columns.
     pub(super) gap: usize,
+    /// Whether it was added with [`Page::step`].
+    pub(super) is_step: bool,
 }
 
 impl Table {
     pub fn new(rows: impl IntoIterator<Item = impl IntoIterator<Item = impl Into<Text>>>) -> Self {
         let rows = rows.into_iter().map(|row| row.into_iter().map(Into::into).collect());
-        Self { rows: rows.collect(), indent: 0, gap: 3 }
+        Self { rows: rows.collect(), indent: 0, gap: 3, is_step: false }
     }
 
     #[must_use]
@@ -108,6 +110,17 @@ impl Page {
 
     pub fn table(&mut self, table: Table) {
         self.blocks.push(Block::Table(table));
+    }
+
+    /// Adds a step of a plan. If one detail has no room beside its title, all of the page's details
+    /// go below their titles.
+    pub(crate) fn step(&mut self, sign: Text, title: Text, detail: Text) {
+        self.table(Table {
+            rows: vec![vec![sign, title, detail]],
+            indent: 2,
+            gap: 2,
+            is_step: true,
+        });
     }
 
     /// Adds a unified diff.

@@ -200,15 +200,23 @@ fn terminal_width() -> usize {
     Stream::Stderr.width().unwrap_or(usize::MAX)
 }
 
-fn finished_line(title: &str, seconds: f64, width: usize) -> Text {
-    let line = text![Style::Good.text("✓"), " "];
+fn finished_line(title: &str, seconds: f64, width: usize) -> Page {
+    let mark = text![Style::Good.text("✓"), " "];
     if seconds < 1.0 {
-        return text![line, title];
+        return text![mark, title].into();
     }
 
-    let room = width.saturating_sub(MARK_AND_TIME).min(TITLE_WIDTH);
+    // The title wraps in its own column, so that the duration stays on the first line.
+    let width = width.saturating_sub(MARK_AND_TIME);
+    let wrapped = Layout { width, has_color: false }.render(&Page::from(Text::from(title)));
+    let mut lines = wrapped.lines();
+    let first = lines.next().unwrap_or_default();
+
+    let room = width.min(TITLE_WIDTH);
     let took = output::format_age(Duration::from_secs_f64(seconds).as_secs()).replace(' ', "");
-    text![line, format!("{:<room$} {took:>8}", one_line(title))]
+    let mut page = Page::from(text![mark, format!("{first:<room$} {took:>8}")]);
+    page.lines(lines);
+    page
 }
 
 /// Wraps a pod's state instead of truncating it, because the cause of a problem usually comes last.
@@ -230,6 +238,12 @@ mod tests {
         assert_eq!(line(1.0), "✓ Restarted mq-0       1s");
         assert_eq!(line(12.4), "✓ Restarted mq-0      12s");
         assert_eq!(line(112.0), "✓ Restarted mq-0    1m52s");
+    }
+
+    #[test]
+    fn keeps_the_duration_on_the_first_line() {
+        let page = finished_line("Restarted mq-0 and mq-1", 2.0, 25);
+        assert_eq!(page.to_string(), "✓ Restarted mq-0       2s\n  and mq-1");
     }
 
     #[test]
