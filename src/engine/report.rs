@@ -14,7 +14,7 @@ use crate::error;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::kube::target::Target;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::ui::document::Document;
 use crate::ui::page::Page;
 
@@ -177,6 +177,11 @@ impl ExecutionReport {
             sections: sections.map(|Section(key, value)| (key, value)).collect(),
         }
     }
+}
+
+/// The first line after a plan that leaves all brokers running.
+pub(crate) fn ready_line(target: &Target) -> Text {
+    text![&target.release, " is ready."]
 }
 
 fn is<T: TaskOutput>(output: &dyn Any) -> bool {

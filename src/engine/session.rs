@@ -10,7 +10,7 @@ use super::consent::{Consent, require_consent};
 use super::execution::Execution;
 use super::journal::Journals;
 use super::lease::{self, ReleaseLease};
-use super::report::{ExecutionReport, TaskOutput};
+use super::report::{ExecutionReport, TaskOutput, ready_line};
 use super::roll_call::RollCall;
 use super::{Impact, Plan, StepId, chart_review, dead_letters, guard, outdated, ownership, run};
 use crate::context::Context;
@@ -359,8 +359,12 @@ impl Context {
 
             // The next steps would suggest success even though messages or queues are missing.
             if !report.has_losses() {
+                // If an application is missing, the instructions still apply, but an error follows.
+                let is_success = report.outcome() == ExitCode::Success;
                 for line in &plan.next_steps {
-                    output::print_result(line.clone());
+                    if is_success || *line != ready_line(&plan.target) {
+                        output::print_result(line.clone());
+                    }
                 }
             }
         }

@@ -40,13 +40,13 @@ impl Differences<'_> {
                 self.compare_vhosts(before, after, &mut comparison);
                 self.compare_queues(before, after, &mut comparison);
             }
-            (Brokers::Down, _) => comparison.brokers_down = Some("before"),
-            (Brokers::Unreadable(reason), _) | (_, Brokers::Unreadable(reason)) => {
+            (Brokers::Unreadable(reason), _)
+            | (Brokers::Answered(_), Brokers::Unreadable(reason)) => {
                 comparison
                     .unread
                     .push(format!("could not check the queues for data loss: {reason}"));
             }
-            (_, Brokers::Down) => comparison.brokers_down = Some("after"),
+            (Brokers::Down, _) | (_, Brokers::Down) => comparison.were_brokers_down = true,
         }
         comparison
     }

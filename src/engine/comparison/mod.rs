@@ -111,7 +111,8 @@ impl<'a> DataBaseline<'a> {
         progress.start_step("Checking that no data is missing");
         report.comparison = self.compare(report.failed.is_none());
 
-        let intact = report.comparison.as_ref().filter(|comparison| !comparison.has_losses());
+        // Right above an error, good news would only confuse. The JSON report still has it.
+        let intact = report.comparison.as_ref().filter(|_| report.outcome().is_done());
         if let Some(summary) = intact.and_then(Comparison::summary) {
             progress.finish_step(&summary, self.context.now().duration_since(began).as_secs_f64());
         } else if let Some(remark) = intact.and_then(Comparison::remark) {

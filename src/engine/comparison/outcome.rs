@@ -28,8 +28,8 @@ pub(crate) struct Comparison {
     inconclusive: BTreeMap<InconclusiveReason, Vec<QueueName>>,
     /// One sentence per failed read.
     pub(super) unread: Vec<String>,
-    /// `before` or `after`, if no broker was running then.
-    pub(super) brokers_down: Option<&'static str>,
+    /// Whether no broker was running before the change, or after it.
+    pub(super) were_brokers_down: bool,
     /// Whether only the journal says that some of the missing data ever existed.
     relies_on_journal: bool,
 }
@@ -186,10 +186,8 @@ impl Comparison {
     /// Takes the summary's place if only volumes were checked.
     pub(super) fn remark(&self) -> Option<String> {
         let volumes = count(self.volumes.filter(|volumes| *volumes > 0)?, "volume");
-        let reason = self
-            .brokers_down
-            .map_or_else(String::new, |when| format!(" (no broker was running {when} the change)"));
-        Some(format!("Checked {volumes}, but no queues{reason}"))
+        let reason = if self.were_brokers_down { " because the brokers were down" } else { "" };
+        Some(format!("Checked {volumes}; didn't compare messages{reason}"))
     }
 
     /// Says what could not be compared.

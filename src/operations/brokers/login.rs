@@ -4,7 +4,6 @@ use crate::engine::health::{self, VerifyHealth};
 use crate::engine::{ExpectedHealth, Step, Verb};
 use crate::profile::Release;
 use crate::rabbitmq::StatusQuery;
-use crate::text::{Text, text};
 
 /// The step that checks every broker and logs in.
 pub(crate) fn log_in(release: &Release) -> Step {
@@ -26,9 +25,4 @@ pub(crate) fn log_in_and_prefetch(release: &Release, prefetch: Option<StatusQuer
             .done(format!("{cluster} is healthy, and `{}` can log in", expected.username))
     };
     step.id(health::STEP).action(VerifyHealth { expected, prefetch })
-}
-
-/// The first line after a plan that leaves all brokers running.
-pub(crate) fn ready_line(release: &Release) -> Text {
-    text![&release.target.release, " is ready."]
 }

@@ -19,12 +19,13 @@ use super::{notes, object_changes, preconditions, profile_changes, rollout, upgr
 use crate::chart::ChartRef;
 use crate::diagnosis::compatibility::Compatibility;
 use crate::diagnosis::drift::{self, Difference};
+use crate::engine::report::ready_line;
 use crate::engine::{Condition, ExpectedHealth, Impact, Plan, Step, Verb};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::helm::{self, HelmRelease};
 use crate::live::state::BrokerSet;
-use crate::operations::brokers::login::{log_in_and_prefetch, ready_line};
+use crate::operations::brokers::login::log_in_and_prefetch;
 use crate::operations::brokers::{roll, start};
 use crate::operations::credentials::{certificate, store};
 use crate::operations::definitions::prune::Pruning;
@@ -219,7 +220,7 @@ fn outline(change: &ReleaseChange<'_>, more_warnings: Vec<Text>) -> Plan {
         next_steps: if has_new_address {
             how_to_connect(release)
         } else {
-            vec![ready_line(release)]
+            vec![ready_line(&release.target)]
         },
         timeout: change.timeout,
         ..Plan::new(change.operation.command_name(), release, state, Vec::new())
@@ -272,7 +273,7 @@ fn how_to_connect(release: &Release) -> Vec<Text> {
     };
 
     let mut lines = vec![
-        ready_line(release),
+        ready_line(&release.target),
         text!["  Inside the cluster   ", inside],
         text!["  From this machine    ", mqctl!["connect", name]],
         text!["  From outside         ", outside],

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::engine::report::ready_line;
 use crate::engine::{Condition, Plan, Step, Verb};
 use crate::error::Failure;
 use crate::kube::target::Target;
@@ -9,7 +10,7 @@ use crate::live::Live;
 use crate::live::journal::Operation;
 use crate::live::refusals::require_running_set;
 use crate::live::state::{BrokerPod, PodState};
-use crate::operations::brokers::login::{log_in, ready_line};
+use crate::operations::brokers::login::log_in;
 use crate::operations::brokers::roll::{Roll, RollReason};
 use crate::operations::brokers::start::{brokers_ready, withdraw_announcement};
 use crate::profile::Release;
@@ -55,7 +56,7 @@ pub(crate) fn restart(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
     let order = if live.size() == 1 { "" } else { ", one at a time" };
     Ok(Plan {
         summary: format!("{action} {}{order}", units::count(live.size(), "broker")),
-        next_steps: vec![ready_line(release)],
+        next_steps: vec![ready_line(&release.target)],
         timeout,
         ..Plan::new("restart", release, live, steps)
     })

@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 
 use crate::context::Context;
+use crate::engine::report::ready_line;
 use crate::engine::{Condition, Plan, Step, Verb};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
@@ -13,7 +14,7 @@ use crate::kube::gitops::SyncState;
 use crate::live::Live;
 use crate::live::observe::require_permissions_for;
 use crate::live::refusals::{refusal, require_installed};
-use crate::operations::brokers::login::{log_in, ready_line};
+use crate::operations::brokers::login::log_in;
 use crate::operations::brokers::shutdown::{Shutdown, shut_down};
 use crate::operations::brokers::start;
 use crate::operations::credentials::credentials_secret::CredentialsSecret;
@@ -97,7 +98,7 @@ pub(crate) fn start(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
             None => format!("Start {brokers}"),
         },
         no_change_message: format!("nothing to change ({brokers} ready)").into(),
-        next_steps: vec![ready_line(release)],
+        next_steps: vec![ready_line(&release.target)],
         timeout,
         ..Plan::new("start", release, live, steps)
     })

@@ -226,7 +226,7 @@ fn claims_success_only_for_the_queues_that_it_checked() {
     };
 
     assert!(line(&[queue("orders", 7)]).contains("1 of 2 durable queues and 7 messages"));
-    assert!(line(&[]).ends_with("s Checked 3 volumes, but no queues\n"));
+    assert!(line(&[]).ends_with("s Checked 3 volumes; didn't compare messages\n"));
 }
 
 fn interrupted(before: &Value, after: &Value) -> World {
@@ -369,6 +369,15 @@ fn compares_after_a_failed_step() {
 }
 
 #[test]
+fn reports_no_success_above_an_error() {
+    let world = World::installed();
+    world.respond("kubectl * delete *pod/prodmq-1*", 1, "", "Error from server: no");
+
+    let run = world.run(&RESTART[..5]);
+    assert!(run.stderr.contains("error: ") && run.comparison.is_empty(), "{run}");
+}
+
+#[test]
 fn compares_the_volumes_if_the_brokers_cannot_be_asked() {
     let world = World::installed();
     world.respond(CONTENTS, 1, "", "Error from server (Forbidden): cannot create pods/exec");
@@ -382,10 +391,10 @@ fn compares_the_volumes_if_the_brokers_cannot_be_asked() {
 #[test]
 fn compares_the_volumes_of_stopped_brokers() {
     let world = World::installed();
-    for (command, when) in [("stop", "after"), ("start", "before")] {
+    for command in ["stop", "start"] {
         let run = world.run(&[command, "prodmq", "--yes", "--confirm", "prodmq"]).assert_exit(0);
-        let summary = format!("3 volumes, but no queues (no broker was running {when} the change)");
-        assert!(run.comparison.contains(&summary), "{}", run.comparison);
+        let summary = "3 volumes; didn't compare messages because the brokers were down";
+        assert!(run.comparison.contains(summary), "{}", run.comparison);
     }
 }
 

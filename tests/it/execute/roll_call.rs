@@ -120,6 +120,7 @@ fn lost_mailer() -> World {
 #[test]
 fn names_the_application_its_queue_and_the_fix() {
     let run = lost_mailer().run(&RESTART).assert_exit(5);
+    assert!(!run.stdout.contains("is ready"), "{run}");
     assert_snapshot!(run.stderr[run.stderr.rfind("error: ").unwrap()..], @"
     error: 1 of 2 applications did not come back
       Deployment shop/mailer hasn't reconnected

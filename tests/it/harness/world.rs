@@ -340,7 +340,8 @@ impl World {
         let stderr = self.normalize(&output.stderr);
         let (comparison, stderr): (Vec<&str>, Vec<&str>) =
             stderr.split_inclusive('\n').partition(|line| {
-                line.contains("s No unexpected loss: ") || line.contains(", but no queues")
+                line.contains("s No unexpected loss: ")
+                    || line.contains("; didn't compare messages")
             });
         let (journal_calls, calls) = self.all_calls().into_iter().partition(Call::is_journal_call);
         let transcript = Transcript {

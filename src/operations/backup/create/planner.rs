@@ -7,6 +7,7 @@ use super::health;
 use super::tasks::{CopyVolume, CountMessages, DeleteBackups, PrepareRepository, WriteManifest};
 use super::watchdog::ArmWatchdogs;
 use crate::context::operation::OperationKind;
+use crate::engine::report::ready_line;
 use crate::engine::{Action, Plan, Step, Verb};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
@@ -19,7 +20,6 @@ use crate::operations::backup::manifest::Manifest;
 use crate::operations::backup::repository::{Backup, origin_file};
 use crate::operations::backup::retention::Retention;
 use crate::operations::backup::volumes::{self, POD_RESTART_SECONDS, Volumes};
-use crate::operations::brokers::login::ready_line;
 use crate::operations::brokers::offline::{self, Offline};
 use crate::rabbitmq::backup::{BrokerCopy, write_data_id};
 use crate::rabbitmq::message_counts::MessageCounts;
@@ -311,7 +311,7 @@ pub(super) fn start_again(state: &Live) -> Plan {
     Plan {
         summary: "Clean up after the interrupted backup".to_owned(),
         no_change_message: "nothing to abandon: no backup was interrupted".into(),
-        next_steps: vec![ready_line(release)],
+        next_steps: vec![ready_line(&release.target)],
         operation: Some(OperationKind::Backup),
         ..Plan::new("backup create", release, state, steps).abandoning()
     }
