@@ -10,7 +10,7 @@ use crate::live::state::PodState;
 use crate::rabbitmq::message_counts::{CountedQueue, MessageCounts};
 use crate::rabbitmq::queues::QueueType;
 use crate::rabbitmq::{connections, message_counts};
-use crate::system::units::count;
+use crate::system::units::{count, named};
 
 /// If a broker takes longer than this to respond, the plan is shown without its numbers.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -114,9 +114,11 @@ fn unavailable_queues(plan: &Plan, usage: &Usage) -> Option<String> {
 
     let is_affected =
         |queue: &&CountedQueue| queue.kind == QueueType::Classic || queue.members.len() < 3;
-    let affected = queues.iter().filter(is_affected).count();
-    (affected > 0).then(|| {
-        format!("{} will be unavailable for part of the restart", count(affected, "queue"))
+    let names: Vec<String> =
+        queues.iter().filter(is_affected).map(|it| it.id.to_string()).collect();
+    (!names.is_empty()).then(|| {
+        let affected = count(names.len(), "queue");
+        format!("{affected} will be unavailable for part of the restart: {}", named(&names))
     })
 }
 

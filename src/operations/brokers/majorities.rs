@@ -47,7 +47,7 @@ pub(super) struct MajorityGuard {
     /// The plan itself waits for brokers that aren't ready yet, so only the check before each stop
     /// can judge the queues.
     may_be_booting: bool,
-    /// Whether to say which queues the stops interrupt. Some plans describe that themselves.
+    /// Whether to warn about streams that get a new leader. Some plans do that themselves.
     pub(super) warns: bool,
 }
 
@@ -111,32 +111,8 @@ impl Guard for MajorityGuard {
         let cluster = fetch_queues(context, &self.release, self.ready_pod.as_deref())?
             .map_err(|reason| unreadable_queues(&self.release.profile, &reason))?;
         self.require_majorities(&cluster)?;
-        Ok(if self.warns { interruptions(&cluster) } else { Vec::new() })
+        Ok(Vec::from_iter(cluster.stream_warning().filter(|_| self.warns)))
     }
-}
-
-/// How a rolling restart affects clients.
-fn interruptions(cluster: &ClusterQueues) -> Vec<Text> {
-    let mut warnings = Vec::new();
-    if cluster.brokers.len() < 3 {
-        warnings.push(Text::from(
-            "with fewer than 3 brokers, quorum queues and streams are unavailable during a \
-             restart",
-        ));
-    }
-
-    let classic = cluster.queues.iter().filter(|queue| queue.kind == QueueType::Classic);
-    let classic: Vec<String> = classic.map(|queue| format!("`{queue}`")).collect();
-    if !classic.is_empty() {
-        warnings.push(text![
-            "classic queues will be unavailable while their broker restarts, and will lose \
-             transient messages: ",
-            named(&classic),
-        ]);
-    }
-
-    warnings.extend(cluster.stream_warning());
-    warnings
 }
 
 /// Makes the step wait until a cluster of `size` brokers can spare the one in this pod.

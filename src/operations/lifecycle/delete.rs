@@ -36,12 +36,12 @@ pub fn delete(live: &Live, purge: bool, timeout: Duration) -> Result<Plan, Failu
 
     let mut steps = shut_down(live, if purge { &Shutdown::Purge } else { &Shutdown::Uninstall })?;
     if purge {
-        steps.extend(removal::purge(live, uninstall(live, purge)));
+        steps.extend(removal::purge(live, uninstall(live)));
         steps.extend(expose::planner::delete_service(release, live));
         steps.extend(delete_secret(release, live));
         steps.extend(delete_certificate(release, live));
     } else if live.release.is_present() {
-        steps.push(removal::uninstall(live, uninstall(live, purge))?);
+        steps.push(removal::uninstall(live, uninstall(live))?);
     }
 
     // A Service that belongs to someone else is left alone.
@@ -101,10 +101,9 @@ pub(crate) fn not_adopted(profile: &Profile) -> Failure {
 }
 
 /// The uninstall step and its wait. [`removal`] adds the Helm call.
-fn uninstall(live: &Live, purge: bool) -> Step {
+fn uninstall(live: &Live) -> Step {
     let operator = if live.target().has_operator { "RabbitmqCluster, " } else { "" };
-    let kept = if purge { "" } else { "; keeps the volumes and Secret" };
-    let detail = format!("deletes the {operator}StatefulSet, Services and ConfigMap{kept}");
+    let detail = format!("deletes the {operator}StatefulSet, Services and ConfigMap");
 
     let pods = live.pods.iter().map(|pod| pod.name.clone()).collect();
     Step::changes(Verb::UNINSTALL, "the Helm release", detail).wait(Condition::Deleted(pods))

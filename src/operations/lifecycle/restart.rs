@@ -40,7 +40,7 @@ pub(crate) fn restart(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
     let pods: Vec<&str> = pending.iter().map(|pod| pod.name.as_str()).collect();
     let roll = Roll::new(live, RollReason::Request { is_resumed: resumes }, &pods)?;
     let detail = match live.size() {
-        1 => "clients can't connect until it's back",
+        1 => "",
         2 => "once all brokers and queue members are running",
         _ => "once every queue has a majority without it",
     };
@@ -53,9 +53,8 @@ pub(crate) fn restart(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
     steps.push(log_in(release));
 
     let action = if resumes { "Finish restarting" } else { "Restart" };
-    let order = if live.size() == 1 { "" } else { ", one at a time" };
     Ok(Plan {
-        summary: format!("{action} {}{order}", units::count(live.size(), "broker")),
+        summary: format!("{action} {}", units::count(live.size(), "broker")),
         next_steps: vec![ready_line(&release.target)],
         timeout,
         ..Plan::new("restart", release, live, steps)

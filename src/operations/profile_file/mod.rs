@@ -16,6 +16,6 @@ pub(crate) fn about(profile: &Profile) -> String {
         tag = profile.image.tag,
         brokers = units::count(profile.replicas, "broker"),
         size = profile.storage.size,
-        class = profile.storage.class.as_deref().unwrap_or("default class"),
+        class = profile.storage.class.as_deref().unwrap_or("each"),
     )
 }

@@ -7,8 +7,10 @@ use vt100::{Color, Parser};
 use super::prompts::{PATIENCE_MS, to_the_end};
 use crate::harness::objects::{self, COOKIE};
 use crate::harness::world::World;
+use crate::plan::layout::edited;
 use crate::recover::trap;
 use crate::upgrade::{DEPLOYED, changed};
+use crate::{doctor, expose, init};
 
 const ROWS: u16 = 150;
 const STATUS: [&str; 2] = ["status", "prodmq"];
@@ -80,6 +82,36 @@ fn new_image() -> World {
     );
     world.write("cluster/manifest", &manifest("4.3.5"));
     world
+}
+
+#[test]
+fn the_main_screens_fit_in_80_by_24() {
+    let new = init::world();
+    let running = expose::on_this_machine();
+    expose::broker(&running);
+    let healthy = doctor::probed(World::installed());
+    let outdated = edited("", "resources: {limits: {memory: 2Gi}}\n");
+
+    for (world, command) in [
+        (&new, "--help"),
+        (&new, "init prodmq --yes"),
+        (&new, "inspect prodmq"),
+        (&new, "install prodmq --yes"),
+        (&new, "delete prodmq --yes"),
+        // The progress lines may push the top of the plan off the screen, once it's confirmed.
+        (&outdated, "upgrade prodmq --dry-run"),
+        (&running, "expose prodmq --type NodePort --yes"),
+        (&running, "status prodmq"),
+        (&healthy, "doctor prodmq"),
+    ] {
+        let args: Vec<&str> = command.split(' ').collect();
+        let (output, code) = to_the_end(start(world, 80, "", &args));
+        let page = rows(&emulate(&output, 80));
+
+        // The shell's prompt takes the last row. Only the path of a saved file may be too wide.
+        let is_too_wide = page.lines().any(|row| row.ends_with('↩') && !row.contains("/home/"));
+        assert!(code == 0 && page.lines().count() < 24 && !is_too_wide, "{command}\n{page}");
+    }
 }
 
 #[test]

@@ -136,7 +136,7 @@ fn restarts_a_single_broker_with_a_quorum_queue() {
     world.answer(QUEUES, &cluster);
 
     let run = world.run(&RESTART).assert_exit(0);
-    assert!(run.stderr.contains("quorum queues and streams are unavailable"), "{run}");
+    assert_eq!(run.stderr.matches("unavailable").count(), 1, "{run}");
     assert_eq!(deleted_pods(&run), ["prodmq-0"]);
 }
 

@@ -19,7 +19,7 @@ pub fn applied(lines: &str) -> World {
 }
 
 /// A release whose profile was edited after the install. The next revision restarts the brokers.
-fn edited(before: &str, after: &str) -> World {
+pub fn edited(before: &str, after: &str) -> World {
     let world = applied(before);
     world.profile("prodmq", &format!("{PROFILE}{after}"));
     world.object("next", &json!({"manifest": DEPLOYED.replace("512Mi", "2Gi")}));
@@ -212,7 +212,7 @@ fn a_restart_counts_connections_and_transient_messages() {
     let page = world.run(&["restart", "prodmq", "--dry-run"]).assert_exit(0).stdout;
     for row in [
         "Restarts   3 brokers, one at a time",
-        "Queues     1 queue will be unavailable for part of the restart",
+        "Queues     1 queue will be unavailable for part of the restart: `thumbs`",
         "Clients    2 connections will be closed",
         "Messages   Transient messages will be lost: 120 messages in `thumbs`",
     ] {
