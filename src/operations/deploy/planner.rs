@@ -218,7 +218,7 @@ fn outline(change: &ReleaseChange<'_>, more_warnings: Vec<Text>) -> Plan {
         warnings: [warnings(change), more_warnings].concat(),
         no_change_message: format!("nothing to change ({revision}{brokers} ready)").into(),
         next_steps: if has_new_address {
-            how_to_connect(release)
+            how_to_connect(change)
         } else {
             vec![ready_line(&release.target)]
         },
@@ -260,14 +260,21 @@ fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
     warnings
 }
 
-fn how_to_connect(release: &Release) -> Vec<Text> {
+fn how_to_connect(change: &ReleaseChange<'_>) -> Vec<Text> {
+    let ReleaseChange { release, state, .. } = *change;
     let profile = &release.profile;
     let name = &profile.name;
 
     let (protocol, host, port) = release.client_address();
     let inside = protocol.url(&profile.credentials.username, &host, port);
+
+    // The chart's Service may not exist yet. All known charts use the same value for its type.
+    let service_type = profile.values.get("service").and_then(|it| it.get("type")?.as_str());
+    let is_exposed_by_chart = matches!(service_type, Some("NodePort" | "LoadBalancer"));
     let outside: Text = if profile.expose.is_some() {
         "the address above".into()
+    } else if state.external.is_some() || is_exposed_by_chart {
+        "already exposed; `status` shows the address".into()
     } else {
         mqctl!["expose", name].into()
     };

@@ -40,6 +40,17 @@ fn removes_the_service_without_a_release() {
 }
 
 #[test]
+fn a_reinstall_does_not_suggest_exposing_again() {
+    let world = World::installed();
+    world.write("balancer", BALANCER);
+    world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(0);
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
+
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
+    assert!(run.stdout.contains("From outside         already exposed"), "{run}");
+}
+
+#[test]
 fn status_shows_the_external_address() {
     let line = |world: &World| {
         let run = world.run(&["status", "prodmq"]);
