@@ -51,7 +51,7 @@ impl Layout {
         lines.join("\n").replace([GLUE, SHELL_SPACE], " ")
     }
 
-    /// Whether this is a step whose detail neither fits beside its title nor has room to wrap there.
+    /// Whether this is a step whose detail has no room beside its title, even if it wraps.
     fn is_cramped_step(self, block: &Block) -> bool {
         let Block::Table(Table { rows, indent, gap, is_step: true }) = block else { return false };
         let [sign, title, detail] = [0, 1, 2].map(|at| display_width(&self.paint(&rows[0][at])));

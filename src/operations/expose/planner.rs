@@ -36,6 +36,10 @@ pub fn expose(input: &ExposeInput<'_>) -> Result<Plan> {
 
     let mut steps = Vec::new();
     if let Some(mut step) = apply(input) {
+        // The summary already describes a new Service.
+        if state.external.is_none() {
+            step.detail.clear();
+        }
         if profile.expose.is_none() {
             step = step.notes([
                 "The profile doesn't set `expose`, so install and upgrade will leave this \

@@ -234,7 +234,7 @@ impl InitAnswers {
     fn examples(&self) -> Vec<&'static str> {
         let mut examples = vec!["# replicas", "# storage", "#   size"];
 
-        // Other charts have their own defaults, and an imported release may set these in its values.
+        // Other charts have their own defaults, and imported values may already set these.
         let chart = self.get(InitField::Chart);
         let is_own_chart = chart.is_none_or(|chart| EmbeddedChart::from_reference(chart).is_some());
         if is_own_chart && self.imported.is_none() {
