@@ -13,7 +13,7 @@ permissions:
   contents: read
 
 env:
-  UPGRADE_FLAGS: ''   # for `plan` and `upgrade`; --enable-feature-flags allows every step of a RabbitMQ version upgrade
+  UPGRADE_FLAGS: ''   # for `plan` and `install`; --enable-feature-flags allows every step of a RabbitMQ version upgrade
   MQCTL_ALLOW_COMMANDS: 'false'   # otherwise a `command:` in the profile could run any program
 
 jobs:
@@ -77,18 +77,18 @@ jobs:
           jq --raw-input --slurp '{body: .}' "$RUNNER_TEMP/plan.md" > "$RUNNER_TEMP/comment.json"
           api --request "$method" --header 'Content-Type: application/json' --data-binary "@$RUNNER_TEMP/comment.json" "$url" > /dev/null
 
-  upgrade:
+  deploy:
     if: github.event_name != 'pull_request' && github.ref == 'refs/heads/main'
     runs-on: [self-hosted]
     environment: prodmq
     concurrency:   # one run at a time; a newer commit waits
-      group: prodmq-upgrade
+      group: prodmq-deploy
       cancel-in-progress: false
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with:
           persist-credentials: false
-      - name: Upgrade, or install for the first time
+      - name: Install or upgrade
         env:
           KUBECONFIG_TEXT: ${{ secrets.KUBECONFIG_TEXT }}
           RABBITMQ_PASSWORD: ${{ secrets.RABBITMQ_PASSWORD }}
@@ -96,11 +96,6 @@ jobs:
         run: |
           export KUBECONFIG="$RUNNER_TEMP/kubeconfig"
           (umask 077 && printf '%s' "$KUBECONFIG_TEXT" > "$KUBECONFIG")
-          # `plan` fails if brokers are still restarting after a killed job, but `upgrade` waits for them.
           # shellcheck disable=SC2086
-          plan=$(mqctl plan prodmq --output json $UPGRADE_FLAGS) || plan='{"command":"upgrade"}'
-          command=$(printf '%s' "$plan" | jq --raw-output .command)
-          [ "$command" = upgrade ] || UPGRADE_FLAGS=''
-          # shellcheck disable=SC2086
-          mqctl "$command" prodmq --yes --timeout 15m $UPGRADE_FLAGS
+          mqctl install prodmq --yes --timeout 15m $UPGRADE_FLAGS
           mqctl status prodmq

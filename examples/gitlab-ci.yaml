@@ -2,7 +2,7 @@
 # Copy it to .gitlab-ci.yml. See mqctl's docs/ci.md for the two environments and their variables.
 # The runner needs cluster access, plus mqctl, helm, kubectl, curl and jq.
 variables:
-  UPGRADE_FLAGS: ''   # for `plan` and `upgrade`; --enable-feature-flags allows every step of a RabbitMQ version upgrade
+  UPGRADE_FLAGS: ''   # for `plan` and `install`; --enable-feature-flags allows every step of a RabbitMQ version upgrade
   MQCTL_ALLOW_COMMANDS: 'false'   # otherwise a `command:` in the profile could run any program
 
 plan:
@@ -49,7 +49,7 @@ plan:
     expose_as: plan
     paths: [plan.md]
 
-upgrade:
+deploy:
   stage: deploy
   rules:
     - if: $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
@@ -57,9 +57,5 @@ upgrade:
   resource_group: prodmq   # one run at a time; a newer commit waits
   interruptible: false
   script:
-    # `plan` fails if brokers are still restarting after a killed job, but `upgrade` waits for them.
-    - plan=$(mqctl plan prodmq --output json $UPGRADE_FLAGS) || plan='{"command":"upgrade"}'
-    - command=$(printf '%s' "$plan" | jq --raw-output .command)   # `install` on the first run, then `upgrade`
-    - if [ "$command" != upgrade ]; then UPGRADE_FLAGS=''; fi
-    - mqctl "$command" prodmq --yes --timeout 15m $UPGRADE_FLAGS
+    - mqctl install prodmq --yes --timeout 15m $UPGRADE_FLAGS
     - mqctl status prodmq

@@ -7,6 +7,7 @@ use anyhow::Result;
 use super::{Context, variable};
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::chart::refusal;
+use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::profile::{self, LoadError, NameClash, Profile, Release, SearchPath, secret_variables};
 use crate::system::process;
@@ -61,12 +62,22 @@ impl Context {
     }
 
     /// If the cluster rejected an object and said what it would accept, replaces the error's hints
-    /// with the setting to change.
+    /// with the setting to change. Also points to a profile's `context` that doesn't exist here.
     pub(crate) fn advise(&self, mut error: anyhow::Error) -> anyhow::Error {
         if let (Some(keys), Some(failure)) =
             (self.profile_keys.get(), error.downcast_mut::<Failure>())
         {
             refusal::advise(failure, *keys);
+
+            if failure.code == Some(ErrorCode::Context)
+                && let Some(name) = self.missing_pinned_context()
+            {
+                let hint = format!(
+                    "if it has another name here, remove `context: {}` from the profile",
+                    name.escape_debug()
+                );
+                failure.hints.push(hint.into());
+            }
         }
         error
     }

@@ -63,6 +63,14 @@ impl Context {
         contexts
     }
 
+    /// The loaded profile's `context`, if the kubeconfig doesn't have it.
+    pub(super) fn missing_pinned_context(&self) -> Option<&str> {
+        let name = self.loaded.get()?.context_name();
+        let is_pinned = self.globals.context.is_none()
+            && self.kubeconfig().current_context().as_deref() != Some(name);
+        (is_pinned && self.kubeconfig().cluster(name).is_none()).then_some(name)
+    }
+
     /// Checks that the profile's `context` still points to the same cluster, since context names
     /// aren't unique across kubeconfigs.
     pub(super) fn require_known_cluster(&self, profile: &Profile) -> Result<()> {

@@ -46,7 +46,12 @@ impl InvalidProfile {
                 && (diagnostic.message.starts_with("missing") || diagnostic.message == yaml::EMPTY)
         });
 
-        if is_incomplete {
+        // Helm users pass their values with `-f`, which expects a profile.
+        let is_values_file =
+            self.path.file_stem().is_some_and(|stem| stem.to_string_lossy().contains("values"));
+        if is_incomplete && is_values_file {
+            "this must be a profile; chart values go under `values:` in profiles/NAME.yaml".into()
+        } else if is_incomplete {
             "a complete profile needs only two lines: `format: 1` and `namespace: rabbitmq`".into()
         } else {
             mqctl!["profile", "schema"].offline().comment("a JSON Schema for your editor")

@@ -83,7 +83,7 @@ impl ProfileCheck {
         let mut definitions = None;
         if let Ok(profile) = &profile {
             if !args.no_sources {
-                sources = credentials::try_sources(context, profile);
+                sources = credentials::try_sources(context, profile, !args.offline);
             }
             definitions = DefinitionsFile::from_profile(profile)
                 .map(|file| (file.file.clone(), file.examine(profile)));

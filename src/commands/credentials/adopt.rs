@@ -45,7 +45,7 @@ pub struct AdoptArgs {
 pub(crate) fn run(args: &AdoptArgs, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
     context.require_tools()?;
-    let local = credentials::local(context, &release.profile)?;
+    let local = credentials::without_fallback(context, &release.profile)?;
 
     let mut state = read_to_rotate(context, &release, &INSTALL_PERMISSIONS)?;
     let release = state.release().clone();

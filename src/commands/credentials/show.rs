@@ -129,7 +129,7 @@ pub(crate) fn run(args: &CredentialsShowArgs, context: &Context) -> Result<ExitC
         require_terminal()?;
     }
     context.require_tools()?;
-    let local = credentials::local(context, profile)?;
+    let local = credentials::on_this_machine(context, profile)?;
 
     // The local secrets are shown even if the cluster cannot be read.
     let state = Live::observe(&context.tools, &StateQuery::new(&release, &[]));

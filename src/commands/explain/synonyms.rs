@@ -1,9 +1,9 @@
-//! Command names that users know from other tools. clap only suggests similar spellings, so it
-//! would offer `install` for `uninstall`.
+//! Commands and flags that users know from other tools. clap only suggests similar spellings, so
+//! it would offer `install` for `uninstall`.
 
 use clap::error::{ContextKind, ErrorKind};
 
-use crate::text::{Command, Text, command_name};
+use crate::text::{Command, Text, command_name, mqctl};
 
 /// The words that map to a command. A word may map to more than one.
 struct Synonyms {
@@ -174,6 +174,38 @@ pub(crate) fn suggest(error: &clap::Error) -> Option<clap::Error> {
         message += &format!("hint: {hint}\n");
     }
     Some(clap::Error::raw(ErrorKind::InvalidSubcommand, message))
+}
+
+/// Returns a better error for a flag that comes from a Helm command line.
+pub(crate) fn suggest_for_flag(error: &clap::Error) -> Option<clap::Error> {
+    // Elsewhere, `-f` is more likely to mean `--force` or `--follow`.
+    let command = std::env::args_os()
+        .find(|argument| command_name::commands().iter().any(|name| argument == name.as_str()))?;
+    if !matches!(command.to_str()?, "init" | "install" | "upgrade" | "plan") {
+        return None;
+    }
+
+    let flag = error.get(ContextKind::InvalidArg)?.to_string();
+    let (advice, topic) = match flag.as_str() {
+        "--set" | "--set-string" | "--set-file" | "--set-json" | "--set-literal" | "--values"
+        | "-f" | "--reuse-values" | "--reset-values" => {
+            ("chart values go under `values:` in profiles/NAME.yaml", "profile")
+        }
+        "--version" => {
+            ("set `chart.version` in profiles/NAME.yaml, or `version` for RabbitMQ", "profile")
+        }
+        "--password" | "--cookie" | "--erlang-cookie" => {
+            ("export RABBITMQ_PASSWORD and RABBITMQ_COOKIE before you run `init`", "init")
+        }
+        "--install" | "--create-namespace" | "--wait" => {
+            ("`install` creates or upgrades the release, and waits until it's ready", "install")
+        }
+        _ => return None,
+    };
+
+    let help = Text::from(mqctl!["help", topic].offline());
+    let message = format!("unknown flag `{flag}`\nhint: {advice}\nhint: {help}\n");
+    Some(clap::Error::raw(ErrorKind::UnknownArgument, message))
 }
 
 fn matching(word: &str) -> impl Iterator<Item = &'static Synonyms> {

@@ -22,7 +22,7 @@ use crate::profile::draft::{InitAnswers, InitField, ProfileDraft};
 use crate::profile::existing::{self, ExistingFile};
 use crate::profile::{self, ChartLookupFn, InvalidProfile, Release};
 use crate::system::units::ReleaseName;
-use crate::system::yaml;
+use crate::system::{process, yaml};
 use crate::text::mqctl;
 use chart::NewChart;
 
@@ -34,9 +34,11 @@ pub mod take_over;
 /// Create a profile for a new or existing release
 ///
 /// Asks a few questions (--yes accepts the defaults), then writes the profile and a Git-ignored
-/// secrets file with a generated password and Erlang cookie. It also creates the namespace
-/// (default: rabbitmq). Existing secrets are kept, and --context pins the profile to that kube
-/// context.
+/// secrets file. It also creates the namespace (default: the kube context's, or rabbitmq).
+/// --context pins the profile to that kube context.
+///
+/// To bring your own password and Erlang cookie, export `RABBITMQ_PASSWORD` and `RABBITMQ_COOKIE`.
+/// Otherwise they're generated. Existing secrets are never replaced.
 ///
 /// If a release called NAME already exists, mqctl takes it over without restarting any pods. It
 /// imports the release's settings and credentials, and shows what the first upgrade would change.
@@ -119,15 +121,18 @@ impl InitArgs {
 }
 
 pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
+    process::remove_from_env(credentials::INIT_VARIABLES.map(|(_, name)| name.to_owned()).into());
+
     let path = profile_path(args, context)?;
     let given = answers_from_flags(args, context, &path)?;
     if let Some(release) = &args.from_release {
+        let given = questions::ask_namespace(with_context_namespace(given, context), context)?;
         return take_over::run(args, release, given, &path, context);
     }
 
     // Ask for the kube context first, because later questions offer that cluster's namespaces and
     // StorageClasses.
-    let given = questions::ask_context(given, context)?;
+    let given = with_context_namespace(questions::ask_context(given, context)?, context);
     let from_flags = draft(&given, &path)?;
     let target = context.target(&from_flags.profile)?;
     let mut options = install_options::fetch(&context.tools, &target);
@@ -144,7 +149,7 @@ pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
     let (chart, mut answers) =
         NewChart::choose(args.chart.as_deref(), given.clone(), &path, context)?;
     if context.can_prompt() {
-        answers = questions::ask_settings(answers, &chart, &mut options)?;
+        answers = questions::ask_settings(answers, &chart, &mut options, context)?;
     }
     let first_draft = chart.draft(&answers, &path)?;
     let target = Target { namespace: first_draft.profile.namespace.to_string(), ..target };
@@ -172,7 +177,7 @@ pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
     let release = Release::new(draft.profile.clone(), release.target);
     let profile = &release.profile;
 
-    let local = credentials::local(context, profile)?;
+    let local = credentials::for_init(context, profile)?;
     let mut credentials = credentials::check_against_cluster(local, profile, &mut state)?;
 
     let plan = create::init(&InitInput {
@@ -238,6 +243,19 @@ fn answers_from_flags(args: &InitArgs, context: &Context, path: &Path) -> Result
     // Report invalid flags before asking any questions.
     draft(&answers, path)?;
     Ok(answers)
+}
+
+/// Defaults to the kube context's namespace, which may be the only one that the user can access.
+/// Many tools set it to `default`, so that isn't taken as a choice.
+fn with_context_namespace(answers: InitAnswers, context: &Context) -> InitAnswers {
+    let kubeconfig = context.kubeconfig();
+    let current = kubeconfig.current_context().unwrap_or_default();
+    let namespace = kubeconfig.namespace(answers.get(InitField::Context).unwrap_or(&current));
+
+    if answers.get(InitField::Namespace).is_some() || ["", "default"].contains(&namespace) {
+        return answers;
+    }
+    answers.with(InitField::Namespace, namespace)
 }
 
 pub(crate) fn draft(answers: &InitAnswers, path: &Path) -> Result<ProfileDraft> {

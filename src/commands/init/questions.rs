@@ -103,22 +103,22 @@ pub(super) fn ask_context(answers: InitAnswers, context: &Context) -> Result<Ini
         return Ok(answers);
     }
 
-    let mut choices = contexts.clone();
-    choices.push("any: use whichever context is current when a command runs".to_owned());
-    let chosen = prompt::select("Kube context for this profile", &choices)?;
-    Ok(match contexts.get(chosen) {
-        Some(context) => answers.with(InitField::Context, context),
-        None => answers,
+    // Pinning is opt-in, because a teammate or a pipeline may have another name for the cluster.
+    let mut choices = vec!["whichever is current (also works in CI)".to_owned()];
+    choices.extend(contexts.iter().map(|name| format!("only {name}")));
+    Ok(match prompt::select("Kube context for this profile", &choices)? {
+        0 => answers,
+        chosen => answers.with(InitField::Context, &contexts[chosen - 1]),
     })
 }
 
 /// Asks for the namespace of the release being imported.
-pub(super) fn ask_namespace(answers: InitAnswers, can_prompt: bool) -> Result<InitAnswers> {
-    if !can_prompt || answers.get(InitField::Namespace).is_some() {
+pub(super) fn ask_namespace(answers: InitAnswers, context: &Context) -> Result<InitAnswers> {
+    if !context.can_prompt() || context.globals.namespace.is_some() {
         return Ok(answers);
     }
 
-    let default = InitField::Namespace.default().unwrap_or_default();
+    let default = default_of(InitField::Namespace, &answers);
     let namespace =
         prompt::input("Release namespace", default, |text| refusal(InitField::Namespace, text))?;
     Ok(answers.with(InitField::Namespace, namespace))
@@ -139,12 +139,13 @@ pub(super) fn ask_settings(
     mut answers: InitAnswers,
     chart: &NewChart,
     options: &mut InstallOptions,
+    context: &Context,
 ) -> Result<InitAnswers> {
     // Draining the warnings keeps the plan from repeating them.
     for warning in options.missing.drain(..) {
         output::print_warning(warning);
     }
-    if !options.namespaces.is_empty() && answers.get(InitField::Namespace).is_none() {
+    if !options.namespaces.is_empty() && context.globals.namespace.is_none() {
         print_namespaces(&options.namespaces);
     }
     output::print_status(format!(
@@ -156,12 +157,13 @@ pub(super) fn ask_settings(
     let mut index = 0;
     while let Some(question) = QUESTIONS.get(index) {
         let field = question.field;
-        if !should_ask(field, &answers, chart) {
+        if !should_ask(field, &answers, chart, context) {
             index += 1;
             continue;
         }
 
-        match ask(question, options)?.as_str() {
+        let default = default_of(field, &answers);
+        match ask(question, default, options)?.as_str() {
             HELP => output::print_status(question.help),
             BACK => (index, answers) = history.pop().unwrap_or((index, answers)),
             reply => {
@@ -171,8 +173,8 @@ pub(super) fn ask_settings(
 
                 // Defaults stay commented out in the profile. The exception is memory on an
                 // external chart, which has its own default.
-                let is_default = reply == field.default().unwrap_or_default()
-                    && !(field == InitField::Memory && chart.is_external());
+                let is_default =
+                    reply == default && !(field == InitField::Memory && chart.is_external());
                 if !is_default {
                     answers = answers.with(field, reply);
                 }
@@ -182,8 +184,18 @@ pub(super) fn ask_settings(
     Ok(answers)
 }
 
-fn should_ask(field: InitField, answers: &InitAnswers, chart: &NewChart) -> bool {
+fn default_of(field: InitField, answers: &InitAnswers) -> &str {
+    answers.get(field).or(field.default()).unwrap_or_default()
+}
+
+fn should_ask(
+    field: InitField,
+    answers: &InitAnswers,
+    chart: &NewChart,
+    context: &Context,
+) -> bool {
     match field {
+        InitField::Namespace => context.globals.namespace.is_none(),
         InitField::QueueType => {
             !chart.is_external() && answers.get(InitField::Replicas) != Some("1")
         }
@@ -203,7 +215,7 @@ fn print_namespaces(names: &[String]) {
 }
 
 /// Returns a valid answer, `HELP` or `BACK`.
-fn ask(question: &Question, options: &InstallOptions) -> Result<String> {
+fn ask(question: &Question, default: &str, options: &InstallOptions) -> Result<String> {
     let field = question.field;
     if field == InitField::Class && options.classes.is_some() {
         return select(question.prompt, class_choices(options));
@@ -213,7 +225,7 @@ fn ask(question: &Question, options: &InstallOptions) -> Result<String> {
         return select(question.prompt, choices.collect());
     }
 
-    prompt::input(question.prompt, field.default().unwrap_or_default(), |text| match text {
+    prompt::input(question.prompt, default, |text| match text {
         HELP | BACK => None,
         _ => refusal(field, text),
     })

@@ -1,8 +1,9 @@
 //! A release's Erlang cookie and password. mqctl tries the profile's sources, the secrets file and
-//! the cluster, in that order, and generates whatever is still missing.
+//! the cluster, in that order, and generates whatever is still missing and has no source.
 
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
+use std::sync::Once;
 
 use anyhow::Result;
 
@@ -20,7 +21,7 @@ use crate::ui::output;
 use advice::AdviceInput;
 use broker_check::BrokerAnswer;
 use outdated::Outdated;
-use source::{resolve, source_of};
+use source::{absent_sources, resolve, source_of};
 
 pub use rotation::UnfinishedRotation;
 pub(crate) use rotation::{postpone_password_rotation, require_no_rotation};
@@ -42,10 +43,14 @@ mod source;
 pub mod tls_secret;
 pub mod users;
 
+/// The variables that `init` reads existing secrets from. The pipeline templates use the same names.
+pub(crate) const INIT_VARIABLES: [(SecretKind, &str); 2] =
+    [(SecretKind::ErlangCookie, "RABBITMQ_COOKIE"), (SecretKind::Password, "RABBITMQ_PASSWORD")];
+
 /// Where a secret was found.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CredentialOrigin {
-    /// A source in the profile.
+    /// A source in the profile, even if mqctl's Secret stands in for it.
     Profile(String),
     /// The secrets file next to the profile.
     File,
@@ -53,6 +58,8 @@ pub enum CredentialOrigin {
     Cluster,
     /// The backup that is being restored.
     Backup,
+    /// A variable that was passed to `init`.
+    Variable(&'static str),
     /// The secret was not found. mqctl generates it when it executes the plan.
     Generated,
 }
@@ -75,10 +82,6 @@ impl ResolvedCredentials {
             Some((_, origin)) => origin,
             None => &CredentialOrigin::Generated,
         }
-    }
-
-    fn with_origin(&self, origin: &CredentialOrigin) -> Vec<SecretKind> {
-        SecretKind::BOTH.into_iter().filter(|&kind| self.origin(kind) == origin).collect()
     }
 
     pub(crate) fn insert(&mut self, kind: SecretKind, secret: Secret, origin: CredentialOrigin) {
@@ -106,14 +109,9 @@ impl ResolvedCredentials {
 
     /// The secrets that weren't found anywhere.
     pub fn to_generate(&self) -> Vec<SecretKind> {
-        self.with_origin(&CredentialOrigin::Generated)
-    }
-
-    /// The secrets that exist only in the cluster or a backup, because the secrets file was lost.
-    pub fn missing_in_file(&self) -> Vec<SecretKind> {
-        [CredentialOrigin::Cluster, CredentialOrigin::Backup]
-            .iter()
-            .flat_map(|origin| self.with_origin(origin))
+        SecretKind::BOTH
+            .into_iter()
+            .filter(|&kind| *self.origin(kind) == CredentialOrigin::Generated)
             .collect()
     }
 
@@ -142,19 +140,65 @@ impl ResolvedCredentials {
             CredentialOrigin::Profile(source) => source,
             CredentialOrigin::Backup => "the backup",
             // An earlier step in the plan saves these to the file.
-            CredentialOrigin::File | CredentialOrigin::Cluster | CredentialOrigin::Generated => {
-                &self.file_title
-            }
+            CredentialOrigin::File
+            | CredentialOrigin::Cluster
+            | CredentialOrigin::Variable(_)
+            | CredentialOrigin::Generated => &self.file_title,
         }
     }
 }
 
-/// Resolves the secrets from the profile's sources and the secrets file, without reading mqctl's
-/// Secret in the cluster.
+/// Resolves the secrets from the profile's sources and the secrets file. mqctl's Secret stands in
+/// for a source that this machine doesn't have.
 ///
 /// # Errors
 /// A source fails, the secrets file is invalid, or the user doesn't approve a command.
 pub(crate) fn local(context: &Context, profile: &Profile) -> Result<ResolvedCredentials> {
+    let mut credentials = on_this_machine(context, profile)?;
+    fall_back_to_cluster(context, profile, &mut credentials)?;
+    Ok(credentials)
+}
+
+/// Like `local`, for a command that needs to know what each source really contains.
+pub(crate) fn without_fallback(
+    context: &Context,
+    profile: &Profile,
+) -> Result<ResolvedCredentials> {
+    for (kind, source) in absent_sources(context, profile) {
+        resolve(context, profile, kind, source)?;
+    }
+    local(context, profile)
+}
+
+/// Like `local`, and adds the secrets in [`INIT_VARIABLES`].
+pub(crate) fn for_init(context: &Context, profile: &Profile) -> Result<ResolvedCredentials> {
+    let mut credentials = local(context, profile)?;
+
+    for (kind, name) in INIT_VARIABLES {
+        if context.variable(name).is_none() {
+            continue;
+        }
+        let given = resolve(context, profile, kind, &SecretSource::Env(name.to_owned()))?;
+
+        // The file may have the only copy of a secret that some volumes need.
+        match credentials.secrets.get(kind) {
+            None => credentials.insert(kind, given, CredentialOrigin::Variable(name)),
+            Some(stored) if stored.fingerprint() == given.fingerprint() => {}
+            Some(_) => {
+                let message =
+                    format!("`${name}` differs from the {kind} in `{}`", credentials.file_title);
+                return Err(Failure::before_changes(ErrorKind::Mismatch, message)
+                    .hint("unset the variable, or move the file aside")
+                    .into());
+            }
+        }
+    }
+    Ok(credentials)
+}
+
+/// Like `local`, but leaves out a secret whose source is absent. Never plan a change with the
+/// result, because that secret would be generated.
+pub(crate) fn on_this_machine(context: &Context, profile: &Profile) -> Result<ResolvedCredentials> {
     if profile.discovered.is_some() {
         return from_pods(context, profile);
     }
@@ -217,7 +261,47 @@ pub(crate) fn local_to_compare(
             _ => wanted.push(kind),
         }
     }
-    resolve_all(context, profile, file, from_file, &wanted)
+
+    // The Secret may be missing or unreadable, which is for the command to report.
+    let mut credentials = resolve_all(context, profile, file, from_file, &wanted)?;
+    fall_back_to_cluster(context, profile, &mut credentials).ok();
+    Ok(credentials)
+}
+
+/// Reads the secrets whose sources are absent from mqctl's Secret. They still count as the
+/// profile's, so they're neither generated nor written to the secrets file.
+fn fall_back_to_cluster(
+    context: &Context,
+    profile: &Profile,
+    credentials: &mut ResolvedCredentials,
+) -> Result<()> {
+    // Some commands resolve the secrets more than once.
+    static NOTICE: Once = Once::new();
+
+    let absent = absent_sources(context, profile);
+    if absent.is_empty() || profile.discovered.is_some() {
+        return Ok(());
+    }
+
+    let name = profile.names().secret;
+    let mut in_cluster =
+        secret_in_cluster(&context.tools, &context.target(profile)?, &name)?.unwrap_or_default();
+    for &(kind, source) in &absent {
+        let secret = match in_cluster.remove(kind) {
+            Some(secret) => secret,
+            None => resolve(context, profile, kind, source).map_err(|failure| {
+                failure.hint(format!(
+                    "provide it, since it isn't available from Secret `{name}` either"
+                ))
+            })?,
+        };
+        credentials.insert(kind, secret, CredentialOrigin::Profile(source.to_string()));
+    }
+
+    let sources: Vec<String> = absent.iter().map(|(_, source)| source.to_string()).collect();
+    let notice = format!("No {} here; using the cluster's Secret", sources.join(" or "));
+    NOTICE.call_once(|| output::print_status(notice));
+    Ok(())
 }
 
 /// Without a profile, the secrets are found through the pod template.
@@ -243,8 +327,12 @@ fn resolve_all(
         in_cluster: false,
     };
 
+    let absent = absent_sources(context, profile);
     for &kind in wanted {
-        if let Some(source) = source_of(profile, kind) {
+        if absent.iter().any(|(other, _)| *other == kind) {
+            // The file may be older than the source, since a rotation doesn't update it.
+            from_file.remove(kind);
+        } else if let Some(source) = source_of(profile, kind) {
             let secret = resolve(context, profile, kind, source)?;
             credentials.insert(kind, secret, CredentialOrigin::Profile(source.to_string()));
         }

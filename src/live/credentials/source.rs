@@ -28,8 +28,13 @@ pub(crate) struct SourceCheck {
 }
 
 /// Tests each source that works without a cluster, and discards the secrets.
-pub(crate) fn try_sources(context: &Context, profile: &Profile) -> Vec<SourceCheck> {
+pub(crate) fn try_sources(
+    context: &Context,
+    profile: &Profile,
+    may_be_absent: bool,
+) -> Vec<SourceCheck> {
     let is_approved = commands::are_approved(context, profile);
+    let absent = absent_sources(context, profile);
 
     let mut checks = Vec::new();
     for kind in SecretKind::BOTH {
@@ -38,6 +43,9 @@ pub(crate) fn try_sources(context: &Context, profile: &Profile) -> Vec<SourceChe
             SecretSource::Secret { .. } => Err("not checked (stored in the cluster)"),
             SecretSource::Command(_) if !is_approved => {
                 Err("not run (use --allow-commands to run it)")
+            }
+            _ if may_be_absent && absent.iter().any(|(other, _)| *other == kind) => {
+                Err("not checked (not on this machine)")
             }
             _ => Ok(resolve(context, profile, kind, source).map(drop)),
         };
@@ -53,6 +61,26 @@ pub(super) fn source_of(profile: &Profile, kind: SecretKind) -> Option<&SecretSo
         }
         SecretKind::Password | SecretKind::NextPassword => profile.credentials.password.as_ref(),
     }
+}
+
+/// The profile's variables and files that this machine doesn't have, typically because they belong
+/// to a pipeline. A source with an invalid value isn't absent.
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: checks for a secret's file")]
+pub(super) fn absent_sources<'a>(
+    context: &Context,
+    profile: &'a Profile,
+) -> Vec<(SecretKind, &'a SecretSource)> {
+    let is_absent = |source: &SecretSource| match source {
+        SecretSource::Env(name) => context.variable(name).is_none(),
+        SecretSource::File(path) => !path.exists(),
+        SecretSource::Command(_) | SecretSource::Secret { .. } => false,
+    };
+
+    SecretKind::BOTH
+        .into_iter()
+        .filter_map(|kind| Some((kind, source_of(profile, kind)?)))
+        .filter(|(_, source)| is_absent(source))
+        .collect()
 }
 
 /// Reads a secret from one of the profile's sources.

@@ -3,7 +3,7 @@
 use super::credentials_secret::CredentialsSecret;
 use super::rotate;
 use crate::engine::{Action, LocalChange, Step, Verb};
-use crate::live::credentials::ResolvedCredentials;
+use crate::live::credentials::{CredentialOrigin, ResolvedCredentials};
 use crate::live::state::ClusterState;
 use crate::system::secret::SecretKind;
 
@@ -13,18 +13,30 @@ pub(crate) fn write_secrets_file(
     credentials: &ResolvedCredentials,
     generate: Vec<SecretKind>,
 ) -> Option<Step> {
-    let new = credentials.to_generate();
-    let copied = credentials.missing_in_file();
-    let origin = match (new.as_slice(), copied.as_slice()) {
-        ([], []) => return None,
-        (new, []) if generate.is_empty() => format!("{}: same as in the Secret", list(new)),
-        (new, []) => format!("{}: generated, 32 characters", list(new)),
-        ([], copied) => format!("{}: copied from the Secret in the cluster", list(copied)),
-        (new, copied) => format!("{} generated, {} from the cluster", list(new), list(copied)),
+    let mut write = Vec::new();
+    let mut origins = Vec::new();
+    for kind in SecretKind::BOTH {
+        origins.push(match credentials.origin(kind) {
+            CredentialOrigin::Profile(_) | CredentialOrigin::File => continue,
+            CredentialOrigin::Generated if generate.is_empty() => {
+                "same as in the Secret".to_owned()
+            }
+            CredentialOrigin::Generated => "generated, 32 characters".to_owned(),
+            CredentialOrigin::Cluster | CredentialOrigin::Backup => {
+                "copied from the Secret in the cluster".to_owned()
+            }
+            CredentialOrigin::Variable(name) => format!("from ${name}"),
+        });
+        write.push(kind);
+    }
+
+    let origin = match origins.as_slice() {
+        [] => return None,
+        [cookie, password] if cookie != password => format!("cookie {cookie}; password {password}"),
+        [origin, ..] => format!("{}: {origin}", list(&write)),
     };
 
     let name = credentials.file_name();
-    let write = [new, copied].concat();
     let step = Step::changes(Verb::WRITE, name, format!("{origin}, mode 0600"))
         .action(LocalChange::WriteSecretsFile { file: credentials.file.clone(), generate, write });
     Some(step)

@@ -3,10 +3,14 @@
 mod checkout;
 mod comment_api;
 pub(crate) mod export;
+mod laptop;
 mod runners;
 
 use crate::harness::runner::Test;
 
 pub(crate) fn tests() -> Vec<Test> {
-    [checkout::tests(), runners::tests(), export::tests()].into_iter().flatten().collect()
+    [laptop::tests(), checkout::tests(), runners::tests(), export::tests()]
+        .into_iter()
+        .flatten()
+        .collect()
 }

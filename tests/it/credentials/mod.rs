@@ -15,3 +15,4 @@ mod rotate;
 mod rotate_login_probes;
 mod show;
 mod users;
+mod variables;

@@ -97,11 +97,7 @@ fn commands_of_pipeline(text: &str) -> Vec<String> {
         line.trim_start().trim_start_matches("- ").trim_start_matches("run: ").to_owned()
     };
     let text = text.lines().map(bare).collect::<Vec<_>>().join("\n");
-    commands(
-        &text
-            .replace("\"$command\"", "upgrade")
-            .replace(" $UPGRADE_FLAGS", " --enable-feature-flags"),
-    )
+    commands(&text.replace(" $UPGRADE_FLAGS", " --enable-feature-flags"))
 }
 
 /// Parses a row such as `| 65 | bad profile … |`. The code may have backticks.

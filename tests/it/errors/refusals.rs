@@ -101,6 +101,10 @@ fn rejects_an_unknown_context() {
     hint: kubectl config get-contexts
     see: mqctl explain CONTEXT
     "#);
+
+    world.profile("prodmq", "format: 1\nnamespace: rabbitmq\ncontext: other\n");
+    let run = world.run(&INSTALL);
+    assert!(refused(&run, 78).contains("remove `context: other` from the profile"), "{run}");
 }
 
 #[test]
@@ -392,6 +396,9 @@ fn rejects_contradicting_arguments() {
     let world = World::new();
     for (args, words) in [
         (&["install", "prodmq", "--force"][..], "unexpected argument '--force' found"),
+        (&["install", "prodmq", "--set", "a=b"], "under `values:` in profiles/NAME.yaml"),
+        (&["upgrade", "prodmq", "--values", "values.yaml"], "hint: mqctl help profile"),
+        (&["init", "prodmq", "--password=secret"], "`--password`\nhint: export RABBITMQ_PASSWORD"),
         (&["statu", "prodmq"], "'status'"),
         (
             &["install", "prodmq", "--timeout", "soon"],

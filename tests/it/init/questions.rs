@@ -23,7 +23,7 @@ fn with_contexts() -> World {
 
 /// Each question in order, with an answer. `\x1b[B` is the down arrow.
 const CONVERSATION: [(&str, &str); 10] = [
-    ("Kube context for this profile", "\x1b[B\r"),
+    ("Kube context for this profile", "\x1b[B\x1b[B\r"),
     ("Namespace [rabbitmq]", "shop\r"),
     ("Number of brokers (preferably odd) [3]", "5\r"),
     ("Memory per broker [1Gi]", "4Gi\r"),
@@ -99,10 +99,32 @@ fn enter_accepts_each_default() {
     let (heard, code) = talk.end();
     assert_eq!(
         (code, fields(&read(&world, FILE)).join("\n").as_str()),
-        (0, "format: 1\nnamespace: rabbitmq\ncontext: test\ndefaultQueueType: classic"),
+        (0, "format: 1\nnamespace: rabbitmq\ndefaultQueueType: classic"),
         "{heard}"
     );
     assert!(heard.contains("namespace rabbitmq"), "the namespace is offered in the plan: {heard}");
+}
+
+#[test]
+fn defaults_to_the_namespace_of_the_kube_context() {
+    let in_shop = || {
+        let world = world();
+        let contexts = "contexts: [{name: test, context: {namespace: shop}}]";
+        world.write("home/kubeconfig", &format!("current-context: test\n{contexts}\n"));
+        world
+    };
+
+    let world = in_shop();
+    world.run(&["init", "prodmq", "--yes"]).assert_exit(0);
+    assert!(fields(&read(&world, FILE)).contains(&"namespace: shop"));
+
+    let world = in_shop();
+    let mut talk = Talk::begin(&world, &["init", "prodmq", "--context", "test"]);
+    talk.answer("Namespace [shop]", "rabbitmq\r");
+    CONVERSATION[2..9].iter().for_each(|(prompt, _)| talk.answer(prompt, "\r"));
+    talk.answer("Continue?", "y\r");
+    assert_eq!(talk.end().1, 0);
+    assert!(fields(&read(&world, FILE)).contains(&"namespace: rabbitmq"));
 }
 
 #[test]
@@ -265,7 +287,7 @@ fn asks_questions_without_a_cluster() {
         "The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?",
     );
     let mut talk = Talk::begin(&world, &["init", "prodmq"]);
-    talk.answer(CONVERSATION[0].0, "\x1b[B\x1b[B\r");
+    talk.answer(CONVERSATION[0].0, "\r");
     talk.hear("warning: cannot read the cluster");
     CONVERSATION[1..9].iter().for_each(|(prompt, _)| talk.answer(prompt, "\r"));
     talk.answer("Continue?", "y\r");

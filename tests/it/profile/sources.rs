@@ -89,6 +89,14 @@ fn reports_other_invalid_profiles() {
 }
 
 #[test]
+fn recognizes_helm_values_passed_as_a_profile() {
+    let world = World::new();
+    world.write("work/values.yaml", "replicas: 3\n");
+    let run = world.run(&["install", "prodmq", "-f", "values.yaml"]);
+    assert!(refused(&run, 65).contains("chart values go under `values:`"), "{run}");
+}
+
+#[test]
 fn reports_an_unreadable_profile() {
     let world = World::new();
     world.remove("work/profiles/prodmq.yaml");
@@ -141,13 +149,7 @@ fn sourced(source: &str) -> World {
 
 #[test]
 fn reports_sources_that_return_no_secret() {
-    let unset = sourced("{env: RABBITMQ_PASSWORD}").run(&INSTALL);
-    assert_snapshot!(refused(&unset, 65), @r"
-    $ mqctl install prodmq --yes   [exit 65]
-    error: `credentials.password`: `$RABBITMQ_PASSWORD` is not set
-    ");
     for (source, words) in [
-        ("{file: none.txt}", "`credentials.password`: cannot read `profiles/none.txt`"),
         (
             "{command: [/bin/sh, -c, 'echo CANARY; echo CANARY >&2; exit 3']}",
             "source command `/bin/sh` failed with exit code 3",

@@ -49,7 +49,6 @@ pub(super) fn run(
     context.require_tools()?;
     // The new profile will specify the namespace, so suggested commands don't need to.
     context.set_target_flags(None);
-    let answers = questions::ask_namespace(answers, context.can_prompt())?;
     let release = parse_release_name(name)?;
     let target = Target { release, ..context.target(&draft(&answers, path)?.profile)? };
 

@@ -33,7 +33,7 @@ pub(crate) fn run(context: &Context, name: Option<&str>, live: &Live) -> Result<
 
 fn prepare(context: &Context, release: &Release, kind: SecretKind) -> Result<(Plan, SecretStore)> {
     let profile = &release.profile;
-    let mut local = credentials::local(context, profile)?;
+    let mut local = credentials::without_fallback(context, profile)?;
     let mut state = read_to_rotate(context, release, &INSTALL_PERMISSIONS)?;
     let release = &state.release().clone();
 

@@ -40,7 +40,7 @@ pub(crate) fn prepare(
         require_cookie_from_secret(profile)?;
     }
     context.require_tools()?;
-    let mut local = credentials::local(context, profile)?;
+    let mut local = credentials::without_fallback(context, profile)?;
     let permissions = [&INSTALL_PERMISSIONS[..], &RESTART_PERMISSIONS].concat();
     let mut state = read_to_rotate(context, release, &permissions)?;
     let release = state.release().clone();

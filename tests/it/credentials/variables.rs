@@ -1,0 +1,69 @@
+//! Secrets in variables: passing them to `init`, and using a pipeline's profile without them.
+
+use crate::doctor::probed;
+use crate::harness::objects::{COOKIE, PASSWORD};
+use crate::harness::world::{SECRETS_FILE, World};
+use crate::init::{self, FILE, read};
+use crate::recover::{AUTO, deadlock};
+
+const INIT: [&str; 4] = ["init", "prodmq", "--yes", "-vv"];
+const NOTICE: &str = "using the cluster's Secret";
+
+/// Adds sources that this machine doesn't have, and a secrets file that predates them.
+fn on_laptop(world: World) -> World {
+    let sources = "credentials: {erlangCookie: {env: COOKIE}, password: {file: none.txt}}";
+    world.write(FILE, &format!("{}{sources}\n", read(&world, FILE)));
+    world.secrets_file("OUTDATEDCOOKIE", "outdated-password");
+    world
+}
+
+#[test]
+fn reads_and_deploys_with_the_secret_in_the_cluster() {
+    let world = on_laptop(probed(World::installed()));
+    for command in ["status", "doctor", "plan", "install"] {
+        let run = world.run(&[command, "prodmq", "-vv"]).assert_exit(0);
+        assert_eq!(run.stderr.matches(NOTICE).count(), 1, "{run}");
+        assert!(!run.output().contains(PASSWORD), "{run}");
+    }
+
+    let check = world.run(&["check", "prodmq"]);
+    assert!(!check.stderr.contains("is not set"), "{check}");
+
+    let shown = world.run(&["credentials", "show", "prodmq", "-o", "json"]).assert_exit(0);
+    assert!(shown.json()["profile"]["password"].is_null(), "{shown}");
+    assert!(!read(&world, SECRETS_FILE).contains(PASSWORD));
+}
+
+#[test]
+fn recovers_with_the_secret_in_the_cluster() {
+    let run = on_laptop(deadlock()).run(&AUTO).assert_exit(0);
+    assert!(run.stderr.contains(NOTICE), "{run}");
+}
+
+#[test]
+fn never_replaces_a_missing_variable_with_a_new_secret() {
+    for (world, command) in [
+        (World::new(), &["install"][..]),
+        (World::installed(), &["credentials", "rotate"]),
+        (World::installed(), &["credentials", "adopt"]),
+    ] {
+        let world = on_laptop(world);
+        let run = world.run(&[command, &["prodmq", "--yes"]].concat()).assert_exit(65);
+        run.assert_unchanged();
+        assert!(run.stderr.contains("`$COOKIE` is not set"), "{run}");
+    }
+}
+
+#[test]
+fn init_stores_a_given_secret_and_never_replaces_it() {
+    for (name, secret) in [("RABBITMQ_COOKIE", COOKIE), ("RABBITMQ_PASSWORD", PASSWORD)] {
+        let world = init::world();
+        let run = world.run_with((name, secret), &INIT).assert_exit(0);
+        assert!(run.stderr.contains(&format!("from ${name}")), "{run}");
+        assert!(!run.to_string().contains(secret) && !read(&world, FILE).contains(secret));
+
+        world.run_with((name, secret), &INIT).assert_exit(0);
+        world.run_with((name, "another-secret"), &INIT).assert_exit(78).assert_unchanged();
+        assert!(read(&world, SECRETS_FILE).contains(secret));
+    }
+}
