@@ -140,9 +140,9 @@ fn apply(cluster: &Cluster, call: &Call) -> Reply {
             ("helm", "StatefulSet") => start_stateful_set(cluster, object),
             ("helm", _) => take_over_for_helm(cluster, &object),
             (_, "Pod") => run_helper_pod(cluster, object),
-            (_, "Service") => expose(cluster, object),
+            (_, "Service") if object.spec["clusterIP"] != "None" => expose(cluster, object),
             (_, "Secret") => apply_secret(cluster, object),
-            (_, "ConfigMap" | "Namespace") => cluster.store(&object),
+            (_, "ConfigMap" | "Namespace" | "Service") => cluster.store(&object),
             _ => {}
         }
     }

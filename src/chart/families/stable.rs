@@ -1,6 +1,6 @@
 //! The stable/rabbitmq 6 (up to 6.18.2) and bitnami/rabbitmq 6 (up to 6.28.1) charts, which form
 //! one family. Their headless Service only publishes ready pods, so brokers that are waiting for
-//! each other can't connect. Recovery makes it publish all pods.
+//! each other can't connect. mqctl makes it publish all pods.
 
 use serde_json::{Value, json};
 

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::chart::POLICY;
 use crate::chart::lookup::LookupPolicy;
 use crate::commands::export::notes::Note;
 use crate::context::Context;
@@ -121,6 +122,17 @@ pub(crate) fn run(args: &ExportArgs, context: &Context) -> Result<ExitCode> {
 
     let mut values =
         render::chart_values(&release.profile, state.as_ref().unwrap_or(&ClusterState::default()));
+
+    // Other tools don't make the Service publish unready pods, so new brokers that started together
+    // would form separate clusters.
+    let is_new = state.as_ref().is_none_or(|state| state.stateful_set.is_none());
+    if is_new
+        && release.profile.hides_unready_pods()
+        && release.profile.keeps_existing_policy()
+        && let Some(values) = values.as_object_mut()
+    {
+        values.remove(POLICY);
+    }
     let rendering = Rendering::fetch(context, &release, state.as_ref(), &values)?;
 
     // Argo CD and kubectl can't look up existing volumes. The other tools can, and their lookup

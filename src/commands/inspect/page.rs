@@ -10,6 +10,7 @@ use super::fields::Field;
 use crate::chart::{ChartIdentity, ChartRef};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::lint;
+use crate::error::code::ErrorCode;
 use crate::kube::objects;
 use crate::kube::target::Target;
 use crate::live::preview::profile_objects::ObjectSource;
@@ -147,10 +148,12 @@ impl Inspection<'_> {
 
     /// Returns the risks that mqctl finds in the rendered objects.
     fn forecast(&self) -> Vec<Finding> {
-        match &self.rendered {
-            ObjectSource::ByHelm(objects) => lint::of_profile(self.release, objects),
-            _ => Vec::new(),
-        }
+        let ObjectSource::ByHelm(objects) = &self.rendered else { return Vec::new() };
+        let mut forecast = lint::of_profile(self.release, objects);
+
+        // An install publishes the addresses of pods that start in parallel.
+        forecast.retain(|risk| risk.code != ErrorCode::Dns || !self.release.profile.is_parallel());
+        forecast
     }
 
     fn warnings(&self) -> Vec<String> {

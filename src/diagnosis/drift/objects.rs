@@ -190,7 +190,7 @@ pub(crate) fn policy(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Differen
     let profile = input.profile();
     let desired = if profile.is_parallel() { chart::PARALLEL } else { "OrderedReady" };
     let live = set.spec.pod_management_policy.as_deref()?;
-    if live == desired {
+    if live == desired || profile.keeps_existing_policy() {
         return None;
     }
 

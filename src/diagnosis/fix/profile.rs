@@ -21,7 +21,7 @@ pub(super) fn apply(snapshot: &Snapshot, changes: &[Change]) -> Option<Fix> {
     let recreates = is_blocked || changes.iter().any(Change::is_immutable);
 
     let mut lines = Vec::new();
-    if is_blocked || (recreates && !profile.is_parallel()) {
+    if is_blocked || (recreates && !profile.requires_parallel()) {
         lines.push(Fix::edit_profile(profile.parallel_setting()));
     }
 

@@ -100,7 +100,8 @@ pub(crate) fn for_live_cluster(
         let profile = &release.profile;
         for warning in &mut forecast {
             if matches!(warning.code, ErrorCode::BootMnesia | ErrorCode::KhepriLeader) {
-                warning.fix = recreate_fix(&profile.name, &warning.fix, profile.is_parallel());
+                warning.fix =
+                    recreate_fix(&profile.name, &warning.fix, profile.requires_parallel());
             }
         }
     }

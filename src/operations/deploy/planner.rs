@@ -10,9 +10,9 @@ use super::release_change::{DeployCommand, ReleaseChange};
 use super::steps::chart::with_chart;
 use super::steps::scale::{self, ScaleInput};
 use super::steps::{
-    default_queue_type, definitions, protection, read_back, reconfigure, record_profile,
-    recreate_statefulset, replaced_secrets, secret_values, store_credentials, trial, upgrade,
-    users,
+    default_queue_type, definitions, headless_service, protection, read_back, reconfigure,
+    record_profile, recreate_statefulset, replaced_secrets, secret_values, store_credentials,
+    trial, upgrade, users,
 };
 use super::way_back::{self, WayBack};
 use super::{notes, object_changes, preconditions, profile_changes, rollout, upgrade_path};
@@ -157,7 +157,7 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
     }
 
     let mut outline = Plan { notes: notes::notes(change, runs_helm), ..outline(change, warnings) };
-    if runs_helm && needs_unready_addresses(change) {
+    if runs_helm && headless_service::publish(change)?.is_some() {
         outline.notes.forecast.retain(|risk| risk.code != ErrorCode::Dns);
     }
     outline.notes.compatibility = change.compatibility.cloned();
@@ -306,6 +306,7 @@ fn change_release(change: &ReleaseChange<'_>) -> Result<Phases, Failure> {
     prepare.extend(upgrade::before_helm(change)?);
     prepare.extend(replaced_secrets::keep_until_rollout(change));
     prepare.extend(reconfigure::record_outdated_pods(change));
+    prepare.extend(headless_service::publish(change)?);
     prepare.extend(recreate_statefulset::before_helm(change));
 
     let helm = recreate_statefulset::after_helm(change, run_helm(change, &values)?);
@@ -314,22 +315,9 @@ fn change_release(change: &ReleaseChange<'_>) -> Result<Phases, Failure> {
     // that Helm still needs the new values.
     let mut boot = Vec::from_iter(store_secret_values(change));
     boot.extend(recreate_stuck_pods(change));
-    if needs_unready_addresses(change) {
-        boot.push(start::publish_unready_pods(change.release));
-    }
 
     let backup = upgrade::back_up_before_restart(change);
     Ok(Phases { create_secret, backup, prepare, helm: Some(helm), boot, ..Phases::default() })
-}
-
-/// Whether a reinstall starts all members of a cluster at once, on a chart that gives them no DNS
-/// names until they're ready. They would miss each other. A recovery fixes that in the Service,
-/// which doesn't outlive the release.
-fn needs_unready_addresses(change: &ReleaseChange<'_>) -> bool {
-    change.state.stateful_set.is_none()
-        && !change.state.claims.is_empty()
-        && change.forecast.iter().any(|risk| risk.code == ErrorCode::Dns)
-        && change.values()["podManagementPolicy"] == "Parallel"
 }
 
 fn store_secret_values(change: &ReleaseChange<'_>) -> Option<Step> {

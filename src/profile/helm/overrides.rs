@@ -137,8 +137,25 @@ impl Profile {
 
         let forms_one_cluster =
             Version::parse(&self.image.tag).is_some_and(|broker| FORM_ONE_CLUSTER.contains(broker));
-        table.parallel.contains(chart.parsed_version())
-            || (table.publishes_unready.contains(chart.parsed_version()) && forms_one_cluster)
+        table.parallel.contains(chart.parsed_version()) || forms_one_cluster
+    }
+
+    /// Whether the profile leaves the policy to mqctl, which never changes it on an existing
+    /// StatefulSet.
+    pub(crate) fn keeps_existing_policy(&self) -> bool {
+        self.chart.external().is_some() && self.parallel_reason().is_some()
+    }
+
+    /// Whether recreating an ordered StatefulSet would make it parallel.
+    pub(crate) fn requires_parallel(&self) -> bool {
+        self.is_parallel() && !self.keeps_existing_policy()
+    }
+
+    /// Whether the chart gives pods no DNS names until they're ready.
+    pub(crate) fn hides_unready_pods(&self) -> bool {
+        self.chart.external().is_some_and(|chart| {
+            !chart.family.table().publishes_unready.contains(chart.parsed_version())
+        })
     }
 }
 

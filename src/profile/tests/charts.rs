@@ -137,6 +137,7 @@ fn passes_values_under_the_keys_of_each_family_without_secrets() {
         json!({
             "image": image,
             "replicas": 5,
+            "podManagementPolicy": "Parallel",
             "resources": {},
             "persistence": volume,
             "livenessProbe": late_probe,
@@ -271,11 +272,6 @@ fn creates_pods_in_parallel_if_safe() {
     let left = |desired| ("-".to_owned(), desired);
     assert_eq!(policy(ChartFamily::Bitnami, "8.24.4", "3.8.18", None), parallel);
     assert_eq!(
-        policy(ChartFamily::Bitnami, "8.24.3", "3.8.18", None),
-        left(false),
-        "waiting pods have no DNS names"
-    );
-    assert_eq!(
         policy(ChartFamily::Bitnami, "8.24.4", "3.8.17", None),
         left(false),
         "they may form two clusters"
@@ -288,8 +284,8 @@ fn creates_pods_in_parallel_if_safe() {
         "keeps the existing policy"
     );
     assert_eq!(policy(ChartFamily::Groundhog2k, "2.3.6", "4.3.3", None), parallel);
-    assert_eq!(policy(ChartFamily::Stable, "6.18.2", "3.10.8", None), left(false));
-    assert_eq!(policy(ChartFamily::Stable, "6.18.2", "3.10.8", Some(true)), left(false));
+    assert_eq!(policy(ChartFamily::Stable, "6.18.2", "3.10.8", None), parallel);
+    assert_eq!(policy(ChartFamily::Stable, "6.18.2", "3.10.8", Some(false)), left(true));
     assert_eq!(
         policy(ChartFamily::CloudPirates, "0.15.11", "latest", None),
         left(true),
@@ -333,7 +329,7 @@ fn profile_values_override_corrections() {
 #[test]
 fn uses_the_pod_management_policy_of_the_profile() {
     let parallel = |more: &str| profile_of(ChartFamily::Stable, more).is_parallel();
-    assert!(!parallel("") && !parallel("values: {podManagementPolicy: OrderedReady}\n"));
+    assert!(parallel("") && !parallel("values: {podManagementPolicy: OrderedReady}\n"));
     assert!(parallel(&format!("{}\n", good("").parallel_setting())) && good("").is_parallel());
     assert!(
         !profile_of(

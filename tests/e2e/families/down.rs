@@ -49,8 +49,8 @@ fn down(world: &mut World) {
 
     // A recovery leaves the StatefulSet `Parallel`. Helm 4 cannot remove the fields that `deadlock`
     // has applied.
-    world.read_profile();
-    assert_eq!(world.profile["values"]["podManagementPolicy"], "Parallel");
+    let set = world.namespace.object("statefulset", NAME);
+    assert_eq!(set["spec"]["podManagementPolicy"], "Parallel");
     world.mqctl(&["upgrade", NAME, "--yes", "--recreate-statefulset"]).expect(0);
     world.mqctl(&["credentials", "show", NAME]).expect(0);
 }

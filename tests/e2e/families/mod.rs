@@ -3,6 +3,7 @@
 
 mod down;
 mod first_boot;
+mod full_shutdown;
 mod journey;
 mod oldest;
 pub(crate) mod plain_helm;
@@ -11,8 +12,15 @@ mod secret_values;
 use crate::harness::runner::Test;
 
 pub(crate) fn tests() -> Vec<Test> {
-    [journey::tests(), down::tests(), first_boot::tests(), oldest::tests(), secret_values::tests()]
-        .into_iter()
-        .flatten()
-        .collect()
+    [
+        journey::tests(),
+        down::tests(),
+        first_boot::tests(),
+        full_shutdown::tests(),
+        oldest::tests(),
+        secret_values::tests(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }

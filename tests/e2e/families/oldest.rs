@@ -37,8 +37,6 @@ fn way_forward(world: &mut World) {
 }
 
 fn upgrade_to_3_9(world: &mut World) {
-    // Keep what the recoveries have added to the profile.
-    world.read_profile();
     let (_, tag) = Family::Stable.image("3.9.9-management");
     world.set_field("/image/tag", tag.into());
 

@@ -173,6 +173,8 @@ fn families(world: &mut World) {
             ["apply", "--dry-run=server", "--filename", "manifests.yaml", "--output", "json"];
         let applied = World::run(world.admin_command("kubectl").args(apply)).expect(0).json();
         let objects = applied["items"].as_array().unwrap();
+        let is_parallel = objects.iter().any(|it| it["spec"]["podManagementPolicy"] == "Parallel");
+        assert_eq!(is_parallel, family != Family::Stable, "{}", family.word());
         assert!(
             objects.iter().all(|object| object["metadata"]["namespace"] == world.namespace.0),
             "{applied:#}"

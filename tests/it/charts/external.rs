@@ -31,6 +31,8 @@ pub fn release(version: &str) -> Value {
     release
 }
 
+const ORDERED: &str = ", podManagementPolicy: OrderedReady";
+
 fn headless() -> Value {
     json!({"kind": "Service", "metadata": {"name": "prodmq-headless"}, "spec": {"clusterIP": "None"}})
 }
@@ -245,7 +247,7 @@ fn skips_an_upgrade_without_changes() {
 
 #[test]
 fn resolves_a_deadlock_of_stable_and_names_the_setting() {
-    let world = locked("stable", "");
+    let world = locked("stable", ORDERED);
     assert_snapshot!(abbreviate(&story(&world.run(&AUTO).assert_exit(0))), @r#"
     prodmq is back up.
     The StatefulSet now starts pods in parallel. Commit the change to profiles/prodmq.yaml.
@@ -315,7 +317,7 @@ pub fn drifted(more: &str) -> World {
 #[test]
 fn rejects_an_upgrade_with_another_pod_management_policy() {
     for verb in ["upgrade", "plan"] {
-        let run = drifted("").run(&[verb, "prodmq"]).assert_exit(78);
+        let run = drifted(ORDERED).run(&[verb, "prodmq"]).assert_exit(78);
         run.assert_unchanged();
         assert_eq!(
             run.stderr,
@@ -331,19 +333,19 @@ fn reports_the_difference_until_the_profile_has_the_setting() {
     let drift = "the StatefulSet is Parallel, but the profile specifies OrderedReady: values: \
          {podManagementPolicy: Parallel}   # in the profile";
     let status = |more: &str| drifted(more).run(&["status", "prodmq"]).stdout;
-    assert!(status("").contains(drift), "{}", status(""));
+    assert!(status(ORDERED).contains(drift), "{}", status(ORDERED));
     assert!(!status(", podManagementPolicy: Parallel").contains("OrderedReady"));
     let listed =
         |more: &str| drifted(more).run(&["status", "prodmq", "-o", "json"]).json()["drift"].clone();
     let policy = |listed: &Value| {
         listed.as_array().unwrap().iter().find(|one| one["kind"] == "podManagementPolicy").cloned()
     };
-    let there = policy(&listed("")).unwrap();
+    let there = policy(&listed(ORDERED)).unwrap();
     assert_eq!((&there["desired"], &there["actual"]), (&json!("OrderedReady"), &json!("Parallel")));
     assert_eq!(there["fix"], "values: {podManagementPolicy: Parallel}");
     assert_eq!(policy(&listed(", podManagementPolicy: Parallel")), None);
     let doctor = |more: &str| drifted(more).run(&["doctor", "prodmq"]).stdout;
-    let found = doctor("");
+    let found = doctor(ORDERED);
     assert!(
         found.contains("IMMUTABLE") && found.contains("values: {podManagementPolicy: Parallel}"),
         "{found}"

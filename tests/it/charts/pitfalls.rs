@@ -14,7 +14,7 @@ use stand_in::Call;
 
 /// The families with a version and a pod management policy.
 const FAMILIES: [(&str, &str, &str); 4] = [
-    ("stable", "6.18.2", "OrderedReady"),
+    ("stable", "6.18.2", "Parallel"),
     ("bitnami", "16.0.16", "Parallel"),
     ("cloudpirates", "0.21.18", "Parallel"),
     ("groundhog2k", "2.3.6", "Parallel"),

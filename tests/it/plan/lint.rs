@@ -303,6 +303,17 @@ fn warns_before_a_first_install_of_stable() {
 }
 
 #[test]
+fn publishes_unready_pods_before_helm_starts_them_in_parallel() {
+    let run = wished("stable").run(&["install", "prodmq", "--yes"]).assert_exit(0);
+    let calls = run.plan_changes();
+    let helm = calls.iter().position(|call| call.verb() == "upgrade").unwrap();
+
+    assert_eq!(calls[helm].input()["podManagementPolicy"], "Parallel", "{run}");
+    let published = r#""publishNotReadyAddresses":true"#;
+    assert!(calls[..helm].iter().any(|call| call.stdin.contains(published)), "{run}");
+}
+
+#[test]
 fn prints_risks_of_bitnami_as_json() {
     let world = wished("bitnami");
     let plan = world.run(&["plan", "prodmq", "-o", "json"]).assert_exit(0).json();

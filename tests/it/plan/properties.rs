@@ -182,6 +182,7 @@ fn planned(
         next: None,
         rollout: Rollout::default(),
         import: None,
+        objects: &[],
         forecast: &[],
         drift: &[],
         operation: DeployCommand::Install,

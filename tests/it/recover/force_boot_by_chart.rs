@@ -53,6 +53,8 @@ fn writes_the_policy_into_the_profile_and_keeps_its_layout() {
         let world = stopped("stable");
         let file = "work/profiles/prodmq.yaml";
         let old = std::fs::read_to_string(world.path(file)).unwrap();
+        // With a known version, mqctl sets the policy itself.
+        let old = old.replace(Image::TAG, "latest");
         world.write(file, &format!("{}{values}", old.split_once("values:").unwrap().0));
         let run = world.run(&FORCE).assert_exit(0);
 

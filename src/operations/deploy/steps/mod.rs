@@ -5,6 +5,7 @@ pub(super) mod chart;
 pub(crate) mod default_queue_type;
 pub(crate) mod definitions;
 pub(crate) mod distribution;
+pub(super) mod headless_service;
 pub(crate) mod protection;
 pub(crate) mod read_back;
 pub(crate) mod reconfigure;

@@ -27,8 +27,10 @@ heritage: {{ .Release.Service }}
 log.console = true
 loopback_users.guest = false
 cluster_formation.peer_discovery_backend = classic_config
-{{- /* The first pod alone: the others do not exist when it boots, and a list of them is waited for. */}}
-cluster_formation.classic_config.nodes.1 = rabbit@{{ include "rabbitmq.fullname" . }}-0.{{ include "rabbitmq.domain" . }}
+{{- /* Ordered pods list only the first one, which would otherwise wait for peers that don't exist yet. */}}
+{{- range $i := until (eq .Values.podManagementPolicy "Parallel" | ternary (int .Values.replicas) 1) }}
+cluster_formation.classic_config.nodes.{{ add $i 1 }} = rabbit@{{ include "rabbitmq.fullname" $ }}-{{ $i }}.{{ include "rabbitmq.domain" $ }}
+{{- end }}
 {{- /* RabbitMQ 3.8 and early 3.9 don't know this setting. */}}
 {{- if not (regexMatch `^3\.[89]\.` (toString .Values.image.tag)) }}
 cluster_formation.target_cluster_size_hint = {{ int .Values.replicas }}
