@@ -319,14 +319,11 @@ impl Snapshot {
     /// Evaluates the recovery strategies the way `recover` does, ruling out one that already
     /// failed.
     pub(super) fn strategies(&self) -> Vec<StrategyOption> {
-        let mut options: Vec<StrategyOption> = strategy::evaluate_all(&self.evidence, None)
+        strategy::evaluate_all(&self.evidence, None)
             .into_iter()
             .map(|option| option.with_placement(&self.cluster, &self.names))
-            .collect();
-        if let Some(tried) = self.cluster.journal.timed_out_strategy {
-            tried.mark_refused(&self.evidence, &self.cluster.restarting_pods(), &mut options);
-        }
-        options
+            .map(|option| option.unless_tried(&self.evidence, &self.cluster))
+            .collect()
     }
 }
 

@@ -108,6 +108,9 @@ pub struct Plan {
     pub operation: Option<OperationKind>,
     /// The pods whose broker container was running when the plan was made.
     pub running_pods: Vec<(String, PodState)>,
+    /// No broker is serving clients. The pods may be ready anyway, because some charts' probes pass
+    /// while a broker waits for its peers.
+    pub(crate) starts_from_outage: bool,
     /// The fastest boot among the current pods. The slower ones may have been waiting for a peer.
     pub(crate) boot_seconds: Option<u32>,
 }
@@ -156,6 +159,7 @@ impl Plan {
             protected: profile.protected || state.secret_annotations.is_protected,
             lease: Some(LeaseRequest::on(release, state)),
             operation: None,
+            starts_from_outage: false,
             boot_seconds: state.pods.iter().filter_map(|pod| pod.boot).min(),
             running_pods: running.map(|pod| (pod.name.clone(), pod.state.clone())).collect(),
         }

@@ -80,7 +80,7 @@ pub(crate) fn run(args: &ForceBootArgs, context: &Context) -> Result<ExitCode> {
     for option in options.iter_mut().filter(|option| option.strategy == Strategy::ForceBoot) {
         option.seconds += RESTART_SECONDS * method.restarts(outage.release.profile.replicas);
     }
-    show_evidence(context, &outage, &options, false)?;
+    show_evidence(context, &outage, &options)?;
 
     // If the user can't confirm, the reason for the refusal is more useful than a plan that won't
     // run.

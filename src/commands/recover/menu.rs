@@ -32,10 +32,7 @@ pub(super) fn select(
     // Resume an interrupted recovery, unless an earlier attempt didn't help and its strategy is now
     // refused.
     if let Some(interrupted) = resumable(outage) {
-        let evidence = &outage.readings.evidence;
-        let has_not_helped = outage.tried().is_some_and(|tried| {
-            tried.refusal(evidence, &outage.state.restarting_pods()).is_some()
-        });
+        let has_not_helped = outage.has_tried(interrupted.strategy, &interrupted.details);
         let is_refused = options
             .iter()
             .any(|option| option.strategy == interrupted.strategy && option.details.is_err());
@@ -80,7 +77,7 @@ fn ask(
         // The items after the strategies.
         match choice - allowed.len() {
             0 => {
-                output::print_status_always(table::page(options, false));
+                output::print_status_always(table::refusals(options));
                 output::print_prose(explanation(&outage.readings.evidence), Stream::Stderr);
             }
             1 => {

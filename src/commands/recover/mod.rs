@@ -169,7 +169,7 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
             !matches!(option.strategy, Strategy::KhepriStandalone | Strategy::Repair)
         });
     }
-    show_evidence(context, &outage, &options, shows_menu)?;
+    show_evidence(context, &outage, &options)?;
 
     match menu::select(args, context, &outage, &options)? {
         Some(selected) => run_recovery(context, &mut outage, &selected, "recover"),
@@ -220,24 +220,24 @@ fn print_verdict(context: &Context, outage: &Outage) -> ExitCode {
 
 /// Shows the evidence and the strategies. Saves the evidence right away, unless that would
 /// overwrite something.
-fn show_evidence(
-    context: &Context,
-    outage: &Outage,
-    options: &[StrategyOption],
-    shows_menu: bool,
-) -> Result<()> {
-    let mut page = EvidenceReport::new(outage).page();
+fn show_evidence(context: &Context, outage: &Outage, options: &[StrategyOption]) -> Result<()> {
+    if context.globals.dry_run {
+        selection::require_evidence_for_dry_run(outage, options)?;
+    }
+
+    let is_verbose = context.globals.verbose > 0;
+    let report = EvidenceReport::new(outage);
+    let mut page = if is_verbose { report.page() } else { report.brief_page() };
     page.blank();
 
-    // If one reason rules out every strategy, the table would only repeat the error that follows.
-    // `replace` always has reasons of its own, and an interrupted recovery may resume regardless.
-    let mut refusals = options
-        .iter()
-        .filter(|option| option.strategy != Strategy::Replace || option.details.is_ok())
-        .map(|option| option.details.as_ref().err());
-    let first = refusals.next().flatten();
-    if first.is_none() || refusals.any(|why| why != first) || outage.state.recovery().is_some() {
-        page.append(table::page(options, shows_menu));
+    // If no strategy is allowed, the error that follows says why. An interrupted recovery may
+    // resume regardless.
+    if is_verbose || options.iter().any(|option| option.details.is_ok()) {
+        page.line("Recovery strategies");
+        page.table(table::allowed(options));
+        if is_verbose {
+            page.append(table::refusals(options));
+        }
         page.blank();
     }
     output::print_status(page);

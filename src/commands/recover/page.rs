@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::json::{BrokerEntry, EvidenceDocument};
-use crate::diagnosis::evidence::broker_reading::MetadataStore;
+use crate::diagnosis::evidence::broker_reading::{BrokerReading, MetadataStore};
 use crate::diagnosis::evidence::reason::Reason;
 use crate::diagnosis::evidence::shutdown_order::{Confidence, ShutdownOrder, StopRecord};
 use crate::diagnosis::evidence::{BrokerEvidence, Conclusion, Evidence, Quorum, ReadingSource};
@@ -100,7 +100,11 @@ impl<'a> EvidenceReport<'a> {
             Verdict::Unhealthy => {
                 page.line(text![headline, ": ", self.summary()]);
                 page.blank();
-                page.append(self.evidence_page());
+                if let Conclusion::Mnesia(order) = &self.evidence.conclusion {
+                    page.lines(draw_order(order).iter().map(|line| format!("  {line}")));
+                    page.blank();
+                }
+                page.append(self.evidence_page(self.details()));
             }
         }
         page
@@ -143,49 +147,50 @@ impl<'a> EvidenceReport<'a> {
         parts.join(" · ")
     }
 
-    fn evidence_page(&self) -> Page {
-        let mut page = Page::new();
-        page.line(self.heading());
-        page.blank();
-
-        if let Conclusion::Mnesia(order) = &self.evidence.conclusion {
-            page.lines(draw_order(order).iter().map(|line| format!("  {line}")));
-            page.blank();
+    /// Only what it takes to choose a strategy.
+    pub(super) fn brief_page(&self) -> Page {
+        if self.verdict() == Verdict::Unhealthy && !self.evidence.healthy() {
+            self.evidence_page(Vec::new())
+        } else {
+            self.page()
         }
+    }
 
-        page.table(self.brokers().indent(2));
+    fn evidence_page(&self, details: Vec<Fact>) -> Page {
+        let Evidence { nodes, conclusion, .. } = self.evidence;
+        let mut page = Page::new();
+        page.table(Table::new(nodes.iter().map(|node| broker_row(node, conclusion))).indent(2));
         page.blank();
 
-        let facts = self.conclusion().into_iter().chain(self.warnings());
+        let facts = self.conclusion().into_iter().chain(details).chain(self.warnings());
         page.table(Table::new(facts.map(|fact| [Text::from(fact.label), fact.text])).indent(2));
         page
     }
 
-    /// Says when the evidence was read and where it is saved.
-    fn heading(&self) -> String {
-        let saved = self.evidence.nodes.iter().filter(|node| node.origin != ReadingSource::Now);
-        let first_read = saved.filter_map(|node| Some(node.reading.as_ref()?.taken)).min();
-        match first_read {
-            Some(at) => {
-                format!("Evidence (first read at {at}, saved in ConfigMap {})", self.saved_in)
+    /// The records behind the conclusion, and how they were read.
+    fn details(&self) -> Vec<Fact> {
+        let nodes = &self.evidence.nodes;
+        let mut facts = Vec::new();
+        if let Conclusion::Mnesia(order) = &self.evidence.conclusion {
+            let records = order.records.iter().filter(|it| order.newest.contains(&it.witness));
+            for StopRecord { witness, stopped, at, place } in records {
+                let time = at.map(|at| format!(" at {at}")).unwrap_or_default();
+                let text = format!("{witness} saw {stopped} stop{time} ({place})");
+                facts.push(Fact::new("record", text));
             }
-            None => "Evidence".to_owned(),
+            facts.push(Fact::new("all at once", describe_start_together(order, nodes)));
         }
-    }
 
-    fn brokers(&self) -> Table {
-        let position = match self.evidence.conclusion {
-            Conclusion::Khepri(_) => "end of log",
-            Conclusion::Mnesia(_) => "outlived",
-            _ => "saw running",
-        };
-        let header = ["broker", "state", "store", "last change", position, "read"];
-
-        let mut rows = vec![header.map(str::to_owned)];
-        rows.extend(
-            self.evidence.nodes.iter().map(|node| broker_row(node, &self.evidence.conclusion)),
-        );
-        Table::new(rows)
+        let saved = nodes.iter().filter(|node| node.origin != ReadingSource::Now);
+        if let Some(at) = saved.filter_map(|node| Some(node.reading.as_ref()?.taken)).min() {
+            facts.push(Fact::new("first read", format!("{at} (ConfigMap {})", self.saved_in)));
+        }
+        if !self.readers.is_empty() {
+            let readers = self.readers.join(", ");
+            let text = format!("{readers} (created to read volumes, then deleted)");
+            facts.push(Fact::new("helper pods", text));
+        }
+        facts
     }
 
     /// Which broker has the newest data, and why.
@@ -201,10 +206,14 @@ impl<'a> EvidenceReport<'a> {
             Conclusion::Running(running) => {
                 vec![Fact::new("newest", format!("{}: {why}", running.join(", ")))]
             }
-            Conclusion::Mnesia(order) => order_facts(order, why, &self.evidence.nodes),
-            Conclusion::Khepri(quorum) => quorum_facts(quorum, why),
+            Conclusion::Mnesia(order) => order_facts(order, why),
+            Conclusion::Khepri(quorum)
+                if quorum.majority() || self.evidence.unknown().next().is_none() =>
+            {
+                quorum_facts(quorum, why)
+            }
             Conclusion::Blank => vec![Fact::new("newest", format!("none: {why}"))],
-            Conclusion::Mixed | Conclusion::Unread => {
+            Conclusion::Khepri(_) | Conclusion::Mixed | Conclusion::Unread => {
                 vec![Fact::new("newest", text![Style::Warning.text("unknown"), ": ", why])]
             }
         }
@@ -212,12 +221,6 @@ impl<'a> EvidenceReport<'a> {
 
     fn warnings(&self) -> Vec<Fact> {
         let mut warnings = volume_warnings(self.evidence);
-
-        if !self.readers.is_empty() {
-            let readers = self.readers.join(", ");
-            let text = format!("{readers} (created to read volumes, then deleted)");
-            warnings.push(Fact::new("helper pods", text));
-        }
 
         let mut failed: Vec<&FailedRead> = self.failed.iter().collect();
         for node in &self.evidence.nodes {
@@ -314,37 +317,19 @@ fn draw_order(order: &ShutdownOrder) -> Vec<String> {
     lines
 }
 
-fn broker_row(node: &BrokerEvidence, conclusion: &Conclusion) -> [String; 6] {
-    let Some(reading) = &node.reading else {
-        return [&node.pod, &node.state, "-", "-", "-", "no"].map(str::to_owned);
-    };
-
-    let changed = match reading.changed().or(reading.last_boot()) {
-        Some(at) => at.to_string(),
-        None => "-".to_owned(),
-    };
-    // The order is determined by the end of the log on Khepri, and by the recorded stops on Mnesia.
-    let position = match (reading.raft(), conclusion) {
-        (Some(raft), _) => vec![format!("term {}, index {}", raft.term, raft.last_index)],
-        (None, Conclusion::Mnesia(order)) => {
-            let own = order.records.iter().filter(|record| record.witness == node.pod);
-            own.map(|record| record.stopped.clone()).collect()
-        }
-        (None, _) => reading.running_at_shutdown.clone().unwrap_or_default(),
-    };
-    let position = if position.is_empty() { "-".to_owned() } else { position.join(", ") };
-    let origin = match node.origin {
-        ReadingSource::Now => "now".to_owned(),
-        ReadingSource::Kept => format!("first at {}", reading.taken),
-        ReadingSource::Rewritten => format!("first at {}; rewritten since", reading.taken),
-    };
-
-    let store = reading.store.word().to_owned();
-    [node.pod.clone(), node.state.clone(), store, changed, position, origin]
+fn broker_row(node: &BrokerEvidence, conclusion: &Conclusion) -> Vec<String> {
+    let mut row = vec![node.pod.clone(), node.state.clone()];
+    if *conclusion == Conclusion::Mixed {
+        row.extend(node.store().map(|store| store.word().to_owned()));
+    } else if let Some(raft) = node.reading.as_ref().and_then(BrokerReading::raft) {
+        row.push(format!("log ends at term {}, index {}", raft.term, raft.last_index));
+    }
+    row
 }
 
-fn order_facts(order: &ShutdownOrder, why: String, nodes: &[BrokerEvidence]) -> Vec<Fact> {
-    let newest = if order.newest.is_empty() {
+fn order_facts(order: &ShutdownOrder, why: String) -> Vec<Fact> {
+    let is_undecided = order.confidence == Confidence::Tie && order.missing_evidence().is_some();
+    let newest = if order.newest.is_empty() || is_undecided {
         Style::Warning.text("unknown")
     } else if order.confidence == Confidence::Tie {
         format!("{} (tied)", order.newest.join(" or ")).into()
@@ -353,21 +338,11 @@ fn order_facts(order: &ShutdownOrder, why: String, nodes: &[BrokerEvidence]) -> 
     };
 
     let mut facts = vec![Fact::new("newest", newest), Fact::new("why", why)];
-    for StopRecord { witness, stopped, at, place } in &order.records {
-        if order.newest.contains(witness) {
-            let time = at.map(|at| format!(" at {at}")).unwrap_or_default();
-            facts.push(Fact::new(
-                "record",
-                format!("{witness} saw {stopped} stop{time}, according to {place}"),
-            ));
-        }
-    }
     if !order.contradictions.is_empty() {
         let pairs =
             order.contradictions.iter().map(|(first, then)| format!("{first} before {then}"));
         facts.push(Fact::new("contradiction", Text::join(pairs, ", ")));
     }
-    facts.push(Fact::new("all at once", describe_start_together(order, nodes)));
     facts
 }
 
@@ -376,6 +351,10 @@ fn describe_start_together(order: &ShutdownOrder, nodes: &[BrokerEvidence]) -> S
         return "unsafe until the lost member is forgotten, because it could start as a \
              separate, empty broker"
             .to_owned();
+    }
+
+    if order.missing_evidence().is_some() {
+        return "unknown until every volume has been read".to_owned();
     }
 
     let copy = if !order.together_is_safe() {

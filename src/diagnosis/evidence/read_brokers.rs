@@ -38,6 +38,8 @@ pub(crate) struct BrokerReadings {
     pub(crate) fresh: Vec<BrokerReading>,
     /// The temporary helper pods that were created.
     pub(crate) readers: Vec<String>,
+    /// The pods whose volumes a helper pod could have read, had it been allowed to run.
+    pub(crate) skipped: Vec<String>,
     /// Unreadable logs, and brokers that appear to be running but didn't respond.
     pub(crate) failed: Vec<FailedRead>,
     pub(crate) nodes: Vec<PartialReading>,
@@ -66,7 +68,8 @@ impl BrokerReadings {
             if is_current_outage(request.saved, &nodes) { request.saved } else { &nothing_saved };
         let evidence = complete.into_iter().map(|broker| broker.into_evidence(saved)).collect();
 
-        Self { evidence: Evidence::assess(request.taken, evidence), fresh, readers, failed, nodes }
+        let evidence = Evidence::assess(request.taken, evidence);
+        Self { evidence, fresh, readers, skipped: Vec::new(), failed, nodes }
     }
 }
 

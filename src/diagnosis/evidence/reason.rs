@@ -30,6 +30,11 @@ impl Reason {
                 "the other brokers will copy their data from the running ones",
             ),
             Conclusion::Mnesia(order) => Self::of_order(order),
+            Conclusion::Khepri(quorum)
+                if !quorum.majority() && evidence.unknown().next().is_some() =>
+            {
+                Self::new("unread-may-be-newer", "the unread volumes may complete a majority")
+            }
             Conclusion::Khepri(quorum) => Self::of_quorum(quorum),
             Conclusion::Blank => Self::new("nothing-there", "no volume contains data"),
             Conclusion::Mixed => Self::new(
@@ -45,22 +50,16 @@ impl Reason {
             return Self::new("contradiction", "the evidence is contradictory");
         }
 
-        let mut unread = order.newest.clone();
-        unread.retain(|pod| order.unread.contains(pod));
-
         match order.confidence {
             Confidence::Certain => Self::new("saw-all-stop", "it saw every other broker stop"),
             Confidence::Likely => Self::new(
                 "nobody-saw-it-stop",
                 "no broker saw it stop, but evidence from another broker is missing",
             ),
-            Confidence::Tie if unread.is_empty() => {
-                Self::new("nobody-saw-all-stop", "none of them saw the others stop")
-            }
-            Confidence::Tie => Self::new(
-                "unread-may-be-newer",
-                format!("{} may be newer but could not be read", unread.join(", ")),
-            ),
+            Confidence::Tie => match order.missing_evidence() {
+                Some(unread) => Self::new("unread-may-be-newer", unread),
+                None => Self::new("nobody-saw-all-stop", "none of them saw the others stop"),
+            },
         }
     }
 

@@ -129,11 +129,22 @@ impl ShutdownOrder {
         self.before.contains(&(first.to_owned(), then.to_owned()))
     }
 
-    /// Returns whether starting all brokers together will load one of the newest copies. If only
-    /// one broker can be the newest, it loads its copy immediately. Otherwise the broker whose name
-    /// sorts first does.
+    /// Names the unread brokers that may be the newest. Until they're read, it's unknown what any
+    /// start order would lose.
+    pub(crate) fn missing_evidence(&self) -> Option<String> {
+        let mut unread = self.newest.clone();
+        unread.retain(|pod| self.unread.contains(pod));
+
+        let verb = if unread.len() == 1 { "hasn't" } else { "haven't" };
+        (!unread.is_empty())
+            .then(|| format!("{} may be newer but {verb} been read", unread.join(", ")))
+    }
+
+    /// Returns whether starting all brokers together is known to load one of the newest copies. If
+    /// only one broker can be the newest, it loads its copy immediately. Otherwise the broker whose
+    /// name sorts first does.
     pub fn together_is_safe(&self) -> bool {
-        let all_read = self.newest.iter().all(|pod| !self.unread.contains(pod));
+        let all_read = self.missing_evidence().is_none();
         self.confidence == Confidence::Certain || (all_read && self.newest.contains(&self.lowest))
     }
 }

@@ -84,6 +84,7 @@ fn forget(evidence: &Evidence, quorum: &Quorum) -> Evaluation {
 /// pod's volume was blank.
 fn together(evidence: &Evidence, quorum: &Quorum) -> Evaluation {
     if !quorum.majority() {
+        require_all_read(evidence)?;
         let why =
             "without a majority of the volumes, blank brokers would form a new, empty cluster";
         return Err(why.to_owned());
@@ -102,9 +103,7 @@ fn standalone(evidence: &Evidence, quorum: &Quorum, requested_pod: Option<&str>)
             "a majority of the volumes survived and can boot normally; use `together`".to_owned()
         );
     }
-    if let Some(BrokerEvidence { pod, .. }) = evidence.unknown().next() {
-        return Err(format!("could not read {pod}'s volume, which may complete a majority"));
-    }
+    require_all_read(evidence)?;
 
     let [survivor] = quorum.with_data.as_slice() else {
         return Err(format!(
@@ -122,6 +121,12 @@ fn standalone(evidence: &Evidence, quorum: &Quorum, requested_pod: Option<&str>)
     let lost: Vec<String> = quorum.members.iter().filter(|pod| *pod != survivor).cloned().collect();
     let risk = format!("{}; anything stored only there is lost", rejoin_warning(&lost));
     Ok((details_without(evidence, vec![survivor.clone()], &lost), risk))
+}
+
+fn require_all_read(evidence: &Evidence) -> Result<(), String> {
+    evidence.unknown().next().map_or(Ok(()), |BrokerEvidence { pod, .. }| {
+        Err(format!("{pod}'s volume hasn't been read, and may complete a majority"))
+    })
 }
 
 /// Returns the members of a Khepri cluster that have blank volumes.

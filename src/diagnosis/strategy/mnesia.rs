@@ -44,6 +44,7 @@ struct FullShutdown<'a> {
 impl FullShutdown<'_> {
     fn together(&self) -> Evaluation {
         if !self.order.together_is_safe() {
+            self.require_evidence()?;
             return Err(format!(
                 "it would load {}'s copy and lose queues and users created after it stopped",
                 self.order.lowest
@@ -95,6 +96,7 @@ impl FullShutdown<'_> {
         let pod = match self.requested_pod {
             Some(pod) => pod,
             None if order.confidence == Confidence::Tie => {
+                self.require_evidence()?;
                 let tied = order.newest.join(" and ");
                 return Err(format!(
                     "{tied} are tied; use `newest-first`, or pick one with --broker"
@@ -114,10 +116,8 @@ impl FullShutdown<'_> {
 
     /// Returns the brokers that may be the newest. The one that the user requested comes first.
     fn first_pods(&self) -> Result<Vec<String>, String> {
+        self.require_evidence()?;
         let mut first = self.order.newest.clone();
-        if let Some(unread) = first.iter().find(|pod| self.order.unread.contains(*pod)) {
-            return Err(format!("{unread} may be the newest but could not be read"));
-        }
         if first.is_empty() {
             let why =
                 "the evidence is contradictory, so mqctl cannot tell which broker stopped last";
@@ -131,6 +131,10 @@ impl FullShutdown<'_> {
             first.swap(0, position);
         }
         Ok(first)
+    }
+
+    fn require_evidence(&self) -> Result<(), String> {
+        self.order.missing_evidence().map_or(Ok(()), Err)
     }
 
     fn require_data(&self, pod: &str) -> Result<(), String> {

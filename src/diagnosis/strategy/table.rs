@@ -1,5 +1,7 @@
 //! The table of recovery strategies, showing each one's risk and duration or why it was refused.
 
+use std::collections::BTreeSet;
+
 use super::{StrategyOption, evaluate_all, recommended};
 use crate::diagnosis::evidence::{BrokerEvidence, Conclusion, Evidence};
 use crate::text::{Style, Text, mqctl, text};
@@ -29,22 +31,14 @@ pub(crate) fn explanation(evidence: &Evidence) -> &'static str {
     }
 }
 
-/// Lists the allowed strategies, numbered, and then the refused ones. `folds_refused` collapses the
-/// latter into a count, unless there's no recommendation.
-pub(crate) fn page(options: &[StrategyOption], folds_refused: bool) -> Page {
+/// Lists the allowed strategies, numbered.
+pub(crate) fn allowed(options: &[StrategyOption]) -> Table {
     let best = recommended(options).map(|option| option.strategy);
 
-    let mut allowed: Vec<Vec<Text>> = Vec::new();
-    let mut refused: Vec<Vec<Text>> = Vec::new();
-    for option in options {
-        if let Err(why) = &option.details {
-            let refusal = text![Style::Warning.text("refused:"), " ", why];
-            refused.push(vec!["-".into(), option.title().into(), refusal]);
-            continue;
-        }
-
+    let mut rows: Vec<Vec<Text>> = Vec::new();
+    for option in options.iter().filter(|option| option.details.is_ok()) {
         let mut row: Vec<Text> = vec![
-            (allowed.len() + 1).to_string().into(),
+            (rows.len() + 1).to_string().into(),
             option.title().into(),
             option.risk.as_str().into(),
             option.time().into(),
@@ -52,19 +46,25 @@ pub(crate) fn page(options: &[StrategyOption], folds_refused: bool) -> Page {
         if Some(option.strategy) == best {
             row.push(Style::Good.text("recommended"));
         }
-        allowed.push(row);
+        rows.push(row);
     }
+    Table::new(rows).indent(2)
+}
 
+/// Gives each reason for a refusal once, with the strategies that it rules out.
+pub(crate) fn refusals(options: &[StrategyOption]) -> Page {
     let mut page = Page::new();
-    page.line("Recovery strategies");
-    page.table(Table::new(allowed).indent(2));
-    if folds_refused && best.is_some() && !refused.is_empty() {
-        // A line that starts with the count would look like another numbered option.
-        page.line(format!("  Choose `explain` to see why mqctl refused {} more.", refused.len()));
-    } else {
-        page.table(Table::new(refused).indent(2));
+    let mut seen = BTreeSet::new();
+    for option in options {
+        if let Err(why) = &option.details
+            && seen.insert(why)
+        {
+            let alike = options.iter().filter(|other| other.details == option.details);
+            let names = Text::join(alike.map(|other| other.strategy.word()), ", ");
+            page.labeled(Style::Warning, "refused:", text![names, ": ", why]);
+        }
     }
-    page
+    page.indent(2)
 }
 
 /// Returns a fallback command and its cost if no strategy is allowed. Only suggests a rebuild if

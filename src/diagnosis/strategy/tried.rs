@@ -1,48 +1,66 @@
-//! Keeps the last strategy that timed out from being recommended again while a broker is still
-//! failing to start.
+//! Keeps a plan that timed out from being recommended again on the same evidence.
 
-use super::StrategyOption;
+use super::{Strategy, StrategyDetails, StrategyOption};
 use crate::diagnosis::evidence::broker_reading::BrokerReading;
 use crate::diagnosis::evidence::{BrokerEvidence, Evidence};
-use crate::live::journal::TimedOutStrategy;
+use crate::live::state::ClusterState;
 use crate::rabbitmq::BootPhase;
+use crate::system::digest::sha256_prefix;
 
-impl TimedOutStrategy {
-    /// Returns why the strategy won't help, if the brokers it started are failing rather than
-    /// waiting or booting. `restarting` lists pods with more than one restart, because a
-    /// crash-looping container runs for a while between crashes.
-    pub fn refusal(self, evidence: &Evidence, restarting: &[&str]) -> Option<String> {
-        let failing: Vec<&BrokerEvidence> =
-            evidence.nodes.iter().filter(|node| fails_to_start(node, restarting)).collect();
-        let has_booted_since =
-            evidence.readings().filter_map(BrokerReading::last_boot).any(|booted| booted > self.at);
-        // This recovery removes the lock file that makes the broker fail.
-        let has_lock_file = failing.iter().any(|node| node.has_upgrade_lock());
-        if failing.is_empty() || has_booted_since || has_lock_file {
-            return None;
-        }
+/// Identifies an attempt by what decides its outcome: the start order, the pod template, and which
+/// brokers are running or damaged. It leaves out what changes with every crash.
+pub(crate) fn digest(
+    details: &StrategyDetails,
+    evidence: &Evidence,
+    state: &ClusterState,
+) -> String {
+    let template = state.stateful_set.as_ref().map(|set| &set.revision);
+    let brokers: Vec<_> = evidence.nodes.iter().map(|node| (node.runs, &node.damage)).collect();
+    sha256_prefix([format!("{details:?} {template:?} {brokers:?}").as_bytes()], 16)
+}
 
-        let pods: Vec<&str> = failing.iter().map(|node| node.pod.as_str()).collect();
-        Some(format!(
-            "it was already tried at {}, and {} still cannot start",
-            self.at,
-            pods.join(", ")
-        ))
+/// Returns why this plan won't help, if it already timed out and the brokers it started are failing
+/// rather than waiting or booting.
+pub(crate) fn refusal(
+    strategy: Strategy,
+    details: &StrategyDetails,
+    evidence: &Evidence,
+    state: &ClusterState,
+) -> Option<String> {
+    let tried = state.journal.timed_out_strategy.as_ref()?;
+    if tried.strategy != strategy || tried.attempt != digest(details, evidence, state) {
+        return None;
     }
 
-    /// Marks the strategy as refused in the list of all strategies.
-    pub fn mark_refused(
-        self,
-        evidence: &Evidence,
-        restarting: &[&str],
-        options: &mut [StrategyOption],
-    ) {
-        let Some(why) = self.refusal(evidence, restarting) else { return };
-        for option in options {
-            if option.strategy == self.strategy && option.details.is_ok() {
-                option.details = Err(why.clone());
-            }
+    // A crash-looping container runs for a while between crashes.
+    let restarting = state.restarting_pods();
+    let failing: Vec<&BrokerEvidence> =
+        evidence.nodes.iter().filter(|node| fails_to_start(node, &restarting)).collect();
+    let has_booted_since =
+        evidence.readings().filter_map(BrokerReading::last_boot).any(|booted| booted > tried.at);
+    // This recovery removes the lock file that makes the broker fail.
+    let has_lock_file = failing.iter().any(|node| node.has_upgrade_lock());
+    if failing.is_empty() || has_booted_since || has_lock_file {
+        return None;
+    }
+
+    let pods: Vec<&str> = failing.iter().map(|node| node.pod.as_str()).collect();
+    Some(format!(
+        "it was already tried at {}, and {} still cannot start",
+        tried.at,
+        pods.join(", ")
+    ))
+}
+
+impl StrategyOption {
+    /// Refuses the option if it would repeat the attempt that timed out.
+    pub(crate) fn unless_tried(mut self, evidence: &Evidence, state: &ClusterState) -> Self {
+        if let Ok(details) = &self.details
+            && let Some(why) = refusal(self.strategy, details, evidence, state)
+        {
+            self.details = Err(why);
         }
+        self
     }
 }
 

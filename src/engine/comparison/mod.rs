@@ -66,7 +66,10 @@ impl<'a> DataBaseline<'a> {
             return None;
         }
 
-        let before = DataSnapshot::take(context, plan, &[]);
+        let mut before = DataSnapshot::take(context, plan, &[]);
+        if plan.starts_from_outage && before.contents().is_none() {
+            before.brokers = Brokers::Down;
+        }
         let is_new = before.claims.as_ref().is_ok_and(Vec::is_empty)
             && matches!(before.brokers, Brokers::Down);
         if is_new && saved.is_none() {

@@ -73,7 +73,7 @@ impl RollCall {
         let mut before = Attendance::new(applications, Timestamp(context.now().as_second()));
 
         // A broker that isn't ready has no clients, and isn't expected to respond.
-        let gap = gap.filter(|_| plan.has_only_ready_pods());
+        let gap = gap.filter(|_| plan.has_only_ready_pods() && !plan.starts_from_outage);
         if before.is_empty() && gap.is_none() && saved.is_none() {
             return None;
         }

@@ -24,9 +24,12 @@ pub struct RecoveryInProgress {
     pub copies: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TimedOutStrategy {
     pub strategy: Strategy,
+    /// A digest of the plan and the evidence for it. It's only ever compared.
+    #[serde(default)]
+    pub attempt: String,
     pub at: Timestamp,
 }
 

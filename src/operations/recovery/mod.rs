@@ -192,7 +192,9 @@ impl<'a> Recovery<'a> {
             next_steps.push(text!["To finish the password rotation: ", rotate]);
         }
 
+        let serving = self.evidence.pods_where(|node| node.runs || node.is_separate_broker);
         Plan {
+            starts_from_outage: serving.is_empty(),
             summary: format!("Recovery: {}", self.describe_strategy()),
             warnings,
             next_steps,

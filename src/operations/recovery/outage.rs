@@ -13,7 +13,7 @@ use crate::diagnosis::evidence::read_brokers::{BrokerReadings, ReadRequest, read
 use crate::diagnosis::evidence::saved_readings::SavedReadings;
 use crate::diagnosis::health::ExpectedHealth;
 use crate::diagnosis::health::fetch::{HealthQuery, HealthReport};
-use crate::diagnosis::strategy::{self, Strategy, StrategyOption};
+use crate::diagnosis::strategy::{self, Strategy, StrategyDetails, StrategyOption, tried};
 use crate::diagnosis::unknown::unknown;
 use crate::engine::{Plan, lease};
 use crate::error::{ErrorKind, Failure};
@@ -24,7 +24,7 @@ use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::live::credentials::{self, UnfinishedRotation};
 use crate::live::failed_read::{FailedRead, Read};
-use crate::live::journal::{RecoveryInProgress, TimedOutStrategy};
+use crate::live::journal::RecoveryInProgress;
 use crate::live::observe::permissions::{INSTALL_PERMISSIONS, STRATEGY_PERMISSIONS};
 use crate::live::observe::{
     StateQuery, fetch_volume_nodes, require_permissions_in, require_readable_journal,
@@ -213,10 +213,8 @@ impl Outage {
         let mut options: Vec<StrategyOption> = Strategy::ALL
             .into_iter()
             .map(|strategy| self.evaluate(strategy, requested_pod))
+            .map(|option| option.unless_tried(evidence, &self.state))
             .collect();
-        if let Some(tried) = self.tried() {
-            tried.mark_refused(evidence, &self.state.restarting_pods(), &mut options);
-        }
 
         for option in &mut options {
             if let Some(failure) = self.planning_failure(option) {
@@ -289,9 +287,9 @@ impl Outage {
         save_evidence::plan(&self.release, &self.state, &merged, effect)
     }
 
-    /// Returns the last recovery strategy that did not help.
-    pub(crate) fn tried(&self) -> Option<TimedOutStrategy> {
-        self.state.journal.timed_out_strategy
+    /// Whether this plan has already failed on the same evidence.
+    pub(crate) fn has_tried(&self, strategy: Strategy, details: &StrategyDetails) -> bool {
+        tried::refusal(strategy, details, &self.readings.evidence, &self.state).is_some()
     }
 
     /// The recovery that an earlier run left unfinished.

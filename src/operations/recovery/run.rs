@@ -7,7 +7,7 @@ use super::selection::SelectedStrategy;
 use super::start_first::ForceBootMethod;
 use super::{profile_line, volume_reader};
 use crate::context::Context;
-use crate::diagnosis::strategy::Strategy;
+use crate::diagnosis::strategy::{Strategy, tried};
 use crate::engine::{Impact, journal};
 use crate::error::exit_code::ExitCode;
 use crate::helm;
@@ -73,7 +73,7 @@ pub(crate) fn run_recovery(
     }
 
     let outcome = context.run_plan_with_secrets(&plan, &mut secrets)?;
-    remember_outcome(context, outage, selected.strategy, outcome);
+    remember_outcome(context, outage, selected, outcome);
 
     let is_finished = outcome.is_done() || outcome == ExitCode::PartialFailure;
     if !is_finished && !context.globals.dry_run {
@@ -122,17 +122,30 @@ fn fetch_outgoing_secrets(
 }
 
 /// Records a strategy that timed out, so that the next run knows. Success clears the record.
-fn remember_outcome(context: &Context, outage: &Outage, strategy: Strategy, outcome: ExitCode) {
+fn remember_outcome(
+    context: &Context,
+    outage: &Outage,
+    selected: &SelectedStrategy,
+    outcome: ExitCode,
+) {
+    let has_record = outage.state.journal.timed_out_strategy.is_some();
     let timed_out = match outcome {
         ExitCode::TimedOut if !is_still_preparing(context, &outage.release) => {
-            Some(TimedOutStrategy { strategy, at: Timestamp(context.now().as_second()) })
+            Some(TimedOutStrategy {
+                strategy: selected.strategy,
+                attempt: tried::digest(&selected.details, &outage.readings.evidence, &outage.state),
+                at: Timestamp(context.now().as_second()),
+            })
         }
-        _ if outcome.is_done() && outage.tried().is_some() && !context.globals.dry_run => None,
+        _ if outcome.is_done() && has_record && !context.globals.dry_run => None,
         _ => return,
     };
 
     // An error here must not hide the outcome of the recovery.
-    journal::edit(context, &outage.state, |journal| journal.timed_out_strategy = timed_out).ok();
+    journal::edit(context, &outage.state, |journal| {
+        journal.timed_out_strategy.clone_from(&timed_out)
+    })
+    .ok();
 }
 
 /// Whether a helper pod is still there or a broker is still stopping. The strategy hasn't had its

@@ -99,6 +99,29 @@ pub(crate) fn select_if_allowed(
     Err(failure.into())
 }
 
+/// Ends a dry run that can't recommend anything because it skipped a volume. The real run reads
+/// that volume first, so any plan or refusal shown now could be wrong.
+pub(crate) fn require_evidence_for_dry_run(
+    outage: &Outage,
+    options: &[StrategyOption],
+) -> Result<(), Failure> {
+    let readings = &outage.readings;
+    let unread = readings
+        .evidence
+        .pods_where(|node| node.reading.is_none() && readings.skipped.contains(&node.pod));
+    if unread.is_empty() || recommended(options).is_some() || resumable(outage).is_some() {
+        return Ok(());
+    }
+
+    let message = format!(
+        "the safest recovery depends on the data on {}, which a dry run doesn't read",
+        unread.join(", ")
+    );
+    let recover = mqctl!["recover", outage.release.profile.name];
+    Err(Failure::before_changes(ErrorKind::Unreachable, message)
+        .hint(recover.comment("reads it, shows the plan, and asks first")))
+}
+
 pub(crate) fn require_recommended<'a>(
     outage: &Outage,
     options: &'a [StrategyOption],
@@ -120,7 +143,11 @@ pub(crate) fn require_recommended<'a>(
         format!("no recovery strategy is possible: {}", first_refusal.unwrap_or_default());
     let failure = Failure::before_changes(ErrorKind::Mismatch, message);
 
-    if outage.tried().is_some() {
+    // A last resort is only justified if a plan has failed and no volume is left to read.
+    let has_failed = by_evidence.iter().any(|option| {
+        option.details.as_ref().is_ok_and(|details| outage.has_tried(option.strategy, details))
+    });
+    if has_failed && outage.readings.evidence.unknown().next().is_none() {
         return Err(failure
             .hint(mqctl!["doctor", name].comment("explains why the brokers won't start"))
             .hint(replace_hint(outage).unwrap_or_else(|| rebuild_hint(name))));

@@ -73,13 +73,15 @@ pub(crate) fn read_unread_volumes(
     }
 
     let mut readers = Vec::new();
+    let mut skipped = Vec::new();
     if !unread.is_empty() {
         let pods: Vec<&str> = unread.iter().map(|node| node.pod.name.as_str()).collect();
         let plan = plan(command, request.release, request.state, &pods, &helpers);
-        let outputs = match context.run_reading_plan(&plan, is_optional)? {
-            Some(VolumeOutputs(outputs)) => outputs,
-            None => vec![Err(why_skipped(context).to_owned()); unread.len()],
-        };
+        let read = context.run_reading_plan(&plan, is_optional)?;
+        let VolumeOutputs(outputs) = read.unwrap_or_else(|| {
+            skipped.extend(pods.iter().map(|&pod| pod.to_owned()));
+            VolumeOutputs(vec![Err(why_skipped(context).to_owned()); pods.len()])
+        });
 
         for ((node, helper), output) in unread.into_iter().zip(&helpers).zip(outputs) {
             if output.is_ok() {
@@ -90,7 +92,8 @@ pub(crate) fn read_unread_volumes(
             );
         }
     }
-    Ok(BrokerReadings::new(request, nodes, readings.failed.clone(), readers))
+    let readings = BrokerReadings::new(request, nodes, readings.failed.clone(), readers);
+    Ok(BrokerReadings { skipped, ..readings })
 }
 
 fn why_skipped(context: &Context) -> &'static str {

@@ -134,8 +134,7 @@ fn recovery_folds_refused_strategies_until_asked() {
     let world = trap();
     let mut session = start(&world, 60, "", &["recover", "prodmq", "--yes"]);
     let page = rows(&emulate(&session.exp_string("Choose a recovery").unwrap(), 60));
-    // A leading count would look like another numbered option.
-    assert!(page.contains("\n  Choose `explain` to see why"), "{page}");
+    assert!(!page.contains("refused"), "{page}");
     assert!(!page.contains('↩'), "{page}");
     // Completed steps show their durations.
     let (table, _) = page.split_once("✓ Saved the evidence").unwrap();

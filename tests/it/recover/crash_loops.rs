@@ -100,16 +100,15 @@ fn restores_the_backup_after_a_second_failed_upgrade() {
     assert_eq!(fs::read_to_string(path("mqctl-copy-of-rabbit@q-0.1/schema.DAT")).unwrap(), "half");
 }
 
-/// Like `one_fails`, after a recorded `together` attempt timed out.
-fn tried_together() -> World {
-    let world = one_fails();
+/// Lets a `together` attempt time out, with the pods coming back as they were.
+fn tried_together(world: World) -> World {
     let mut set = stateful_set("Parallel", true);
     set["status"]["readyReplicas"] = json!(2);
     world.object("statefulset.prodmq", &set);
-    world.write(
-        "chart/pod.prodmq-1",
-        &fs::read_to_string(world.path("cluster/pod.prodmq-1")).unwrap(),
-    );
+    for pod in &PODS[1..] {
+        let before = fs::read_to_string(world.path(&format!("cluster/pod.{pod}"))).unwrap();
+        world.write(&format!("chart/pod.{pod}"), &before);
+    }
     let run = world.run(&[&AUTO[..], &["--timeout", "1s"]].concat()).assert_exit(75);
     assert!(world.journal()["timedOutStrategy"].is_object(), "{run}");
     world
@@ -117,7 +116,7 @@ fn tried_together() -> World {
 
 #[test]
 fn does_not_repeat_a_strategy_that_did_not_help() {
-    let world = tried_together();
+    let world = tried_together(one_fails());
 
     let json = world.run(&[&RECOVER[..], &["-o", "json"]].concat());
     assert!(json.stdout.contains("and prodmq-1 still cannot start"), "{json}");
@@ -131,8 +130,18 @@ fn does_not_repeat_a_strategy_that_did_not_help() {
 }
 
 #[test]
+fn a_failed_attempt_does_not_rule_out_a_different_repair() {
+    let world = tried_together(one_fails());
+    let log = crate::doctor::known_messages::log("quorum-wal");
+    world.write("cluster/log.prodmq-1", &crate::recover::evidence::logged("prodmq-1", &log));
+
+    let run = world.run(&["recover", "prodmq", "--dry-run"]).assert_exit(0);
+    assert!(run.stderr.contains("1   repair the file on prodmq-1"), "{run}");
+}
+
+#[test]
 fn the_last_resort_for_one_broker_is_to_replace_it() {
-    let world = tried_together();
+    let world = tried_together(one_fails());
     let queues = recorded("healthy", "prodmq");
     world.respond("kubectl * exec *queues:list*false*", 0, &format!("mqctl {queues}"), "");
 
@@ -153,8 +162,9 @@ fn the_last_resort_for_one_broker_is_to_replace_it() {
 
 #[test]
 fn the_last_resort_for_two_brokers_is_a_rebuild() {
-    let world = tried_together();
+    let world = one_fails();
     fail_second_broker(&world);
+    let world = tried_together(world);
 
     let run = world.run(&AUTO).assert_exit(78);
     assert!(run.stderr.contains("hint: mqctl rebuild prodmq"), "{run}");

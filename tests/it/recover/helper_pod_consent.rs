@@ -57,6 +57,19 @@ fn helper_pods_need_consent() {
     ");
 }
 
+#[test]
+fn a_dry_run_concludes_nothing_from_unread_volumes() {
+    for command in ["recover prodmq --strategy auto", "force-boot prodmq --broker 0"] {
+        let args: Vec<&str> = command.split(' ').chain(["--dry-run"]).collect();
+        let run = super::deadlock().run(&args).assert_exit(69);
+        run.assert_unchanged();
+
+        assert!(run.stderr.contains("prodmq-1, prodmq-2, which a dry run doesn't read"), "{run}");
+        assert!(run.stderr.contains("hint: mqctl recover prodmq"), "{run}");
+        assert!(!run.output().contains("lose"), "{run}");
+    }
+}
+
 /// No pod has run since, and prodmq-0 would have joined a peer that served clients.
 #[test]
 fn saved_readings_spare_helper_pods() {

@@ -97,7 +97,9 @@ pub fn blank(world: &World, pod: &str) {
 /// Returns the output that follows the evidence, plus one line per cluster change, excluding the
 /// Lease.
 pub fn story(run: &Transcript) -> String {
-    let told = run.stderr.lines().skip_while(|line| !line.starts_with("Recovery strategies"));
+    let openings = ["Recovery strategies", "test / rabbitmq / prodmq     Recovery: ", "error: "];
+    let told =
+        run.stderr.lines().skip_while(|line| !openings.iter().any(|it| line.starts_with(it)));
     let mut lines: Vec<String> = run.stdout.lines().chain(told).map(str::to_owned).collect();
     for call in run.plan_changes() {
         let text = call.to_string().replace(" --context test --namespace rabbitmq ", " TARGET ");
