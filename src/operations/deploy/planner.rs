@@ -157,7 +157,7 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
     }
 
     let mut outline = Plan { notes: notes::notes(change, runs_helm), ..outline(change, warnings) };
-    if runs_helm && headless_service::publish(change)?.is_some() {
+    if runs_helm && headless_service::publish(change).is_some() {
         outline.notes.forecast.retain(|risk| risk.code != ErrorCode::Dns);
     }
     outline.notes.compatibility = change.compatibility.cloned();
@@ -306,7 +306,6 @@ fn change_release(change: &ReleaseChange<'_>) -> Result<Phases, Failure> {
     prepare.extend(upgrade::before_helm(change)?);
     prepare.extend(replaced_secrets::keep_until_rollout(change));
     prepare.extend(reconfigure::record_outdated_pods(change));
-    prepare.extend(headless_service::publish(change)?);
     prepare.extend(recreate_statefulset::before_helm(change));
 
     let helm = recreate_statefulset::after_helm(change, run_helm(change, &values)?);
@@ -406,6 +405,10 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Result<Step, Failure>
         step.needs_release_name = Some("this can break applications");
     }
 
+    if let Some(publish) = headless_service::publish(change) {
+        step = step.run(publish);
+    }
+
     // Helm 4 uses server-side apply, and won't take over a replica count that kubectl set unless
     // the two values match.
     let keeps_set = !change.rollout.is_full_stop && !change.rollout.recreates_set;
@@ -476,6 +479,10 @@ fn helm_consequences(change: &ReleaseChange<'_>) -> Vec<Text> {
 
     for difference in notes::drift_outside_preview(change) {
         lines.push(Style::Changed.text(format!("~ {}", difference.message)));
+    }
+    if headless_service::publish(change).is_some() {
+        let service = release.names.headless_service();
+        lines.push(format!("Service {service} will publish unready pods").into());
     }
     lines.extend(replaced_secrets::restart_reason(change));
     lines

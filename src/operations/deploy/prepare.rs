@@ -248,7 +248,6 @@ pub(crate) fn plan_change(
         rollout: Rollout::default(),
         compatibility: None,
         import: None,
-        objects: &[],
         forecast: &[],
         drift: &[],
     };
@@ -289,7 +288,6 @@ pub(crate) fn plan_change(
     // Find the next revision's risks and the current one's drift.
     let forecast = find_risks(&change, &preview.objects);
     let drift = find_drift(&change, definitions);
-    change.objects = &preview.objects;
     change.forecast = &forecast;
     change.drift = &drift;
 

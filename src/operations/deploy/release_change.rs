@@ -47,8 +47,6 @@ pub struct ReleaseChange<'a> {
     /// Definitions to import: all of them until the first boot is recorded, and only the missing
     /// ones after that.
     pub import: Option<&'a Import>,
-    /// The objects that Helm has rendered, if any.
-    pub objects: &'a [Value],
     /// Lint warnings for the objects that Helm has rendered.
     pub forecast: &'a [Finding],
     /// Differences between the release and the profile.

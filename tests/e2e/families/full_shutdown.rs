@@ -33,7 +33,7 @@ fn comes_back(world: &mut World, family: Family) {
     if family == Family::Stable {
         world.delete();
         world.install();
-        world.set_field("/values/podAnnotations", serde_json::json!({"revision": "2"}));
+        world.set_field("/values/readinessProbe/periodSeconds", 10.into());
         world.mqctl(&["upgrade", NAME, "--confirm", NAME]).expect(0);
     }
 

@@ -497,15 +497,17 @@ fn detects_the_family_of_a_packed_chart_from_release_values() {
     ));
 }
 
-/// The StatefulSet was recreated as `Parallel` after the last revision, so the profile must contain
-/// it.
+/// The StatefulSet was recreated as `Parallel` after the last revision, and must stay that way.
 #[test]
 fn keeps_parallel_pod_management() {
     let world = plain(&stable());
     let set = text(&world, "cluster/statefulset.prodmq").replace("OrderedReady", "Parallel");
     world.write("cluster/statefulset.prodmq", &set);
-    world.run(&STABLE).assert_exit(0);
-    assert!(fields(&world).contains("\n  podManagementPolicy: Parallel"), "{}", fields(&world));
+    let run = world.run(&STABLE).assert_exit(0);
+    assert!(
+        run.calls.iter().any(|call| call.input()["podManagementPolicy"] == "Parallel"),
+        "{run}"
+    );
 }
 
 #[test]

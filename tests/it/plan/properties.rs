@@ -182,7 +182,6 @@ fn planned(
         next: None,
         rollout: Rollout::default(),
         import: None,
-        objects: &[],
         forecast: &[],
         drift: &[],
         operation: DeployCommand::Install,
