@@ -143,7 +143,7 @@ fn remember_outcome(
 
     // An error here must not hide the outcome of the recovery.
     journal::edit(context, &outage.state, |journal| {
-        journal.timed_out_strategy.clone_from(&timed_out)
+        journal.timed_out_strategy.clone_from(&timed_out);
     })
     .ok();
 }
