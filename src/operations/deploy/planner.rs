@@ -10,9 +10,9 @@ use super::release_change::{DeployCommand, ReleaseChange};
 use super::steps::chart::with_chart;
 use super::steps::scale::{self, ScaleInput};
 use super::steps::{
-    default_queue_type, definitions, protection, read_back, reconfigure, record_profile,
-    recreate_statefulset, replaced_secrets, secret_values, store_credentials, trial, upgrade,
-    users,
+    default_queue_type, definitions, headless_service, protection, read_back, reconfigure,
+    record_profile, recreate_statefulset, replaced_secrets, secret_values, store_credentials,
+    trial, upgrade, users,
 };
 use super::way_back::{self, WayBack};
 use super::{notes, object_changes, preconditions, profile_changes, rollout, upgrade_path};
@@ -158,7 +158,7 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
     }
 
     let mut outline = Plan { notes: notes::notes(change, runs_helm), ..outline(change, warnings) };
-    if runs_helm && needs_unready_addresses(change) {
+    if runs_helm && headless_service::publish(change).is_some() {
         outline.notes.forecast.retain(|risk| risk.code != ErrorCode::Dns);
     }
     outline.notes.compatibility = change.compatibility.cloned();
@@ -322,22 +322,9 @@ fn change_release(change: &ReleaseChange<'_>) -> Result<Phases, Failure> {
     // that Helm still needs the new values.
     let mut boot = Vec::from_iter(store_secret_values(change));
     boot.extend(recreate_stuck_pods(change));
-    if needs_unready_addresses(change) {
-        boot.push(start::publish_unready_pods(change.release));
-    }
 
     let backup = upgrade::back_up_before_restart(change);
     Ok(Phases { create_secret, backup, prepare, helm: Some(helm), boot, ..Phases::default() })
-}
-
-/// Whether a reinstall starts all members of a cluster at once, on a chart that gives them no DNS
-/// names until they're ready. They would miss each other. A recovery fixes that in the Service,
-/// which doesn't outlive the release.
-fn needs_unready_addresses(change: &ReleaseChange<'_>) -> bool {
-    change.state.stateful_set.is_none()
-        && !change.state.claims.is_empty()
-        && change.forecast.iter().any(|risk| risk.code == ErrorCode::Dns)
-        && change.values()["podManagementPolicy"] == "Parallel"
 }
 
 fn store_secret_values(change: &ReleaseChange<'_>) -> Option<Step> {
@@ -426,6 +413,10 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Result<Step, Failure>
         step.needs_release_name = Some("this can break applications");
     }
 
+    if let Some(publish) = headless_service::publish(change) {
+        step = step.run(publish);
+    }
+
     // Helm 4 uses server-side apply, and won't take over a replica count that kubectl set unless
     // the two values match.
     let keeps_set = !change.rollout.is_full_stop && !change.rollout.recreates_set;
@@ -496,6 +487,10 @@ fn helm_consequences(change: &ReleaseChange<'_>) -> Vec<Text> {
 
     for difference in notes::drift_outside_preview(change) {
         lines.push(Style::Changed.text(format!("~ {}", difference.message)));
+    }
+    if headless_service::publish(change).is_some() {
+        let service = release.names.headless_service();
+        lines.push(format!("Service {service} will publish unready pods").into());
     }
     lines.extend(replaced_secrets::restart_reason(change));
     lines
