@@ -53,10 +53,9 @@ fn prepare(args: &ScaleArgs, context: &Context) -> Result<PreparedPlan> {
     let release = Release::new(profile, target);
 
     let local = prepare::read_local_credentials(context, &release.profile)?;
-    let operation = DeployCommand::Upgrade { enable_feature_flags: false };
+    let mode = Mode::Apply(DeployCommand::Upgrade);
     let opt_ins = OptIns { scale: true, ..OptIns::default() };
-    let mut prepared =
-        prepare::prepare_for(context, &release, local, Mode::Apply(operation), opt_ins)?;
+    let mut prepared = prepare::prepare_for(context, &release, local, mode, opt_ins)?;
     prepared.plan.command = "scale";
 
     // Update the profile first, so that running `mqctl upgrade` after an interruption doesn't scale

@@ -31,9 +31,7 @@ pub struct UpgradeArgs {
 }
 
 pub(crate) fn run(args: &UpgradeArgs, context: &Context) -> Result<ExitCode> {
-    let operation =
-        DeployCommand::Upgrade { enable_feature_flags: args.options.enable_feature_flags };
-    prepare::run_with_prerequisites(context, || {
-        args.options.prepare(Mode::Apply(operation), context)
-    })
+    let mode = Mode::Apply(DeployCommand::Upgrade);
+    let opt_ins = args.options.opt_ins(context);
+    prepare::run_with_prerequisites(context, || args.options.prepare(mode, opt_ins, context))
 }

@@ -65,7 +65,7 @@ impl OperationKind {
                 deploys || deletes || matches!(next, Self::Start | Self::RotateCookie)
             }
             Self::Migrate | Self::Rebuild | Self::Recover | Self::RotatePassword => deletes,
-            Self::MoveVolumes => matches!(next, Self::Upgrade | Self::RecreateStatefulSet),
+            Self::MoveVolumes => next.may_move_volumes(),
             // These can't be finished once the StatefulSet is deleted.
             Self::RotateCookie | Self::Backup | Self::Restore => false,
         }
@@ -96,6 +96,10 @@ impl OperationKind {
                 | Self::RecreateStatefulSet
                 | Self::Scale(_)
         )
+    }
+
+    pub(crate) fn may_move_volumes(&self) -> bool {
+        matches!(self, Self::Install | Self::Upgrade | Self::RecreateStatefulSet)
     }
 
     /// Whether one of the operation's own steps records it in the journal, along with data such as

@@ -1,4 +1,4 @@
-//! The arguments shared by `upgrade` and `plan`.
+//! The arguments shared by `install`, `upgrade` and `plan`.
 
 use anyhow::Result;
 use clap::Args;
@@ -52,9 +52,8 @@ pub struct UpgradeOptions {
 }
 
 impl UpgradeOptions {
-    pub(crate) fn prepare(&self, mode: Mode, context: &Context) -> Result<PreparedPlan> {
-        let name = self.name.as_deref();
-        let opt_ins = OptIns {
+    pub(crate) fn opt_ins(&self, context: &Context) -> OptIns<'_> {
+        OptIns {
             recreate: context.allows(self.recreate_statefulset),
             adopt: context.allows(self.adopt_objects),
             feature_flags: context.allows(self.enable_feature_flags || self.to.is_some()),
@@ -62,8 +61,16 @@ impl UpgradeOptions {
             prune: self.prune,
             intermediate_tags: &self.via,
             ..OptIns::default()
-        };
+        }
+    }
 
+    pub(crate) fn prepare(
+        &self,
+        mode: Mode,
+        opt_ins: OptIns<'_>,
+        context: &Context,
+    ) -> Result<PreparedPlan> {
+        let name = self.name.as_deref();
         match &self.to {
             Some(version) => to_version::prepare(name, version, mode, opt_ins, context),
             None => prepare::prepare(name, mode, opt_ins, context),

@@ -47,7 +47,7 @@ pub(crate) fn run(args: &PlanArgs, context: &Context) -> Result<ExitCode> {
         };
     }
 
-    let prepared = args.upgrade.prepare(Mode::Preview, context)?;
+    let prepared = args.upgrade.prepare(Mode::Preview, args.upgrade.opt_ins(context), context)?;
     let plan = context.check_plan(&prepared.plan, &prepared.credentials.secrets)?;
 
     if context.json() {
@@ -66,20 +66,18 @@ pub(crate) fn run(args: &PlanArgs, context: &Context) -> Result<ExitCode> {
 }
 
 fn command_to_run(plan: &Plan, args: &UpgradeOptions, context: &Context) -> Command {
-    let mut command = mqctl![plan.command].args(&args.name);
+    let switches = [
+        ("--prune", args.prune),
+        ("--enable-feature-flags", args.enable_feature_flags),
+        ("--recreate-statefulset", args.recreate_statefulset),
+        ("--adopt-objects", args.adopt_objects),
+    ];
+    let mut command = mqctl![plan.command]
+        .args(&args.name)
+        .args(switches.iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag))
+        .args(args.to.iter().flat_map(|version| ["--to", version]))
+        .args(args.via.iter().flat_map(|tag| ["--via", tag]));
 
-    if plan.command == "upgrade" {
-        let switches = [
-            ("--prune", args.prune),
-            ("--enable-feature-flags", args.enable_feature_flags),
-            ("--recreate-statefulset", args.recreate_statefulset),
-            ("--adopt-objects", args.adopt_objects),
-        ];
-        command = command
-            .args(switches.iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag))
-            .args(args.to.iter().flat_map(|version| ["--to", version]))
-            .args(args.via.iter().flat_map(|tag| ["--via", tag]));
-    }
     if let Some(file) = &context.globals.profile {
         command = command.args(["--profile", &*file.to_string_lossy()]);
     }

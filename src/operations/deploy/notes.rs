@@ -84,7 +84,7 @@ fn is_fixed(change: &ReleaseChange<'_>, difference: &Difference, runs_helm: bool
         // The external Service and the users have their own steps.
         DriftKind::Exposure | DriftKind::MissingUser | DriftKind::RemovedUser => true,
         DriftKind::FeatureFlags => {
-            change.operation.enables_flags() || upgrade_path::series_to_prepare(change).is_some()
+            change.opt_ins.all_feature_flags || upgrade_path::series_to_prepare(change).is_some()
         }
         DriftKind::Definitions => change.import.is_some(),
         _ => runs_helm && difference.is_fixed_by_upgrade(),

@@ -343,7 +343,7 @@ pub(super) fn might_change(change: &ReleaseChange<'_>) -> bool {
     (!release.pending() || release.is_interrupted_upgrade())
         && !change.opt_ins.without_chart
         && change.release.profile.uses_chart(&release.chart)
-        && (change.operation.enables_flags() || !is_unchanged(change, &change.values()))
+        && (change.opt_ins.all_feature_flags || !is_unchanged(change, &change.values()))
 }
 
 /// Whether there is nothing to change: Helm has deployed this chart with these values, an upgrade

@@ -42,7 +42,8 @@ pub(super) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
     refuse(needs_profile_change(ErrorCode::Username, drift::username(&change.drift_input())))?;
     refuse(unusable_password(change))?;
 
-    if change.operation == DeployCommand::Install {
+    // For an existing release, this has to wait for the brokers' responses.
+    if !state.release.is_present() {
         refuse(version_check::refused(change))?;
     }
     refuse(fewer_brokers_without_chart(change))?;

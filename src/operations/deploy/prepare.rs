@@ -168,7 +168,9 @@ pub(crate) fn prepare_for(
         helm_records::require_usable(&context.tools, release)?;
     }
     pending_release::require_no_running_helm(release, &state, context.now())?;
-    if matches!(mode, Mode::Apply(DeployCommand::Upgrade { .. })) {
+    let operation = context.operation.as_ref();
+    let upgrades = state.release.is_present() && !opt_ins.without_chart;
+    if upgrades && mode != Mode::Preview && operation.is_some_and(OperationKind::deploys) {
         let timeout = context.timeout_or(profile.timeouts.boot);
         if let Some(plan) = upgrade_path::await_rollout(release, &state, timeout) {
             return Ok(PreparedPlan::prerequisite(plan, local));
@@ -176,11 +178,8 @@ pub(crate) fn prepare_for(
     }
 
     let credentials = credentials::check_against_cluster(local, profile, &mut state)?;
-    let is_upgrade = matches!(
-        context.operation,
-        Some(OperationKind::Upgrade | OperationKind::RecreateStatefulSet)
-    );
-    let moving = if is_upgrade { move_volumes::plan(context, release, &state)? } else { None };
+    let may_move = upgrades && operation.is_some_and(OperationKind::may_move_volumes);
+    let moving = if may_move { move_volumes::plan(context, release, &state)? } else { None };
 
     // Plan the upgrade too, so that the volumes aren't moved for an upgrade that mqctl would then
     // refuse.
@@ -225,7 +224,7 @@ pub(crate) fn plan_change(
     let release = &state.adapt(release);
 
     // If the upgrade needs intermediate versions, the checks below apply to the first one.
-    let version_steps = if opt_ins.feature_flags {
+    let version_steps = if opt_ins.feature_flags && state.release.is_present() {
         upgrade_path::releases(release, state, opt_ins.intermediate_tags)?
     } else {
         Vec::new()
@@ -242,7 +241,7 @@ pub(crate) fn plan_change(
         chart: profile.chart_source(&context.cache()?),
         timeout: context.timeout_or(profile.timeouts.boot),
         address_timeout: context.timeout_or(exposure::LIMIT),
-        operation: mode.command(state, opt_ins),
+        operation: mode.command(state),
         opt_ins,
         next: None,
         rollout: Rollout::default(),

@@ -70,15 +70,12 @@ pub(crate) enum Mode {
     Apply(DeployCommand),
 }
 
-/// The command that the plan is for.
+/// The command that the plan is for. Both plan the same steps, but only `install` creates a release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 #[strum(serialize_all = "lowercase")]
 pub enum DeployCommand {
     Install,
-    Upgrade {
-        /// Whether to enable all stable feature flags after the upgrade.
-        enable_feature_flags: bool,
-    },
+    Upgrade,
 }
 
 /// Actions that mqctl refuses unless the user opts in with a flag.
@@ -127,12 +124,10 @@ pub struct NextRevision {
 }
 
 impl Mode {
-    pub(super) fn command(self, state: &ClusterState, opt_ins: OptIns<'_>) -> DeployCommand {
+    pub(super) fn command(self, state: &ClusterState) -> DeployCommand {
         match self {
             Self::Apply(command) => command,
-            Self::Preview if state.release.is_present() => {
-                DeployCommand::Upgrade { enable_feature_flags: opt_ins.all_feature_flags }
-            }
+            Self::Preview if state.release.is_present() => DeployCommand::Upgrade,
             Self::Preview => DeployCommand::Install,
         }
     }
@@ -141,10 +136,6 @@ impl Mode {
 impl DeployCommand {
     pub(super) fn command_name(self) -> &'static str {
         self.into()
-    }
-
-    pub(super) fn enables_flags(self) -> bool {
-        self == Self::Upgrade { enable_feature_flags: true }
     }
 }
 

@@ -5,7 +5,7 @@ use std::fmt::Display;
 use anyhow::Result;
 use strum::VariantArray as _;
 
-use super::release_change::{DeployCommand, ReleaseChange};
+use super::release_change::ReleaseChange;
 use super::upgrade_path;
 use crate::chart::ChartRef;
 use crate::context::Context;
@@ -82,10 +82,11 @@ pub(super) fn refused(change: &ReleaseChange<'_>) -> Option<Failure> {
         return None;
     }
 
-    match change.operation {
-        DeployCommand::Install => Some(needs_upgrade(change, existing_tag)),
-        DeployCommand::Upgrade { .. } => refused_version_step(change, &brokers),
+    let never_booted = brokers.is_empty() && change.state.secret_annotations.booted.is_none();
+    if never_booted || change.opt_ins.without_chart || !change.state.release.is_present() {
+        return Some(needs_upgrade(change, existing_tag));
     }
+    refused_version_step(change, &brokers)
 }
 
 /// Asks the brokers what the new version would break. Returns `None` if the upgrade stays within a
@@ -155,12 +156,9 @@ fn needs_upgrade(change: &ReleaseChange<'_>, existing_tag: &str) -> Failure {
         release = change.release.name(),
         desired_tag = profile.image.tag,
     );
-    let keep = Text::setting(profile.line_for_tag(existing_tag)).comment("in the profile");
-    let mut failure = refusal(ErrorCode::VersionStep, &message).hint(text![
-        keep,
-        "; or run ",
-        mqctl!["upgrade", profile.name]
-    ]);
+    let keep = Text::setting(profile.line_for_tag(existing_tag))
+        .comment("in the profile; upgrade afterward");
+    let mut failure = refusal(ErrorCode::VersionStep, &message).hint(keep);
 
     if change.state.secret_annotations.booted.is_none() {
         let purge = mqctl!["delete", profile.name, "--purge"];

@@ -108,10 +108,8 @@ fn growth(world: &mut World) {
     assert_eq!(template, Some(&json!("2Gi")), "{set:#}");
     world.assert_healthy();
     world.set_field("/storage/size", json!("1Gi"));
-    world
-        .mqctl(&["install", NAME, "--yes"])
-        .expect(78)
-        .assert_stderr(&["copies the data to new volumes", "nothing was changed"]);
+    let shrink = world.mqctl(&["install", NAME, "--dry-run", "--recreate-statefulset"]).expect(0);
+    assert!(shrink.stdout.contains("Move 1 volume to 1Gi"), "{}", shrink.summary());
     world.set_field("/storage/size", json!("2Gi"));
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
     drain(world, &password);

@@ -227,7 +227,7 @@ fn rejects_changes_that_existing_volumes_prevent() {
     for (change, words) in [
         (
             "image: {tag: 4.0.5-management}",
-            "`image.tag`: the volumes of `prodmq` were written by 4.3.8-management",
+            "`image.tag`: cannot go from 4.3.8-management to 4.0.5-management",
         ),
         (
             "credentials: {username: other}",

@@ -281,7 +281,7 @@ fn rejects_impossible_volume_changes_with_alternatives() {
         changed(&DEPLOYED.replace("spec: {resources", "spec: {storageClassName: fast, resources"));
     class.profile("prodmq", &format!("{PROFILE}storage: {{class: fast}}\n"));
     class.object("storageclass.fast", &objects::named("StorageClass", "fast"));
-    assert_snapshot!(refused(&class.run(&["install", "prodmq", "--yes"])), @"
+    assert_snapshot!(refused(&class.run(&["scale", "prodmq", "3", "--yes"])), @"
     error: the volumes use class standard, but the profile specifies fast; nothing was changed
     hint: mqctl upgrade prodmq   # copies the data to new volumes
     see: mqctl explain VOLUMES

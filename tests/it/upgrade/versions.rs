@@ -144,8 +144,27 @@ fn accepts_a_supported_version_step() {
     let ready = json!({"version": "4.2.1", "khepri": true, "flagsOff": []});
     let run = from_to("4.2.1", "4.3.8", &ready).run(&UPGRADE).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["apply", "upgrade", "annotate"], "{run}");
-    let install = from_to("4.2.1", "4.3.8", &ready).run(&["install", "prodmq", "--yes"]);
-    assert!(refused(&install, 78).contains("mqctl upgrade prodmq"), "{install}");
+}
+
+#[test]
+fn install_plans_the_same_steps_as_upgrade() {
+    for world in [super::more_memory(), on_mnesia("4.0.5", "4.3.8")] {
+        let [install, upgrade] = ["install", "upgrade"].map(|command| {
+            let args = [command, "prodmq", "--dry-run", "--enable-feature-flags"];
+            world.run(&args).assert_exit(0).stdout
+        });
+        assert_eq!(install, upgrade);
+    }
+}
+
+#[test]
+fn a_reinstall_cannot_change_the_series() {
+    let world = World::installed();
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
+    world.profile("prodmq", &format!("{PROFILE}version: 4.4.1\n"));
+
+    let error = refused(&world.run(&["install", "prodmq", "--yes", "--enable-feature-flags"]), 78);
+    assert!(error.contains("were written by 4.3.8"), "{error}");
 }
 
 pub(super) fn on_mnesia(version: &str, to: &str) -> World {

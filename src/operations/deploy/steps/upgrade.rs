@@ -6,7 +6,7 @@ use crate::engine::{Step, Verb};
 use crate::error::Failure;
 use crate::kube::kubectl;
 use crate::operations::definitions::backup::backup_step;
-use crate::operations::deploy::release_change::{DeployCommand, ReleaseChange};
+use crate::operations::deploy::release_change::ReleaseChange;
 use crate::operations::deploy::{object_changes, upgrade_path};
 use crate::system::units;
 
@@ -19,8 +19,7 @@ pub(crate) fn before_helm(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failu
 }
 
 pub(crate) fn back_up_before_restart(change: &ReleaseChange<'_>) -> Option<Step> {
-    if change.operation == DeployCommand::Install || distribution::tolerates_missing_brokers(change)
-    {
+    if distribution::tolerates_missing_brokers(change) {
         return None;
     }
     if !change.restarts() && reconfigure::outdated_pods(change, true).is_empty() {
@@ -52,7 +51,7 @@ pub(crate) fn enable_feature_flags(change: &ReleaseChange<'_>, is_changed: bool)
     let has_disabled_flags = change
         .statuses()
         .any(|status| status.flags_off.as_ref().is_some_and(|flags| !flags.is_empty()));
-    if !change.operation.enables_flags() || !(is_changed || has_disabled_flags) {
+    if !change.opt_ins.all_feature_flags || !(is_changed || has_disabled_flags) {
         return None;
     }
 
