@@ -88,7 +88,9 @@ fn first_pod(set: &Value) -> Value {
         "metadata": template["metadata"],
         "spec": template["spec"],
     });
-    pod["metadata"]["name"] = json!(name);
+
+    // An earlier installation's pod may still be terminating, which would make this an update.
+    pod["metadata"]["name"] = json!(format!("{name}-dry-run"));
 
     let mut volumes = Vec::new();
     for claim in set["spec"]["volumeClaimTemplates"].as_array().into_iter().flatten() {

@@ -151,3 +151,12 @@ fn rejects_a_migration_without_a_plain_listener() {
         "{run}"
     );
 }
+
+#[test]
+fn the_dry_run_does_not_collide_with_a_terminating_pod() {
+    let world = World::with_secrets();
+    world.object("next", &rendered("builtin"));
+
+    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
+    assert!(run.calls.iter().any(|call| call.stdin.contains("-0-dry-run")), "{run}");
+}
