@@ -22,7 +22,7 @@ use crate::text::{Command, Text, mqctl, text};
 /// Checks the profile against the cluster state, without previewing the next revision.
 ///
 /// # Errors
-/// The first check that fails (exit 78, or 65 for an unusable password). Nothing was changed.
+/// The first check that fails (exit 78, or 65 for an unusable name or password).
 pub(super) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
     let ReleaseChange { release, state, .. } = *change;
     let profile = &release.profile;
@@ -30,6 +30,7 @@ pub(super) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
     require_started(profile, state)?;
     refuse(being_deleted(change))?;
     refuse(not_installed(change))?;
+    refuse(keyword_as_name(release))?;
 
     refuse(missing_storage_class(change))?;
     refuse(other_volumes(change))?;
@@ -118,6 +119,19 @@ fn not_installed(change: &ReleaseChange<'_>) -> Option<Failure> {
         install = install.args(["--adopt-objects"]);
     }
     Some(Failure::before_changes(ErrorKind::Mismatch, message).hint(install))
+}
+
+/// The built-in chart doesn't quote the release name, and Helm parses YAML 1.1.
+fn keyword_as_name(release: &Release) -> Option<Failure> {
+    let name = release.name();
+    let keywords = ["y", "yes", "on", "true", "n", "no", "off", "false", "null"];
+    if !release.profile.uses_embedded_chart() || !keywords.contains(&name) {
+        return None;
+    }
+
+    let message = format!("a release can't be named `{name}`, because that's a YAML keyword");
+    let hint = Text::setting(format!("release: mq-{name}")).comment("in the profile");
+    Some(Failure::before_changes(ErrorKind::InvalidProfile, message).hint(hint))
 }
 
 fn missing_storage_class(change: &ReleaseChange<'_>) -> Option<Failure> {

@@ -160,3 +160,13 @@ fn the_dry_run_does_not_collide_with_a_terminating_pod() {
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(run.calls.iter().any(|call| call.stdin.contains("-0-dry-run")), "{run}");
 }
+
+#[test]
+fn rejects_a_release_name_that_is_a_yaml_keyword() {
+    let world = World::new();
+    world.profile("off", PROFILE);
+
+    let run = world.run(&["install", "off", "--yes"]).assert_exit(65);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("hint: release: mq-off"), "{run}");
+}
