@@ -109,6 +109,24 @@ fn an_inconclusive_trial_only_warns() {
 }
 
 #[test]
+fn a_new_node_selector_must_match_a_node() {
+    let new_selector = || restart_with("containers:", "nodeSelector: {pool: a}\n      containers:");
+    let unscheduled = |world: World, message: &str| {
+        let condition = json!({"type": "PodScheduled", "status": "False", "message": message});
+        world.object("trial.1", &json!({"status": {"conditions": [condition]}}));
+        world
+    };
+
+    let mismatch = "2 node(s) didn't match Pod's node affinity/selector";
+    let run = rejected(&unscheduled(new_selector(), mismatch), &["--timeout", "8s"]);
+    assert!(run.stderr.contains("no node matches its scheduling rules"), "{run}");
+
+    let full = format!("1 Insufficient memory, {mismatch}");
+    assert_skipped(&unscheduled(new_selector(), &full), "no node has room");
+    assert_skipped(&unscheduled(more_memory(), mismatch), "didn't match");
+}
+
+#[test]
 fn nothing_starts_if_it_cannot_be_isolated() {
     let shovel = "data: {advanced.config: '[{rabbitmq_shovel, [{shovels, []}]}].', 20-";
     let volume = "volumes: [{name: shared, nfs: {server: files}}]\n      containers:";

@@ -58,6 +58,16 @@ impl Revision {
         &self.set["spec"]["template"]["spec"]
     }
 
+    /// The fields that decide which nodes may run the pod.
+    pub(super) fn placement(&self) -> Value {
+        let mut placement = json!({"tolerations": self.spec()["tolerations"]});
+        helper_pod::copy_placement(&mut placement, self.spec());
+
+        // The API server fills this in, so it would always look like a change.
+        placement["schedulerName"] = Value::Null;
+        placement
+    }
+
     pub(super) fn broker(&self) -> &Value {
         let mut containers = items(&self.spec()["containers"]);
         containers.find(|it| it["name"] == *self.container).unwrap_or(&Value::Null)

@@ -79,7 +79,11 @@ impl Task for Trial {
         for revision in &self.revisions {
             let obstacle = match job::boot(run, revision)? {
                 Verdict::Works => continue,
-                Verdict::Unknown(reason) => reason,
+                Verdict::NoMatchingNode(reason) if self.changes_placement(revision) => {
+                    let reasons = [format!("no node matches its scheduling rules: {reason}")];
+                    return Err(self.rejection(run, revision, &reasons).into());
+                }
+                Verdict::NoMatchingNode(reason) | Verdict::Unknown(reason) => reason,
                 Verdict::Fails(_) if self.fails_without_change(run)? => {
                     "it also fails with the current settings".to_owned()
                 }
@@ -100,6 +104,10 @@ impl Task for Trial {
 }
 
 impl Trial {
+    fn changes_placement(&self, next: &Revision) -> bool {
+        self.current.as_ref().is_some_and(|current| current.placement() != next.placement())
+    }
+
     /// A trial pod isn't quite a broker pod. If the difference matters on some cluster, that must
     /// not block every change there.
     fn fails_without_change(&self, run: &Execution<'_>) -> Result<bool> {

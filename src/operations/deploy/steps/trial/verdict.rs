@@ -28,6 +28,8 @@ pub(super) enum Verdict {
     Works,
     /// With the reasons, in RabbitMQ's words if it gave any.
     Fails(Vec<String>),
+    /// No node would take the pod, however much room it had. With the scheduler's message.
+    NoMatchingNode(String),
     Unknown(String),
 }
 
@@ -89,6 +91,9 @@ impl Watch<'_, '_> {
             // With `pullPolicy: Never`, the image may only be on the brokers' own nodes.
             Some(PodState::ImagePullFailed(reason)) if !reason.contains("NeverPull") => {
                 return Ok(Observation::Tentative(Verdict::Fails(vec![reason])));
+            }
+            Some(PodState::Unschedulable(reason)) if matches_no_node(&reason) => {
+                return Ok(Observation::Tentative(Verdict::NoMatchingNode(reason)));
             }
             Some(PodState::Unschedulable(reason)) => bail!("no node has room for it: {reason}"),
             Some(other) => return Ok(Observation::Tentative(Verdict::Unknown(other.to_string()))),
@@ -157,6 +162,13 @@ impl Watch<'_, '_> {
         let is_evidence = !reason.contains("password") && !reason.contains("timeout");
         Ok(is_evidence.then(|| format!("the TLS handshake failed: {reason}")))
     }
+}
+
+/// The scheduler gives each node's first objection, and checks labels and taints before capacity.
+/// So a node that it calls full does match.
+fn matches_no_node(reason: &str) -> bool {
+    let mentions = |signs: &[&str]| signs.iter().any(|sign| reason.contains(sign));
+    mentions(&["node affinity", "taint"]) && !mentions(&["Insufficient", "Too many pods"])
 }
 
 fn require_undisturbed(pod: &Pod) -> Result<()> {
