@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 
 use super::report::{Phase, StatusReport};
 use crate::chart::profile_hint;
-use crate::diagnosis::drift::DriftKind;
+use crate::diagnosis::drift::{Difference, DriftKind};
 use crate::diagnosis::verdict::Verdict;
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
 use crate::live::credentials::outdated::Outdated;
 use crate::live::failed_read;
+use crate::live::journal::Outcome;
 use crate::live::state::{PodState, external_service};
 use crate::rabbitmq::{self, BrokerStatus};
 use crate::system::units::{count, format_rate};
@@ -273,6 +274,19 @@ impl StatusReport<'_> {
             }
             let heading = if facts.is_empty() { "drift" } else { "" };
             facts.push(fact(heading, difference.text()));
+        }
+
+        // After a rollback, the profile may still have the change that failed.
+        let mut history = self.state.journal.history.iter();
+        let last_deploy = history.rfind(|it| matches!(it.command.as_str(), "install" | "upgrade"));
+        if last_deploy.is_some_and(|entry| entry.outcome == Some(Outcome::Failed))
+            && self.drift.iter().any(Difference::is_fixed_by_upgrade)
+        {
+            let show = mqctl!["history", self.release.profile.name];
+            facts.push(fact(
+                "warning",
+                text!["the last change failed; before you retry, see ", show],
+            ));
         }
         facts
     }

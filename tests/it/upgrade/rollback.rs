@@ -87,6 +87,9 @@ fn goes_back_and_shows_the_cause() {
     ");
 
     world.run(&["abandon", "prodmq", "--yes"]).assert_exit(0).assert_unchanged();
+
+    let status = world.run(&["status", "prodmq"]);
+    assert!(status.stdout.contains("the last change failed"), "{status}");
 }
 
 #[test]
