@@ -29,48 +29,56 @@ pub(super) fn run(run: &mut Execution<'_>, mut error: Error) -> Error {
         return error;
     }
 
-    let name = run.plan.profile_name();
-    let abandon = mqctl!["abandon", name];
-    failure.hints = vec!["correct the profile, then run the same command again".into()];
-
-    let reviewed = fallback
-        .plan(run.context)
-        .map(|steps| (is_covered_by_consent(run, &steps, fallback.approval()), steps));
-    let outcome = match reviewed {
-        Err(reason) => {
-            failure.hints.insert(0, mqctl!["doctor", name].comment("shows the fix"));
-            format!("mqctl didn't roll back, because {reason:#}")
-        }
-        Ok((Err(cause), _)) => {
-            if kind_of(&cause) == ErrorKind::Interrupted {
-                failure.kind = ErrorKind::Interrupted;
-            }
-            failure.hints.insert(0, abandon.comment("tries again"));
-            format!("mqctl didn't roll back, because it couldn't read Helm's history: {cause:#}")
-        }
-        Ok((Ok(false), _)) => {
-            failure.hints.insert(0, abandon.comment("shows the rollback and asks"));
-            "mqctl didn't roll back, because the previous revision needs a review".to_owned()
-        }
-        Ok((Ok(true), steps)) => match steps
-            .iter()
-            .try_for_each(|step| run::complete_step(run, step))
-        {
-            Ok(()) => "mqctl rolled the change back, and all brokers are ready again".to_owned(),
-            Err(second) => {
-                if kind_of(&second) == ErrorKind::Interrupted {
-                    failure.kind = ErrorKind::Interrupted;
-                }
-                failure.hints = vec![
-                    abandon.comment("tries again"),
-                    mqctl!["doctor", name].comment("shows what's still wrong"),
-                ];
-                format!("The rollback didn't finish either: {second:#}")
-            }
-        },
-    };
+    let outcome = roll_back(run, fallback.as_ref(), failure);
     failure.message += &format!("\n{outcome}");
     error
+}
+
+/// Returns a sentence about the outcome, and gives `failure` the hints that go with it.
+fn roll_back(run: &mut Execution<'_>, fallback: &dyn Fallback, failure: &mut Failure) -> String {
+    let name = run.plan.profile_name();
+    let abandon = mqctl!["abandon", name];
+    let doctor = mqctl!["doctor", name];
+    failure.hints = vec!["correct the profile, then run the same command again".into()];
+
+    let steps = match fallback.plan(run.context) {
+        Ok(steps) => steps,
+        Err(reason) => {
+            failure.hints.insert(0, doctor.comment("shows the fix"));
+            return format!("mqctl didn't roll back, because {reason:#}");
+        }
+    };
+
+    let is_covered = match is_covered_by_consent(run, &steps, fallback.approval()) {
+        Ok(is_covered) => is_covered,
+        Err(cause) => {
+            pass_on_interruption(&cause, failure);
+            failure.hints.insert(0, abandon.comment("tries again"));
+            return format!(
+                "mqctl didn't roll back, because it couldn't read Helm's history: {cause:#}"
+            );
+        }
+    };
+    if !is_covered {
+        failure.hints.insert(0, abandon.comment("shows the rollback and asks"));
+        return "mqctl didn't roll back, because the previous revision needs a review".to_owned();
+    }
+
+    for step in &steps {
+        let Err(cause) = run::complete_step(run, step) else { continue };
+        pass_on_interruption(&cause, failure);
+        failure.hints = vec![doctor.comment("shows what's still wrong")];
+
+        failure.hints.insert(0, abandon.comment("tries again"));
+        return format!("The rollback didn't finish either: {cause:#}");
+    }
+    "mqctl rolled the change back, and all brokers are ready again".to_owned()
+}
+
+fn pass_on_interruption(cause: &Error, failure: &mut Failure) {
+    if kind_of(cause) == ErrorKind::Interrupted {
+        failure.kind = ErrorKind::Interrupted;
+    }
 }
 
 fn is_covered_by_consent(run: &Execution<'_>, steps: &[Step], approval: &Approval) -> Result<bool> {
