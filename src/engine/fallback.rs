@@ -6,7 +6,7 @@ use std::fmt::Debug;
 use anyhow::{Error, Result};
 
 use super::execution::Execution;
-use super::{Approval, Plan, Step, run};
+use super::{Approval, Impact, Plan, Step, run};
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure, kind_of};
 use crate::text::mqctl;
@@ -69,6 +69,10 @@ fn roll_back(run: &mut Execution<'_>, fallback: &dyn Fallback, failure: &mut Fai
         pass_on_interruption(&cause, failure);
         failure.hints = vec![doctor.comment("shows what's still wrong")];
 
+        // By the final check, `abandon` has nothing left to undo.
+        if step.impact == Impact::ReadOnly {
+            return format!("mqctl rolled the change back, but couldn't verify it: {cause:#}");
+        }
         failure.hints.insert(0, abandon.comment("tries again"));
         return format!("The rollback didn't finish either: {cause:#}");
     }

@@ -208,3 +208,17 @@ fn reports_a_revision_that_cannot_be_read() {
     let run = upgrade_into_crash_loop(&world);
     assert!(!rolls_back(&run) && run.stderr.contains("couldn't read Helm's history"), "{run}");
 }
+
+#[test]
+fn does_not_suggest_abandon_if_only_the_login_fails() {
+    let world = change_leading_to(&out_of_memory(3));
+    let mut refusing = objects::broker_status("prodmq-0");
+    refusing["login"] = false.into();
+    world.chart("answer.prodmq-0", &refusing);
+
+    let run = upgrade_into_crash_loop(&world);
+    assert!(
+        run.stderr.contains("couldn't verify it") && !run.stderr.contains("mqctl abandon"),
+        "{run}"
+    );
+}
