@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::{Result, anyhow, ensure};
+use anyhow::Result;
 use serde_json::Value;
 
 use super::hooks::{fetch_revision, helm_target, read};
@@ -16,9 +16,9 @@ use crate::helm::hooks::{self, Operation, RevisionHooks};
 use crate::helm::privileges::{self, Privilege, PrivilegeKind};
 use crate::helm::review::Review;
 use crate::helm::{self, ChartSource};
+use crate::kube::objects;
 use crate::kube::op::{Effect, Op};
 use crate::kube::target::Target;
-use crate::kube::{kubectl, objects};
 use crate::system::process::StdinPart;
 use crate::system::secret::SecretStore;
 use crate::system::yaml;
@@ -102,7 +102,7 @@ fn fetch_deployed_privileges(context: &Context, target: &Target) -> Result<BTree
 }
 
 fn review_uninstall(context: &Context, target: &Target) -> Result<Option<Review>> {
-    let Some(last) = fetch_revision(context, target, None)? else { return Ok(None) };
+    let Ok(last) = fetch_revision(context, target, None)? else { return Ok(None) };
 
     let mut review = Review::new(Operation::Delete, &last.objects, "", target);
     review.add_deletions(&privileges::in_manifest(&last.manifest, &target.namespace));
@@ -116,9 +116,9 @@ fn review_rollback(
     target: &Target,
     revision: Option<u64>,
 ) -> Result<Option<Review>> {
-    let Some(last) = fetch_revision(context, target, None)? else { return Ok(None) };
+    let Ok(last) = fetch_revision(context, target, None)? else { return Ok(None) };
     let Some(number) = revision.or_else(|| last.revision?.checked_sub(1)) else { return Ok(None) };
-    let Some(previous) = fetch_revision(context, target, Some(number))? else { return Ok(None) };
+    let Ok(previous) = fetch_revision(context, target, Some(number))? else { return Ok(None) };
 
     Ok(Some(Review::of_rollback(&last, &previous, target)))
 }
@@ -143,8 +143,8 @@ impl Approval {
     /// Helm can't read one of the two revisions.
     pub(super) fn covers(&self, context: &Context, target: &Target, op: &Op) -> Result<bool> {
         let Effect::RollsBack { revision, .. } = *op.effect() else { return Ok(true) };
-        let last = require_revision(context, target, None)?;
-        let record = require_revision(context, target, revision)?;
+        let last = fetch_revision(context, target, None)??;
+        let record = fetch_revision(context, target, revision)??;
         let review = Review::of_rollback(&last, &record, target);
 
         // Whoever can forge the record can already edit the StatefulSet and run any image.
@@ -160,16 +160,6 @@ impl Approval {
             && review.object_privileges.iter().chain(&review.deletions).all(is_approved)
             && granted.iter().all(|grant| self.grants.contains(grant)))
     }
-}
-
-fn require_revision(
-    context: &Context,
-    target: &Target,
-    revision: Option<u64>,
-) -> Result<RevisionHooks> {
-    let reply = read(context, &hooks::status(target, revision))?;
-    ensure!(reply.success(), kubectl::from_output("helm status", &reply));
-    RevisionHooks::parse(&reply).ok_or_else(|| anyhow!("`helm status` returned invalid output"))
 }
 
 /// The parts of each role and role binding that decide who may do what.

@@ -1,12 +1,13 @@
 //! Identifies the Helm hook that made an operation fail.
 
-use anyhow::{Error, Result};
+use anyhow::{Context as _, Error, Result};
 
 use super::execution::Execution;
 use super::{Action, Step};
 use crate::context::Context;
 use crate::error::Failure;
 use crate::helm::hooks::{self, Hook, RevisionHooks};
+use crate::kube::kubectl;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::system::process::{CommandOutput, CommandSpec};
@@ -22,12 +23,17 @@ pub(super) fn read(context: &Context, call: &CommandSpec) -> Result<CommandOutpu
     Ok(reply)
 }
 
+/// The inner error says why Helm couldn't show the revision.
 pub(super) fn fetch_revision(
     context: &Context,
     target: &Target,
     revision: Option<u64>,
-) -> Result<Option<RevisionHooks>> {
-    Ok(RevisionHooks::parse(&read(context, &hooks::status(target, revision))?))
+) -> Result<Result<RevisionHooks>> {
+    let reply = read(context, &hooks::status(target, revision))?;
+    if !reply.success() {
+        return Ok(Err(kubectl::from_output("helm status", &reply).into()));
+    }
+    Ok(RevisionHooks::parse(&reply).context("`helm status` returned invalid output"))
 }
 
 /// Adds the hook that Helm stopped at to the error. Helm's own timeout message doesn't mention it.
@@ -44,7 +50,7 @@ pub(crate) fn explain_failure(
         return error;
     }
 
-    let last = fetch_revision(context, target, None).ok().flatten();
+    let last = fetch_revision(context, target, None).ok().and_then(Result::ok);
     let Some(failure) = error.downcast_mut::<Failure>() else { return error };
 
     // Helm deletes the release record even if a `post-delete` hook fails.
