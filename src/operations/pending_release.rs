@@ -34,19 +34,10 @@ pub(crate) fn clear(state: &Live, removes_brokers: bool) -> Result<Option<Step>,
     let HelmRelease { revision, status, .. } = release;
     let cause = format!("Helm was interrupted at revision {revision} (`{status}`)");
 
-    // Rolling back isn't always safe. If the StatefulSet is being recreated, it would hit the same
-    // immutable fields. During a version upgrade, it would start the old version on data written by
-    // the new one. If the replica count differs, it would cut off members or start brokers that the
-    // cluster has forgotten.
-    let is_rollback_harmful = was_recreating(state)
-        || state.image_tag().is_some_and(|tag| state.is_other_series(tag))
-        || removes_brokers
-        || state.rollback_may_scale;
-
     let step = if release.needs_uninstall() {
         let detail = format!("{cause}; deletes pods and Services but keeps the volumes");
         removal::uninstall(state, Step::changes(Verb::UNINSTALL, "the release", detail))?
-    } else if is_rollback_harmful {
+    } else if removes_brokers || is_rollback_harmful(state) {
         let detail = format!("{cause}; keeps all other objects");
         Step::changes(Verb::DELETE, "the Helm release record", detail)
             .run(kubectl::delete(target, &[helm::record_name(target, revision)]).or_of_chart())
@@ -57,6 +48,30 @@ pub(crate) fn clear(state: &Live, removes_brokers: bool) -> Result<Option<Step>,
         removal::roll_back(state, Step::changes(Verb::ROLL_BACK, "the release", detail))
     };
     Ok(Some(step))
+}
+
+/// The newest revision once [`clear`] has run, in a plan that removes no brokers.
+pub(crate) fn revision_once_cleared(state: &ClusterState) -> Option<u64> {
+    let release = state.release.get()?;
+    let revision: u64 = release.revision.parse().ok()?;
+    if !release.pending() {
+        Some(revision)
+    } else if release.needs_uninstall() {
+        None
+    } else if is_rollback_harmful(state) {
+        revision.checked_sub(1)
+    } else {
+        revision.checked_add(1)
+    }
+}
+
+/// If the StatefulSet is being recreated, a rollback would hit the same immutable fields. During a
+/// version upgrade, it would start the old version on data written by the new one. If the replica
+/// count differs, it would cut off members or start brokers that the cluster has forgotten.
+fn is_rollback_harmful(state: &ClusterState) -> bool {
+    was_recreating(state)
+        || state.image_tag().is_some_and(|tag| state.is_other_series(tag))
+        || state.rollback_may_scale
 }
 
 /// Whether an upgrade was interrupted while recreating the StatefulSet.

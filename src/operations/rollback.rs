@@ -26,7 +26,7 @@ pub(crate) fn steps(live: &Live, good: &LastGood, profile: Option<&str>) -> Resu
     let target = live.target();
 
     let object = format!("to revision {}", good.revision);
-    let renewed = good.renewed(live.release.get());
+    let renewed = good.renewed(live.release.get().and_then(|it| it.revision.parse().ok()));
     let mut rollback = Step::changes(Verb::ROLL_BACK, object, "keeps the volumes")
         .record(target, move |journal| journal.last_good = Some(renewed.clone()));
     rollback = removal::reinstate(live, rollback, good.revision);

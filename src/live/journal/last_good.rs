@@ -27,13 +27,9 @@ impl LastGood {
             .is_ok_and(|current: u64| self.revision < current && current <= newest)
     }
 
-    /// The record to write before Helm runs again, so that it still applies afterward.
-    pub(crate) fn renewed(&self, release: Option<&HelmRelease>) -> Self {
-        // Clearing a pending release first may take a revision of its own.
-        let retried_from = release.and_then(|release| {
-            release.revision.parse::<u64>().ok()?.checked_add(release.pending().into())
-        });
-        Self { retried_from, ..self.clone() }
+    /// The record to write before Helm runs on top of `revision`, so that it applies afterward.
+    pub(crate) fn renewed(&self, revision: Option<u64>) -> Self {
+        Self { retried_from: revision, ..self.clone() }
     }
 
     pub(super) fn is_valid(&self) -> bool {

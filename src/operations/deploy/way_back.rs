@@ -11,6 +11,7 @@ use crate::live::Live;
 use crate::live::journal::LastGood;
 use crate::live::observe::StateQuery;
 use crate::live::state::BrokerSet;
+use crate::operations::pending_release;
 use crate::operations::rollback::{self, OTHER_SERIES, OTHER_SIZE};
 use crate::profile::Release;
 
@@ -116,7 +117,8 @@ fn working_revision(live: &Live) -> Option<LastGood> {
     let release = live.release.get()?;
     if let Some(good) = rollback::pending(live) {
         // This change replaces the failed pods, and only they show what has run on the data.
-        return rollback::require_safe(live, good).is_ok().then(|| good.renewed(Some(release)));
+        rollback::require_safe(live, good).ok()?;
+        return Some(good.renewed(pending_release::revision_once_cleared(live)));
     }
 
     if !release.deployed() || !live.stateful_set.as_ref().is_some_and(BrokerSet::all_ready) {

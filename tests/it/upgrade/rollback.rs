@@ -168,6 +168,15 @@ fn abandon_finishes_an_interrupted_rollback() {
 }
 
 #[test]
+fn a_rollback_of_a_pending_release_claims_only_its_own_revision() {
+    let world = killed();
+    world.object("release", &objects::release("pending-upgrade", "2"));
+    world.run_killed("kill/before", "helm rollback *", &["abandon", "prodmq", "--yes"]);
+
+    assert_eq!(world.journal()["lastGood"]["retriedFrom"], 2);
+}
+
+#[test]
 fn does_not_undo_a_revision_that_someone_else_made() {
     let world = killed();
     add_third_revision(&world, "deployed");
