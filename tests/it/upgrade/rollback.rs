@@ -181,7 +181,7 @@ fn does_not_undo_a_revision_that_someone_else_made() {
     let world = killed();
     add_third_revision(&world, "deployed");
 
-    let run = world.run(&["abandon", "prodmq", "--yes"]);
+    let run = world.run(&["abandon", "prodmq", "--yes"]).assert_exit(0);
     assert!(!rolls_back(&run), "{run}");
 }
 
@@ -205,7 +205,7 @@ fn never_goes_back_to_an_older_series() {
     let upgrade = ["upgrade", "prodmq", "--yes", "--to", "4.3.8", "--enable-feature-flags"];
     world.run_killed("kill/after", "helm upgrade * --history-max *", &upgrade);
 
-    let run = world.run(&["abandon", "prodmq", "--yes"]);
+    let run = world.run(&["abandon", "prodmq", "--yes"]).assert_exit(0);
     assert!(!rolls_back(&run), "{run}");
 }
 
