@@ -21,7 +21,7 @@ impl DeployPlan {
 pub(crate) struct Phases {
     /// Creates mqctl's Secret, and with it the namespace and the Lease.
     pub(crate) create_secret: Option<Step>,
-    /// Tries the new pod on a throwaway broker. The engine runs it before anything else.
+    /// Tries the new pod on a trial broker. The engine runs it before anything else.
     pub(crate) trial: Option<Step>,
     /// Saves the definitions to this machine.
     pub(crate) backup: Option<Step>,

@@ -226,7 +226,7 @@ fn tls_between_brokers_needs_a_full_shutdown() {
     assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout, @"
     test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi default class
 
-      ~  Test the change           on a throwaway broker
+      ~  Test the change           on a trial broker
       ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       ~  Stop prodmq-2
       ~  Stop prodmq-1

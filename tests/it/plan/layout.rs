@@ -40,7 +40,7 @@ fn diff_adds_the_objects_and_no_steps() {
 
       ~  resources.limits.memory   512Mi -> 2Gi
 
-      ~  Test the change           on a throwaway broker
+      ~  Test the change           on a trial broker
       ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       ~  Upgrade the Helm release  1 object changed
            ~ StatefulSet/prodmq
@@ -113,7 +113,7 @@ fn a_named_entry_of_a_list_shows_only_its_changed_field() {
 
       ~  values.extraEnv.TZ.value   UTC -> CET
 
-      ~  Test the change           on a throwaway broker
+      ~  Test the change           on a trial broker
       ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       ~  Upgrade the Helm release  1 object changed
            ~ StatefulSet/prodmq

@@ -74,7 +74,7 @@ fn plan_explains_changes_of_objects_and_pods() {
     assert_snapshot!(run.stdout, @"
     test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi default class
 
-      ~  Test the change           on a throwaway broker
+      ~  Test the change           on a trial broker
       ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       ~  Upgrade the Helm release  2 objects changed
            ~ ConfigMap/prodmq-config
@@ -101,7 +101,7 @@ fn saves_definitions_before_running_helm() {
     assert_snapshot!(abbreviate(&run.stderr), @"
     test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi default class
 
-      ~  Test the change           on a throwaway broker
+      ~  Test the change           on a trial broker
       ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       ~  Upgrade the Helm release  2 objects changed
            ~ ConfigMap/prodmq-config
@@ -162,7 +162,7 @@ fn reverts_changes_of_other_programs() {
         "error: Apply failed with 1 conflict: conflict with \"kubectl-patch\" using apps/v1: .spec.replicas\n",
     );
     assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout.lines().skip(2).take(5).collect::<Vec<_>>().join("\n"), @"
-    ~  Test the change           on a throwaway broker
+    ~  Test the change           on a trial broker
     ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
     ~  Reset 1 field             reverts changes made outside Helm
          .spec.replicas  (changed by kubectl-patch)

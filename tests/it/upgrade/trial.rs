@@ -1,4 +1,4 @@
-//! The throwaway broker that tries a change first.
+//! The trial broker that tries a change first.
 
 use serde_json::{Value, json};
 

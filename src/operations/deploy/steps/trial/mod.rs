@@ -1,4 +1,4 @@
-//! Boots a throwaway broker with the next revision's pod, before that pod replaces a running one.
+//! Boots a trial broker with the next revision's pod, before that pod replaces a running one.
 //!
 //! Only evidence against the change stops a deploy. Any other outcome is a warning.
 
@@ -48,7 +48,7 @@ pub(crate) fn step(change: &ReleaseChange<'_>, issues_certificate: bool) -> Opti
     let running: Vec<_> = files.chain(change.state.manifest()).collect();
     let current = Revision::new(change.release, &running);
 
-    let step = Step::changes(Verb::TEST, "the change", "on a throwaway broker")
+    let step = Step::changes(Verb::TEST, "the change", "on a trial broker")
         .id(StepId::TRIAL)
         .done("A trial broker started with the change")
         .action(Trial { profile: profile.clone(), revisions, current });
