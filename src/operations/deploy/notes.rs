@@ -141,17 +141,13 @@ pub(super) fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
 
 fn untested_version(change: &ReleaseChange<'_>) -> Option<Text> {
     let series = Series::parse(&change.final_profile().image.tag)?;
-    if series <= NEWEST_TESTED {
+
+    // The profile has its own warning about an unknown version.
+    if series <= NEWEST_TESTED || series > NEWEST_KNOWN {
         return None;
     }
-
-    let warning = if series > NEWEST_KNOWN {
-        format!(
-            "RabbitMQ {series} is newer than this version of mqctl; check its release notes to \
-             make sure that it supports this upgrade"
-        )
-    } else {
+    Some(
         format!("mqctl hasn't been tested with RabbitMQ {series}, so try this in staging first")
-    };
-    Some(warning.into())
+            .into(),
+    )
 }

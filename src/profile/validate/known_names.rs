@@ -103,7 +103,8 @@ pub(super) fn warnings(file: &RawProfile, image: &Image) -> Vec<Warning> {
     {
         let field = if file.version_tag.is_some() { "version" } else { "image.tag" };
         let text = format!(
-            "this version of mqctl knows RabbitMQ up to {NEWEST_KNOWN}; check that {series} exists"
+            "this version of mqctl knows RabbitMQ up to {NEWEST_KNOWN}; check that {series} exists, \
+             and read its release notes"
         );
         warnings.push(Warning::new(field, text));
     }

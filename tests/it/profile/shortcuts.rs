@@ -247,6 +247,6 @@ fn accepts_names_that_a_newer_version_may_have_added() {
     assert_snapshot!(with(fields).run(&CHECK).assert_exit(0).stderr, @"
     warning: `configuration`: unknown setting `heartbeats`; the brokers won't start unless this version or a plugin defines it
     warning: `plugins`: unknown plugin `rabbitmq_mqtt5`; make sure that the image includes it
-    warning: `version`: this version of mqctl knows RabbitMQ up to 4.4; check that 9.9 exists
+    warning: `version`: this version of mqctl knows RabbitMQ up to 4.4; check that 9.9 exists, and read its release notes
     ");
 }

@@ -266,13 +266,13 @@ fn a_new_default_does_not_upgrade_an_existing_release() {
 fn upgrades_past_the_tested_versions_with_a_warning() {
     for (from, to, expected, warning) in [
         ("4.3.8", "4.4", "all 4.4.1", "hasn't been tested with RabbitMQ 4.4"),
-        ("4.4.1", "4.5.0", "all 4.5.0", "4.5 is newer than this version of mqctl"),
+        ("4.4.1", "4.5.0", "all 4.5.0", "this version of mqctl"),
     ] {
         let world = running(from);
         brokers_say(&world, &json!({"version": from, "khepri": true, "flagsOff": ["new"]}));
 
         let run = upgrade(&world, to, &[]).assert_exit(0);
         assert_eq!(steps(&run), expected);
-        assert!(run.output().contains(warning), "{run}");
+        assert_eq!(run.output().matches(warning).count(), 1, "{run}");
     }
 }
