@@ -22,6 +22,7 @@ pub struct SecretAnnotations {
     pub exists: bool,
     /// Stable from the first install until a purge.
     pub uid: Option<String>,
+    pub created: Option<jiff::Timestamp>,
     /// The brokers' default user.
     pub username: Option<String>,
     /// The image tag that the volumes were created for.
@@ -57,6 +58,7 @@ impl SecretAnnotations {
         Self {
             exists: true,
             uid: Some(secret.metadata.uid.clone()),
+            created: secret.metadata.creation_timestamp.parse().ok(),
             username: username.and_then(|bytes| String::from_utf8(bytes).ok()),
             tag: annotation(IMAGE_TAG).filter(|tag| is_tag(tag)),
             booted: annotation(BOOTED_TAG).filter(|tag| is_tag(tag)),

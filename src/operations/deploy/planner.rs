@@ -507,11 +507,11 @@ fn masked_removal(change: &ReleaseChange<'_>) -> Option<Text> {
 /// old template. If the controller gets to one of the pods first, this deletes a replacement that
 /// has only just started.
 fn recreate_stuck_pods(change: &ReleaseChange<'_>) -> Option<Step> {
-    let stuck = change
-        .state
-        .pods
-        .iter()
-        .filter(|pod| pod.needs_recreation() || (change.restarts() && pod.fails_to_start()));
+    let stuck = change.state.pods.iter().filter(|pod| {
+        pod.needs_recreation()
+            || (change.restarts() && pod.fails_to_start())
+            || (change.repairs_first_install() && pod.is_running())
+    });
     let pods: Vec<String> = stuck.map(|pod| pod.name.clone()).collect();
     if pods.is_empty() || change.rollout.is_full_stop {
         return None;

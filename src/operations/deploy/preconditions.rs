@@ -69,7 +69,10 @@ pub(super) fn check_all(change: &ReleaseChange<'_>) -> Result<()> {
 
     refuse(distribution::refused(change))?;
     refuse(fewer_brokers_while_stopped(change))?;
-    if !distribution::tolerates_missing_brokers(change) && !change.removes_brokers() {
+    if !distribution::tolerates_missing_brokers(change)
+        && !change.removes_brokers()
+        && !change.repairs_first_install()
+    {
         refuse(incomplete_cluster(change))?;
         refuse(rollout_blocked_by_alarm(change))?;
     }

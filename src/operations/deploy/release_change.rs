@@ -209,6 +209,28 @@ impl ReleaseChange<'_> {
         self.opt_ins.without_chart && self.state.stateful_set.is_none()
     }
 
+    /// Whether this changes a first installation that never became ready. A rolling restart would
+    /// wait forever, and has no clients to protect.
+    pub(super) fn repairs_first_install(&self) -> bool {
+        let state = self.state;
+        let secret = &state.secret_annotations;
+        if secret.booted.is_some() || state.ready().next().is_some() {
+            return false;
+        }
+
+        // Restored volumes have no recorded boot either, nor do those that mqctl took over during
+        // an outage. But they do have data.
+        let oldest_claim = state.claims.iter().map(|it| &it.metadata.creation_timestamp).min();
+        let claimed: Option<jiff::Timestamp> = oldest_claim.and_then(|time| time.parse().ok());
+        let has_new_volumes = state.journal.restore().is_none()
+            && state.journal.last_backup.is_none()
+            && secret.created.zip(claimed).is_some_and(|(created, claimed)| created <= claimed);
+        let has_messages = self.statuses().any(|it| it.ready > Some(0) || it.unacked > Some(0));
+
+        let is_changed = self.preview().is_some_and(|it| !it.changes.objects.is_empty());
+        is_changed && has_new_volumes && !has_messages
+    }
+
     /// Whether the change replaces every pod.
     pub(super) fn restarts(&self) -> bool {
         match self.preview() {

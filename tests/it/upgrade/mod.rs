@@ -176,6 +176,33 @@ fn reverts_changes_of_other_programs() {
     assert_eq!(owner, "prodmq", "without helm's marks the objects would lose them");
 }
 
+#[test]
+fn repairs_a_first_install_that_never_became_ready() {
+    let never_ready = |claimed: &str| {
+        let world = more_memory();
+        let mut secret = objects::secret(objects::COOKIE, objects::PASSWORD);
+        secret["metadata"]["annotations"].as_object_mut().unwrap().remove("mqctl/booted-tag");
+        secret["metadata"]["creationTimestamp"] = "2026-11-22T08:57:00Z".into();
+        world.object("secret.prodmq-mqctl-credentials", &secret);
+        world.object("statefulset.prodmq", &objects::stateful_set(0, "of other values"));
+
+        for pod in PODS {
+            let mut claim = objects::claim(&format!("data-{pod}"));
+            claim["metadata"]["creationTimestamp"] = claimed.into();
+            world.object(&format!("persistentvolumeclaim.data-{pod}"), &claim);
+            world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false)));
+        }
+        brokers_say(&world, &json!({"running": false, "ready": 0, "unacked": 0}));
+        world.run(&["install", "prodmq", "--dry-run"])
+    };
+
+    let plan = never_ready("2026-11-22T08:57:17Z").assert_exit(0);
+    assert!(plan.stdout.contains("Recreate 3 stuck pods"), "{plan}");
+
+    // Volumes that are older than mqctl's Secret were taken over with their data.
+    assert!(refused(&never_ready("2020-01-01T00:00:00Z"), 78).contains("NOT-WHOLE"));
+}
+
 #[track_caller]
 fn refused(run: &Transcript, code: i32) -> String {
     assert_eq!(run.code, Some(code), "{run}");

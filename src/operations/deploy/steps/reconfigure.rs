@@ -21,7 +21,8 @@ use crate::profile::Release;
 
 /// The pods that mqctl restarts itself, highest ordinal first.
 pub(crate) fn outdated_pods<'a>(change: &ReleaseChange<'a>, runs_helm: bool) -> Vec<&'a BrokerPod> {
-    if change.opt_ins.without_chart || change.rollout.is_full_stop {
+    if change.opt_ins.without_chart || change.rollout.is_full_stop || change.repairs_first_install()
+    {
         return Vec::new();
     }
 
