@@ -168,6 +168,14 @@ impl Page {
         self
     }
 
+    /// Drops the blank line that would have set off a further section.
+    pub(crate) fn trim_end(mut self) -> Self {
+        self.blocks.pop_if(
+            |last| matches!(last, Block::Line { head, body } if head.is_empty() && body.is_empty()),
+        );
+        self
+    }
+
     pub fn is_empty(&self) -> bool {
         self.blocks.is_empty()
     }

@@ -160,7 +160,7 @@ impl<'a> Diagnosis<'a> {
             let wait = mqctl!["doctor", self.snapshot.profile.name, "--wait", "--timeout", "2m"];
             page.labeled(Style::Label, "Next:", wait.comment("waits for the brokers"));
         }
-        page
+        page.trim_end()
     }
 
     pub(super) fn document(&self) -> Findings<'_> {

@@ -84,7 +84,7 @@ fn is_fixed(change: &ReleaseChange<'_>, difference: &Difference, runs_helm: bool
         // The external Service and the users have their own steps.
         DriftKind::Exposure | DriftKind::MissingUser | DriftKind::RemovedUser => true,
         DriftKind::FeatureFlags => {
-            change.operation.enables_flags() || upgrade_path::series_to_prepare(change).is_some()
+            change.opt_ins.all_feature_flags || upgrade_path::series_to_prepare(change).is_some()
         }
         DriftKind::Definitions => change.import.is_some(),
         _ => runs_helm && difference.is_fixed_by_upgrade(),
@@ -141,17 +141,13 @@ pub(super) fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
 
 fn untested_version(change: &ReleaseChange<'_>) -> Option<Text> {
     let series = Series::parse(&change.final_profile().image.tag)?;
-    if series <= NEWEST_TESTED {
+
+    // The profile has its own warning about an unknown version.
+    if series <= NEWEST_TESTED || series > NEWEST_KNOWN {
         return None;
     }
-
-    let warning = if series > NEWEST_KNOWN {
-        format!(
-            "RabbitMQ {series} is newer than this version of mqctl; check its release notes to \
-             make sure that it supports this upgrade"
-        )
-    } else {
+    Some(
         format!("mqctl hasn't been tested with RabbitMQ {series}, so try this in staging first")
-    };
-    Some(warning.into())
+            .into(),
+    )
 }

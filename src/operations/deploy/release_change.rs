@@ -70,15 +70,12 @@ pub(crate) enum Mode {
     Apply(DeployCommand),
 }
 
-/// The command that the plan is for.
+/// The command that the plan is for. Both plan the same steps, but only `install` creates a release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 #[strum(serialize_all = "lowercase")]
 pub enum DeployCommand {
     Install,
-    Upgrade {
-        /// Whether to enable all stable feature flags after the upgrade.
-        enable_feature_flags: bool,
-    },
+    Upgrade,
 }
 
 /// Actions that mqctl refuses unless the user opts in with a flag.
@@ -125,12 +122,10 @@ pub struct NextRevision {
 }
 
 impl Mode {
-    pub(super) fn command(self, state: &ClusterState, opt_ins: OptIns<'_>) -> DeployCommand {
+    pub(super) fn command(self, state: &ClusterState) -> DeployCommand {
         match self {
             Self::Apply(command) => command,
-            Self::Preview if state.release.is_present() => {
-                DeployCommand::Upgrade { enable_feature_flags: opt_ins.all_feature_flags }
-            }
+            Self::Preview if state.release.is_present() => DeployCommand::Upgrade,
             Self::Preview => DeployCommand::Install,
         }
     }
@@ -139,10 +134,6 @@ impl Mode {
 impl DeployCommand {
     pub(super) fn command_name(self) -> &'static str {
         self.into()
-    }
-
-    pub(super) fn enables_flags(self) -> bool {
-        self == Self::Upgrade { enable_feature_flags: true }
     }
 }
 
@@ -214,6 +205,28 @@ impl ReleaseChange<'_> {
     /// Whether another tool deploys the chart, and has not done so yet.
     pub(super) fn awaits_chart(&self) -> bool {
         self.opt_ins.without_chart && self.state.stateful_set.is_none()
+    }
+
+    /// Whether this changes a first installation that never became ready. A rolling restart would
+    /// wait forever, and has no clients to protect.
+    pub(super) fn repairs_first_install(&self) -> bool {
+        let state = self.state;
+        let secret = &state.secret_annotations;
+        if secret.booted.is_some() || state.ready().next().is_some() {
+            return false;
+        }
+
+        // Restored volumes have no recorded boot either, nor do those that mqctl took over during
+        // an outage. But they do have data.
+        let oldest_claim = state.claims.iter().map(|it| &it.metadata.creation_timestamp).min();
+        let claimed: Option<jiff::Timestamp> = oldest_claim.and_then(|time| time.parse().ok());
+        let has_new_volumes = state.journal.restore().is_none()
+            && state.journal.last_backup.is_none()
+            && secret.created.zip(claimed).is_some_and(|(created, claimed)| created <= claimed);
+        let has_messages = self.statuses().any(|it| it.ready > Some(0) || it.unacked > Some(0));
+
+        let is_changed = self.preview().is_some_and(|it| !it.changes.objects.is_empty());
+        is_changed && has_new_volumes && !has_messages
     }
 
     /// Whether the change replaces every pod.

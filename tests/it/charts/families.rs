@@ -25,7 +25,7 @@ fn plan(chart: &str, tag: &str, more: &str) -> Transcript {
 #[test]
 fn plan_names_corrected_chart_defaults() {
     assert_snapshot!(plan("cloudpirates", "4.0.5-management", "").stdout, @"
-    test / rabbitmq / prodmq     Install: cloudpirates rabbitmq-0.21.18 · RabbitMQ 4.0.5-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     Install: cloudpirates rabbitmq-0.21.18 · RabbitMQ 4.0.5-management · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
       ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
@@ -37,7 +37,7 @@ fn plan_names_corrected_chart_defaults() {
     Use -v to see all 6 steps.
     ");
     assert_snapshot!(plan("groundhog2k", "4.3.8-management", "").stdout, @"
-    test / rabbitmq / prodmq     Install: groundhog2k rabbitmq-2.3.6 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     Install: groundhog2k rabbitmq-2.3.6 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
       ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
@@ -50,7 +50,7 @@ fn plan_names_corrected_chart_defaults() {
     Use -v to see all 6 steps.
     ");
     assert_snapshot!(plan("bitnami", "4.1.3", ", resources: {limits: {memory: 1Gi}}").stdout, @"
-    test / rabbitmq / prodmq     Install: bitnami rabbitmq-16.0.16 · RabbitMQ 4.1.3 · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     Install: bitnami rabbitmq-16.0.16 · RabbitMQ 4.1.3 · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
       ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600

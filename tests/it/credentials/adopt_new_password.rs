@@ -134,7 +134,7 @@ fn reinstalls_on_existing_volumes_with_new_secrets() {
     ");
     assert_snapshot!(world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0).output(), @"
     $ mqctl install prodmq --dry-run   [exit 0]
-    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Install the Helm release               1 StatefulSet, 2 Services, 4 other objects
            Will reuse existing volumes and their data: data-prodmq-0, data-prodmq-1, data-prodmq-2

@@ -87,7 +87,7 @@ fn install_creates_the_service_of_the_profile() {
       From outside         the address above
       Password             mqctl credentials show prodmq --reveal
     Next: mqctl status prodmq
-    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
       +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
@@ -114,7 +114,7 @@ fn install_creates_the_service_of_the_profile() {
     let run = world.run(&["plan", "prodmq", "--detailed-exitcode"]).assert_exit(2);
     assert_snapshot!(run.output(), @"
     $ mqctl plan prodmq --detailed-exitcode   [exit 2]
-    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ~  Update Service prodmq-external  endpoints for ready brokers only
 

@@ -69,7 +69,7 @@ fn creates_a_profile_from_a_stable_release() {
     $ mqctl init prodmq --from-release prodmq --chart ./charts/stable-like --yes   [exit 0]
     stdout | No pods were changed. The first upgrade will restart them, so that they read the Erlang cookie and password from Secret prodmq-mqctl-credentials.
     stdout | Next: mqctl upgrade prodmq
-    stderr | test / rabbitmq / prodmq     Take over: stable rabbitmq-6.18.2 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi default class
+    stderr | test / rabbitmq / prodmq     Take over: stable rabbitmq-6.18.2 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
     stderr | 
     stderr |   ·  Compare the profile with the release   the profile renders the same objects
     stderr |   +  Create profiles/prodmq.yaml            with every field documented

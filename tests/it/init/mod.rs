@@ -168,7 +168,7 @@ fn dry_run_prints_the_plan() {
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --dry-run -n shop   [exit 0]
-    test / shop / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi default class
+    test / shop / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create profiles/prodmq.yaml  with every field documented
       ~  Write profiles/.gitignore    keeps *.secrets.yaml out of Git
@@ -231,7 +231,7 @@ fn keeps_an_existing_profile_with_other_content() {
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --dry-run   [exit 0]
-    test / rabbitmq / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ~  Replace profiles/prodmq.yaml  including its comments; see the diff below
       ~  Write profiles/.gitignore     keeps *.secrets.yaml out of Git
@@ -263,7 +263,7 @@ fn force_replaces_the_profile_after_consent() {
     assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --replace --yes   [exit 0]
     Next: mqctl install prodmq
-    test / rabbitmq / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ~  Replace profiles/prodmq.yaml  including its comments; see the diff below
       ~  Write profiles/.gitignore     keeps *.secrets.yaml out of Git
@@ -391,7 +391,7 @@ fn writes_the_profile_to_a_custom_path() {
     assert_snapshot!(run.output(), @"
     $ mqctl init --profile mq/shop.yaml --yes --context test   [exit 0]
     Next: mqctl install --profile mq/shop.yaml
-    test / rabbitmq / shop     New profile: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi default class
+    test / rabbitmq / shop     New profile: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create mq/shop.yaml        with every field documented
       ~  Write mq/.gitignore        keeps *.secrets.yaml out of Git

@@ -147,7 +147,7 @@ fn plan_explains_the_reason_and_the_message_transfer() {
     run.assert_unchanged();
     assert_snapshot!(said(&run), @"
     $ mqctl migrate prodmq --chart builtin --dry-run   [exit 0]
-    test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
       ~  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
@@ -180,7 +180,7 @@ fn moves_and_counts_all_messages() {
     All messages from prodmq are now in prodmq-next.
     Connect to amqp://user@prodmq-next.rabbitmq.svc:5672
     Next: mqctl migrate prodmq --retire   # keeps the volumes
-    test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
       ~  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
@@ -312,7 +312,7 @@ fn reports_queues_missing_in_the_new_cluster() {
     world.object("prodmq-next.moved", &with_shovels(inventory(&QUEUES[..1], &[6000])));
     let run = world.run(&MOVE).assert_exit(3);
     assert_snapshot!(abbreviate(&run.stderr), @"
-    test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
       ~  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
@@ -388,7 +388,7 @@ fn keeps_the_shovels_while_clients_are_connected() {
     let run = world.run(&MOVE).assert_exit(75);
     assert!(!run.calls.iter().any(|call| call.stdin.contains("parameters:clear")), "{run}");
     assert_snapshot!(abbreviate(&run.stderr), @"
-    test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 7 clients
       ~  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
@@ -456,7 +456,7 @@ fn stops_waiting_for_messages_at_the_timeout() {
     world.object("prodmq.moved", &inventory(&QUEUES, &[0, 17]));
     let run = world.run(&[&MOVE[..], &["--timeout", "1s"]].concat()).assert_exit(75);
     assert_snapshot!(run.stderr, @"
-    test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
       ~  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git

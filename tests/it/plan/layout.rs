@@ -36,11 +36,11 @@ const MORE_MEMORY: &str = "resources: {limits: {memory: 2Gi}}\n";
 #[test]
 fn diff_adds_the_objects_and_no_steps() {
     assert_snapshot!(plan(LESS_MEMORY, MORE_MEMORY, &["--diff"]), @"
-    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ~  resources.limits.memory   512Mi -> 2Gi
 
-      ~  Test the change           on a throwaway broker
+      ~  Test the change           on a trial broker
       ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       ~  Upgrade the Helm release  1 object changed
            ~ StatefulSet/prodmq
@@ -109,11 +109,11 @@ fn a_named_entry_of_a_list_shows_only_its_changed_field() {
         format!("values: {{extraEnv: [{entries}]}}\n")
     };
     assert_snapshot!(plan(&variables("UTC"), &variables("CET"), &[]), @"
-    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ~  values.extraEnv.TZ.value   UTC -> CET
 
-      ~  Test the change           on a throwaway broker
+      ~  Test the change           on a trial broker
       ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       ~  Upgrade the Helm release  1 object changed
            ~ StatefulSet/prodmq

@@ -20,7 +20,7 @@ fn plans_a_first_install() {
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl plan prodmq   [exit 0]
-    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
       ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
@@ -122,7 +122,7 @@ fn warns_about_risky_settings() {
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert_snapshot!(run.output(), @"
     $ mqctl plan prodmq   [exit 0]
-    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 2 brokers · 8Gi default class
+    test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 2 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
       ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600

@@ -72,9 +72,9 @@ fn plan_explains_changes_of_objects_and_pods() {
     let run = more_memory().run(&["plan", "prodmq", "--detailed-exitcode"]).assert_exit(2);
     run.assert_unchanged();
     assert_snapshot!(run.stdout, @"
-    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
-      ~  Test the change           on a throwaway broker
+      ~  Test the change           on a trial broker
       ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       ~  Upgrade the Helm release  2 objects changed
            ~ ConfigMap/prodmq-config
@@ -99,9 +99,9 @@ fn saves_definitions_before_running_helm() {
     let world = more_memory();
     let run = world.run(&UPGRADE).assert_exit(0);
     assert_snapshot!(abbreviate(&run.stderr), @"
-    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
-      ~  Test the change           on a throwaway broker
+      ~  Test the change           on a trial broker
       ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       ~  Upgrade the Helm release  2 objects changed
            ~ ConfigMap/prodmq-config
@@ -162,7 +162,7 @@ fn reverts_changes_of_other_programs() {
         "error: Apply failed with 1 conflict: conflict with \"kubectl-patch\" using apps/v1: .spec.replicas\n",
     );
     assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout.lines().skip(2).take(5).collect::<Vec<_>>().join("\n"), @"
-    ~  Test the change           on a throwaway broker
+    ~  Test the change           on a trial broker
     ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
     ~  Reset 1 field             reverts changes made outside Helm
          .spec.replicas  (changed by kubectl-patch)
@@ -174,6 +174,33 @@ fn reverts_changes_of_other_programs() {
     let list: Value = serde_json::from_str(&run.plan_changes()[0].stdin).unwrap();
     let owner = &list["items"][1]["metadata"]["annotations"]["meta.helm.sh/release-name"];
     assert_eq!(owner, "prodmq", "without helm's marks the objects would lose them");
+}
+
+#[test]
+fn repairs_a_first_install_that_never_became_ready() {
+    let never_ready = |claimed: &str| {
+        let world = more_memory();
+        let mut secret = objects::secret(objects::COOKIE, objects::PASSWORD);
+        secret["metadata"]["annotations"].as_object_mut().unwrap().remove("mqctl/booted-tag");
+        secret["metadata"]["creationTimestamp"] = "2026-11-22T08:57:00Z".into();
+        world.object("secret.prodmq-mqctl-credentials", &secret);
+        world.object("statefulset.prodmq", &objects::stateful_set(0, "of other values"));
+
+        for pod in PODS {
+            let mut claim = objects::claim(&format!("data-{pod}"));
+            claim["metadata"]["creationTimestamp"] = claimed.into();
+            world.object(&format!("persistentvolumeclaim.data-{pod}"), &claim);
+            world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false)));
+        }
+        brokers_say(&world, &json!({"running": false, "ready": 0, "unacked": 0}));
+        world.run(&["install", "prodmq", "--dry-run"])
+    };
+
+    let plan = never_ready("2026-11-22T08:57:17Z").assert_exit(0);
+    assert!(plan.stdout.contains("Recreate 3 stuck pods"), "{plan}");
+
+    // Volumes that are older than mqctl's Secret were taken over with their data.
+    assert!(refused(&never_ready("2020-01-01T00:00:00Z"), 78).contains("NOT-WHOLE"));
 }
 
 #[track_caller]

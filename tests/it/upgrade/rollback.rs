@@ -87,6 +87,9 @@ fn goes_back_and_shows_the_cause() {
     ");
 
     world.run(&["abandon", "prodmq", "--yes"]).assert_exit(0).assert_unchanged();
+
+    let status = world.run(&["status", "prodmq"]);
+    assert!(status.stdout.contains("the last change failed"), "{status}");
 }
 
 #[test]
@@ -165,11 +168,20 @@ fn abandon_finishes_an_interrupted_rollback() {
 }
 
 #[test]
+fn a_rollback_of_a_pending_release_claims_only_its_own_revision() {
+    let world = killed();
+    world.object("release", &objects::release("pending-upgrade", "2"));
+    world.run_killed("kill/before", "helm rollback *", &["abandon", "prodmq", "--yes"]);
+
+    assert_eq!(world.journal()["lastGood"]["retriedFrom"], 2);
+}
+
+#[test]
 fn does_not_undo_a_revision_that_someone_else_made() {
     let world = killed();
     add_third_revision(&world, "deployed");
 
-    let run = world.run(&["abandon", "prodmq", "--yes"]);
+    let run = world.run(&["abandon", "prodmq", "--yes"]).assert_exit(0);
     assert!(!rolls_back(&run), "{run}");
 }
 
@@ -193,7 +205,7 @@ fn never_goes_back_to_an_older_series() {
     let upgrade = ["upgrade", "prodmq", "--yes", "--to", "4.3.8", "--enable-feature-flags"];
     world.run_killed("kill/after", "helm upgrade * --history-max *", &upgrade);
 
-    let run = world.run(&["abandon", "prodmq", "--yes"]);
+    let run = world.run(&["abandon", "prodmq", "--yes"]).assert_exit(0);
     assert!(!rolls_back(&run), "{run}");
 }
 
@@ -204,4 +216,18 @@ fn reports_a_revision_that_cannot_be_read() {
 
     let run = upgrade_into_crash_loop(&world);
     assert!(!rolls_back(&run) && run.stderr.contains("couldn't read Helm's history"), "{run}");
+}
+
+#[test]
+fn does_not_suggest_abandon_if_only_the_login_fails() {
+    let world = change_leading_to(&out_of_memory(3));
+    let mut refusing = objects::broker_status("prodmq-0");
+    refusing["login"] = false.into();
+    world.chart("answer.prodmq-0", &refusing);
+
+    let run = upgrade_into_crash_loop(&world);
+    assert!(
+        run.stderr.contains("couldn't verify it") && !run.stderr.contains("mqctl abandon"),
+        "{run}"
+    );
 }

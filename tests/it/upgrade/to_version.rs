@@ -73,9 +73,9 @@ fn shows_all_steps_from_3_10_as_one_plan() {
     let world = with_next_image("3.10.8", "3.11.28");
     let run = upgrade(&world, "4.3", &["--dry-run"]).assert_exit(0);
     assert_snapshot!(run.stdout, @"
-    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
-      ~  Test the change                        on a throwaway broker
+      ~  Test the change                        on a trial broker
       ~  Update profiles/prodmq.yaml            version: 4.3.8
       ·  Save the definitions                   to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       ~  Write Secret prodmq-mqctl-credentials  records the image tag 3.11.28-management; cookie and password unchanged
@@ -266,13 +266,13 @@ fn a_new_default_does_not_upgrade_an_existing_release() {
 fn upgrades_past_the_tested_versions_with_a_warning() {
     for (from, to, expected, warning) in [
         ("4.3.8", "4.4", "all 4.4.1", "hasn't been tested with RabbitMQ 4.4"),
-        ("4.4.1", "4.5.0", "all 4.5.0", "4.5 is newer than this version of mqctl"),
+        ("4.4.1", "4.5.0", "all 4.5.0", "this version of mqctl"),
     ] {
         let world = running(from);
         brokers_say(&world, &json!({"version": from, "khepri": true, "flagsOff": ["new"]}));
 
         let run = upgrade(&world, to, &[]).assert_exit(0);
         assert_eq!(steps(&run), expected);
-        assert!(run.output().contains(warning), "{run}");
+        assert_eq!(run.output().matches(warning).count(), 1, "{run}");
     }
 }

@@ -1,4 +1,4 @@
-//! The throwaway broker that tries a change first.
+//! The trial broker that tries a change first.
 
 use serde_json::{Value, json};
 
@@ -106,6 +106,24 @@ fn an_inconclusive_trial_only_warns() {
     let refusal = r#"Error from server (Forbidden): jobs.batch is forbidden: User "ci" cannot create resource "jobs""#;
     world.respond("kubectl * create *backoffLimit*", 1, "", refusal);
     assert_skipped(&world, "jobs");
+}
+
+#[test]
+fn a_new_node_selector_must_match_a_node() {
+    let new_selector = || restart_with("containers:", "nodeSelector: {pool: a}\n      containers:");
+    let unscheduled = |world: World, message: &str| {
+        let condition = json!({"type": "PodScheduled", "status": "False", "message": message});
+        world.object("trial.1", &json!({"status": {"conditions": [condition]}}));
+        world
+    };
+
+    let mismatch = "2 node(s) didn't match Pod's node affinity/selector";
+    let run = rejected(&unscheduled(new_selector(), mismatch), &["--timeout", "8s"]);
+    assert!(run.stderr.contains("no node matches its scheduling rules"), "{run}");
+
+    let full = format!("1 Insufficient memory, {mismatch}");
+    assert_skipped(&unscheduled(new_selector(), &full), "no node has room");
+    assert_skipped(&unscheduled(more_memory(), mismatch), "didn't match");
 }
 
 #[test]
