@@ -182,6 +182,12 @@ impl Mistake {
 }
 
 fn hanging_commands(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
+    // A start script may run `rabbitmqctl wait` for as long as the boot takes.
+    let was_killed = was_killed(snapshot, broker);
+    if !broker.runs() && !was_killed {
+        return None;
+    }
+
     // The first VM is the broker's own.
     let hanging: Vec<&Process> =
         broker.probe.vms.iter().skip(1).filter(|vm| vm.age > HANG_SECONDS).collect();
@@ -194,7 +200,6 @@ fn hanging_commands(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Find
     let pod = broker.name();
     let ages: Vec<String> = hanging.iter().map(|vm| format_age(vm.age)).collect();
     let pids = hanging.iter().map(|vm| vm.pid.to_string());
-    let was_killed = was_killed(snapshot, broker);
 
     let title = format!("{commands} {are} using memory in {pod}");
     let finding = Finding::error(ErrorCode::CliHung, title)

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::change_preview::ChangePreview;
 use super::phases::DeployPlan;
 use super::planner::{self, Additions};
-use super::release_change::{DeployCommand, Mode, OptIns, ReleaseChange, Rollout};
+use super::release_change::{Mode, OptIns, ReleaseChange, Rollout};
 use super::revisions::Revisions;
 use super::steps::definitions::PendingDefinitions;
 use super::steps::{distribution, recreate_statefulset, secret_values};

@@ -85,10 +85,13 @@ fn assess<'a>(
         HostSource::Setting(_) if snapshot.names.pods.contains(&pod_of(&host)) => {
             (node_name(snapshot, broker, lookup)?, false)
         }
-        HostSource::Setting(key) => (
-            format!("{host}, which is set in `{}`", one_line(key)),
-            failed_host(broker).is_some_and(|(failed, _)| failed == host),
-        ),
+        HostSource::Setting(key) => {
+            // Bitnami's first boot logs nothing, so we can't wait for peer discovery to complain.
+            let finds_peers =
+                key.starts_with("cluster_formation.") && has_cluster_dns(broker) == Some(false);
+            let has_failed = failed_host(broker).is_some_and(|(failed, _)| failed == host);
+            (format!("{host}, which is set in `{}`", one_line(key)), finds_peers || has_failed)
+        }
     };
 
     let severity = if is_needed_to_boot && !broker.runs() {
