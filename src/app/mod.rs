@@ -165,13 +165,14 @@ pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
 pub(crate) fn operation_of(command: &Command) -> Option<OperationKind> {
     Some(match command {
         Command::Install(args) if args.without_chart => OperationKind::InstallWithoutChart,
-        Command::Install(_) => OperationKind::Install,
-        Command::Upgrade(upgrade::UpgradeArgs { options: args })
+        Command::Install(install::InstallArgs { options: args, .. })
+        | Command::Upgrade(upgrade::UpgradeArgs { options: args })
         | Command::Plan(plan::PlanArgs { upgrade: args, .. })
             if args.recreate_statefulset =>
         {
             OperationKind::RecreateStatefulSet
         }
+        Command::Install(_) => OperationKind::Install,
         Command::Plan(_) | Command::Upgrade(_) => OperationKind::Upgrade,
         Command::Scale(args) => OperationKind::Scale(args.brokers),
         Command::Backup(args) => args.operation()?,

@@ -184,6 +184,11 @@ pub(crate) fn ready_line(target: &Target) -> Text {
     text![&target.release, " is ready."]
 }
 
+/// Takes the place of [`ready_line`] after a recovery.
+pub(crate) fn recovered_line(profile: &str) -> Text {
+    text![profile, " is back up."]
+}
+
 fn is<T: TaskOutput>(output: &dyn Any) -> bool {
     output.is::<T>()
 }

@@ -10,7 +10,7 @@ use super::consent::{Consent, require_consent};
 use super::execution::Execution;
 use super::journal::Journals;
 use super::lease::{self, ReleaseLease};
-use super::report::{ExecutionReport, TaskOutput, ready_line};
+use super::report::{ExecutionReport, TaskOutput, ready_line, recovered_line};
 use super::roll_call::RollCall;
 use super::{Impact, Plan, StepId, chart_review, dead_letters, guard, outdated, ownership, run};
 use crate::context::Context;
@@ -361,8 +361,9 @@ impl Context {
             if !report.has_losses() {
                 // If an application is missing, the instructions still apply, but an error follows.
                 let is_success = report.outcome() == ExitCode::Success;
+                let all_clear = [ready_line(&plan.target), recovered_line(plan.profile_name())];
                 for line in &plan.next_steps {
-                    if is_success || *line != ready_line(&plan.target) {
+                    if is_success || !all_clear.contains(line) {
                         output::print_result(line.clone());
                     }
                 }

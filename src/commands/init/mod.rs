@@ -16,6 +16,7 @@ use crate::live::observe::StateQuery;
 use crate::live::observe::permissions::{INIT_PERMISSIONS, INSTALL_PERMISSIONS};
 use crate::live::state::ClusterState;
 use crate::live::{Live, credentials};
+use crate::operations::deploy::preconditions::is_named_like_keyword;
 use crate::operations::profile_file::create::{self, InitInput, read_files};
 use crate::profile::default_queue_type::DefaultQueueType;
 use crate::profile::draft::{InitAnswers, InitField, ProfileDraft};
@@ -160,6 +161,13 @@ pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
     let has_record = state.secret_annotations.profile.as_ref().is_some_and(|it| !it.is_empty());
     if may_take_over && (state.release.is_present() || has_record) {
         return existing_release::take_over(args, &release.target, given, &path, context);
+    }
+
+    if is_named_like_keyword(&release) {
+        let name = release.name();
+        let message = format!("`{name}` is not a valid profile name: it's a YAML keyword");
+        let hint = format!("choose another name, such as mq-{name}");
+        return Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).into());
     }
 
     // An existing release's clients rely on its current default queue type. Omitting the field

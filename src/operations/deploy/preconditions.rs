@@ -125,13 +125,17 @@ fn not_installed(change: &ReleaseChange<'_>) -> Option<Failure> {
 }
 
 /// The built-in chart doesn't quote the release name, and Helm parses YAML 1.1.
-fn keyword_as_name(release: &Release) -> Option<Failure> {
-    let name = release.name();
+pub(crate) fn is_named_like_keyword(release: &Release) -> bool {
     let keywords = ["y", "yes", "on", "true", "n", "no", "off", "false", "null"];
-    if !release.profile.uses_embedded_chart() || !keywords.contains(&name) {
+    release.profile.uses_embedded_chart() && keywords.contains(&release.name())
+}
+
+fn keyword_as_name(release: &Release) -> Option<Failure> {
+    if !is_named_like_keyword(release) {
         return None;
     }
 
+    let name = release.name();
     let message = format!("a release can't be named `{name}`, because that's a YAML keyword");
     let hint = Text::setting(format!("release: mq-{name}")).comment("in the profile");
     Some(Failure::before_changes(ErrorKind::InvalidProfile, message).hint(hint))

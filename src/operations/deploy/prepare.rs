@@ -231,6 +231,7 @@ pub(crate) fn plan_change(
         release,
         later,
         state,
+        now: context.now(),
         credentials,
         chart: profile.chart_source(&context.cache()?),
         timeout: context.timeout_or(profile.timeouts.boot),

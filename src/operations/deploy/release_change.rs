@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Result;
+use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use crate::definitions::Import;
@@ -12,6 +13,7 @@ use crate::diagnosis::drift::exposure::ExposeInput;
 use crate::diagnosis::drift::{Difference, DriftInput};
 use crate::diagnosis::finding::Finding;
 use crate::helm::ChartSource;
+use crate::kube::objects::VolumeClaim;
 use crate::live::Live;
 use crate::live::credentials::ResolvedCredentials;
 use crate::live::preview::UpgradePreview;
@@ -21,6 +23,10 @@ use crate::profile::{Profile, Release};
 use crate::rabbitmq::BrokerStatus;
 use crate::system::secret::SecretKind;
 
+/// How long an installation without a recorded boot counts as new. The brokers may have come up
+/// after mqctl stopped waiting, and served clients ever since.
+const NEW_FOR: SignedDuration = SignedDuration::from_hours(24);
+
 pub struct ReleaseChange<'a> {
     /// The desired state.
     pub release: &'a Release,
@@ -28,6 +34,7 @@ pub struct ReleaseChange<'a> {
     pub later: &'a [Release],
     /// The current state.
     pub state: &'a Live,
+    pub now: Timestamp,
     pub credentials: &'a ResolvedCredentials,
     /// The chart, as it is passed to Helm.
     pub chart: ChartSource,
@@ -210,6 +217,12 @@ impl ReleaseChange<'_> {
     /// Whether this changes a first installation that never became ready. A rolling restart would
     /// wait forever, and has no clients to protect.
     pub(super) fn repairs_first_install(&self) -> bool {
+        self.is_failed_first_install()
+            && self.preview().is_some_and(|it| !it.changes.objects.is_empty())
+    }
+
+    /// Whether the volumes are new, and nothing suggests that a client has ever used them.
+    pub(super) fn is_failed_first_install(&self) -> bool {
         let state = self.state;
         let secret = &state.secret_annotations;
         if secret.booted.is_some() || state.ready().next().is_some() {
@@ -218,15 +231,15 @@ impl ReleaseChange<'_> {
 
         // Restored volumes have no recorded boot either, nor do those that mqctl took over during
         // an outage. But they do have data.
-        let oldest_claim = state.claims.iter().map(|it| &it.metadata.creation_timestamp).min();
-        let claimed: Option<jiff::Timestamp> = oldest_claim.and_then(|time| time.parse().ok());
+        let oldest_claim = state.claims.iter().map(VolumeClaim::data_since).min();
+        let claimed: Option<Timestamp> = oldest_claim.and_then(|time| time.parse().ok());
         let has_new_volumes = state.journal.restore().is_none()
             && state.journal.last_backup.is_none()
-            && secret.created.zip(claimed).is_some_and(|(created, claimed)| created <= claimed);
+            && secret.created.zip(claimed).is_some_and(|(created, claimed)| created <= claimed)
+            && claimed.is_some_and(|claimed| self.now.duration_since(claimed) < NEW_FOR);
         let has_messages = self.statuses().any(|it| it.ready > Some(0) || it.unacked > Some(0));
 
-        let is_changed = self.preview().is_some_and(|it| !it.changes.objects.is_empty());
-        is_changed && has_new_volumes && !has_messages
+        has_new_volumes && !has_messages
     }
 
     /// Whether the change replaces every pod.

@@ -160,7 +160,7 @@ fn needs_upgrade(change: &ReleaseChange<'_>, existing_tag: &str) -> Failure {
         .comment("in the profile; upgrade afterward");
     let mut failure = refusal(ErrorCode::VersionStep, &message).hint(keep);
 
-    if change.state.secret_annotations.booted.is_none() {
+    if change.is_failed_first_install() {
         let purge = mqctl!["delete", profile.name, "--purge"];
         failure = failure.hint(text![format!("if {existing_tag} never ran: "), purge]);
     }

@@ -13,6 +13,7 @@ use crate::diagnosis::evidence::broker_reading::MetadataStore;
 use crate::diagnosis::evidence::{BrokerEvidence, Evidence};
 use crate::diagnosis::strategy::{Strategy, StrategyDetails};
 use crate::engine::health::{self, VerifyHealth};
+use crate::engine::report::recovered_line;
 use crate::engine::{Condition, ExpectedHealth, Plan, Step, StepId, Verb};
 use crate::error::Failure;
 use crate::kube::objects::pod::PodSpec;
@@ -180,7 +181,7 @@ impl<'a> Recovery<'a> {
         warnings.extend(self.image_tag_warning());
         warnings.extend(self.no_backup_warning());
 
-        let mut next_steps = vec![text![name, " is back up."]];
+        let mut next_steps = vec![recovered_line(name)];
         next_steps.extend(self.backup_notice());
 
         if self.input.rotation.is_some() {

@@ -164,8 +164,10 @@ fn the_dry_run_does_not_collide_with_a_terminating_pod() {
 #[test]
 fn rejects_a_release_name_that_is_a_yaml_keyword() {
     let world = World::new();
-    world.profile("off", PROFILE);
+    let init = world.run(&["init", "off", "--yes"]).assert_exit(64);
+    assert!(init.stderr.contains("YAML keyword"), "{init}");
 
+    world.profile("off", PROFILE);
     let run = world.run(&["install", "off", "--yes"]).assert_exit(65);
     run.assert_unchanged();
     assert!(run.stderr.contains("hint: release: mq-off"), "{run}");

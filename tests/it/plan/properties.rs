@@ -174,6 +174,7 @@ fn planned(
     let given = ReleaseChange {
         release,
         state: &Live::new(release, state),
+        now: jiff::Timestamp::UNIX_EPOCH,
         credentials,
         chart,
         timeout: LIMIT,

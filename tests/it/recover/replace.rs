@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::queues::recorded;
 use crate::doctor::probed;
 use crate::harness::objects::{self, PODS};
-use crate::harness::world::World;
+use crate::harness::world::{PROFILE, World};
 
 const REPLACE: [&str; 6] = ["recover", "prodmq", "--strategy", "replace", "--broker", "0"];
 const CONFIRM: [&str; 2] = ["--confirm", "prodmq"];
@@ -75,4 +75,14 @@ fn can_be_finished_or_abandoned_after_each_kill() {
             );
         }
     });
+}
+
+#[test]
+fn gives_no_all_clear_if_an_application_is_missing() {
+    let world = whole();
+    world.profile("prodmq", &format!("{PROFILE}timeouts: {{reconnect: 1s}}\n"));
+    crate::execute::roll_call::lose_consumer(&world);
+
+    let run = world.run(&[&REPLACE[..], &CONFIRM].concat()).assert_exit(5);
+    assert!(!run.stdout.contains("is back up"), "{run}");
 }

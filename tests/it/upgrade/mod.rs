@@ -176,31 +176,51 @@ fn reverts_changes_of_other_programs() {
     assert_eq!(owner, "prodmq", "without helm's marks the objects would lose them");
 }
 
+/// No broker is ready, and no boot was recorded. The ages are in hours.
+fn without_recorded_boot(secret_age: i64, volume_age: i64) -> World {
+    let ago =
+        |hours| (jiff::Timestamp::now() - jiff::SignedDuration::from_hours(hours)).to_string();
+
+    let world = more_memory();
+    let mut secret = objects::secret(objects::COOKIE, objects::PASSWORD);
+    secret["metadata"]["annotations"].as_object_mut().unwrap().remove("mqctl/booted-tag");
+    secret["metadata"]["creationTimestamp"] = ago(secret_age).into();
+    world.object("secret.prodmq-mqctl-credentials", &secret);
+    world.object("statefulset.prodmq", &objects::stateful_set(0, "of other values"));
+
+    for pod in PODS {
+        let mut claim = objects::claim(&format!("data-{pod}"));
+        claim["metadata"]["creationTimestamp"] = ago(volume_age).into();
+        world.object(&format!("persistentvolumeclaim.data-{pod}"), &claim);
+        world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false)));
+    }
+    brokers_say(&world, &json!({"running": false, "ready": 0, "unacked": 0}));
+    world
+}
+
 #[test]
 fn repairs_a_first_install_that_never_became_ready() {
-    let never_ready = |claimed: &str| {
-        let world = more_memory();
-        let mut secret = objects::secret(objects::COOKIE, objects::PASSWORD);
-        secret["metadata"]["annotations"].as_object_mut().unwrap().remove("mqctl/booted-tag");
-        secret["metadata"]["creationTimestamp"] = "2026-11-22T08:57:00Z".into();
-        world.object("secret.prodmq-mqctl-credentials", &secret);
-        world.object("statefulset.prodmq", &objects::stateful_set(0, "of other values"));
-
-        for pod in PODS {
-            let mut claim = objects::claim(&format!("data-{pod}"));
-            claim["metadata"]["creationTimestamp"] = claimed.into();
-            world.object(&format!("persistentvolumeclaim.data-{pod}"), &claim);
-            world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false)));
-        }
-        brokers_say(&world, &json!({"running": false, "ready": 0, "unacked": 0}));
-        world.run(&["install", "prodmq", "--dry-run"])
-    };
-
-    let plan = never_ready("2026-11-22T08:57:17Z").assert_exit(0);
+    let install = ["install", "prodmq", "--dry-run"];
+    let plan = without_recorded_boot(2, 1).run(&install).assert_exit(0);
     assert!(plan.stdout.contains("Recreate 3 stuck pods"), "{plan}");
 
-    // Volumes that are older than mqctl's Secret were taken over with their data.
-    assert!(refused(&never_ready("2020-01-01T00:00:00Z"), 78).contains("NOT-WHOLE"));
+    // Volumes that are older than mqctl's Secret were taken over with their data, and an old
+    // installation may have come up after mqctl stopped waiting.
+    for world in [without_recorded_boot(1, 2), without_recorded_boot(100, 99)] {
+        assert!(refused(&world.run(&install), 78).contains("NOT-WHOLE"));
+    }
+}
+
+#[test]
+fn only_suggests_purging_new_volumes() {
+    for (secret_age, volume_age, is_new) in [(2, 1, true), (1, 2, false), (100, 99, false)] {
+        let world = without_recorded_boot(secret_age, volume_age);
+        world.profile("prodmq", &format!("{PROFILE}image: {{tag: 4.2.1}}\n"));
+
+        let error = refused(&world.run(&["install", "prodmq", "--yes"]), 78);
+        assert!(error.contains("were written by"), "{error}");
+        assert_eq!(error.contains("--purge"), is_new, "{error}");
+    }
 }
 
 #[track_caller]

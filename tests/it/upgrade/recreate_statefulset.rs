@@ -71,6 +71,16 @@ fn no_broker_is_removed_while_the_statefulset_is_missing() {
 }
 
 #[test]
+fn install_records_the_same_operation_as_upgrade() {
+    let world = at_once();
+    let install = ["install", "prodmq", "--recreate-statefulset", "--yes"];
+    world.run_killed("kill/after", "kubectl * delete * --cascade=orphan *", &install);
+
+    let journal = world.journal().to_string();
+    assert!(journal.contains("recreate-stateful-set"), "{journal}");
+}
+
+#[test]
 fn adds_brokers_without_scaling_the_deleted_statefulset() {
     let world = larger();
     let mut set = objects::stateful_set(3, "");
