@@ -85,7 +85,7 @@ pub(super) fn fix(found: &Match, snapshot: &Snapshot, broker: &BrokerSnapshot) -
         }
         ComputedFix::MoreOpenFiles => fix::open_files::raise(snapshot, broker),
         ComputedFix::NodeOfVolume => make_room_near_volume(&case),
-        ComputedFix::NumericUser => case.set(Place::User, &["runAsUser"], case.user_id()),
+        ComputedFix::NumericUser => case.set(Place::User, &["runAsUser"], user_id(broker)),
         ComputedFix::OpenFiles => fix::apply(snapshot, &[Change::Chart(ChartSetting::NoUlimit, 0)]),
         ComputedFix::OtherRegistry => {
             let name = snapshot.profile.image.repository.rsplit('/').next().unwrap_or_default();
@@ -114,7 +114,7 @@ pub(super) fn fix(found: &Match, snapshot: &Snapshot, broker: &BrokerSnapshot) -
         ComputedFix::Toleration => add_toleration(&case),
         ComputedFix::WritableRoot if !is_on_read_only_root(broker, &found.line) => by_hand(None),
         ComputedFix::WritableRoot => case.set(Place::Container, &["readOnlyRootFilesystem"], false),
-        ComputedFix::WritableVolume => make_volume_writable(&case),
+        ComputedFix::WritableVolume => make_volume_writable(snapshot, broker),
     }
 }
 
@@ -154,14 +154,6 @@ impl Case<'_> {
 
     fn set(&self, place: Place, below: &[&str], value: impl Into<Value>) -> Fix {
         fix::apply(self.snapshot, &[Change::field(place, below, value)])
-    }
-
-    /// Returns the user that the broker runs as. The default is 1001 in Bitnami's images and 999 in
-    /// the official one.
-    fn user_id(&self) -> u64 {
-        let user = self.broker.pod.object.spec.security_context.run_as_user;
-        let image = self.broker.pod.image.as_deref().unwrap_or_default();
-        user.unwrap_or(if image.contains("bitnami") { 1001 } else { 999 })
     }
 }
 
@@ -289,22 +281,30 @@ fn is_on_read_only_root(broker: &BrokerSnapshot, line: &str) -> bool {
         && path.is_some_and(|path| !container.volume_mounts.iter().any(|it| it.contains(path)))
 }
 
-fn make_volume_writable(case: &Case<'_>) -> Fix {
-    let user = case.user_id();
-    let Some(group) = case.broker.pod.object.spec.security_context.fs_group else {
-        return case.set(Place::Pod, &["fsGroup"], user);
+/// Returns the user that the broker runs as. The default is 1001 in Bitnami's images and 999 in
+/// the official one.
+fn user_id(broker: &BrokerSnapshot) -> u64 {
+    let user = broker.pod.object.spec.security_context.run_as_user;
+    let image = broker.pod.image.as_deref().unwrap_or_default();
+    user.unwrap_or(if image.contains("bitnami") { 1001 } else { 999 })
+}
+
+pub(super) fn make_volume_writable(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Fix {
+    let user = user_id(broker);
+    let Some(group) = broker.pod.object.spec.security_context.fs_group else {
+        return fix::apply(snapshot, &[Change::field(Place::Pod, &["fsGroup"], user)]);
     };
 
-    let data_dir = &case.snapshot.names.data_dir;
-    let mounts = case.broker.container.volume_mounts.iter().filter(|it| it.contains(data_dir));
+    let data_dir = &snapshot.names.data_dir;
+    let mounts = broker.container.volume_mounts.iter().filter(|it| it.contains(data_dir));
     let Some(mount) = mounts.max_by_key(|mount| mount.path().len()) else {
-        return fix::by_hand(case.snapshot, &format!("mount a volume at {data_dir}"), None);
+        return fix::by_hand(snapshot, &format!("mount a volume at {data_dir}"), None);
     };
 
     // Some storage, such as NFS and hostPath, ignores `fsGroup`.
     let chown = json!({
         "name": "own-volume",
-        "image": case.broker.container.image,
+        "image": broker.container.image,
         "command": ["chown", "-R", format!("{user}:{group}"), mount.path()],
         "securityContext": {"runAsUser": 0, "runAsNonRoot": false},
         "volumeMounts": [{
@@ -313,7 +313,7 @@ fn make_volume_writable(case: &Case<'_>) -> Fix {
             "subPath": mount.sub_path.as_deref().unwrap_or_default(),
         }],
     });
-    fix::apply(case.snapshot, &[Change::Pod(json!({"initContainers": [chown]}))])
+    fix::apply(snapshot, &[Change::Pod(json!({"initContainers": [chown]}))])
 }
 
 /// Restores the broker's access to its message store files without losing messages. Only root can

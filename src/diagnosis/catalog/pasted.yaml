@@ -176,7 +176,6 @@
     - Application rabbit\w* exited with reason:\s*\{
     - \{rabbit,start,\[normal,
     - Crash dump is being written
-    - Couldn't start RabbitMQ in background
   run: mqctl doctor {name}
   remark: searches the whole log
   risk: none; don't delete the volume to make the broker start

@@ -775,3 +775,19 @@
   risk: none; if it stays enabled, a full shutdown can lose queues and users
   source: bitnami/charts issue 16081
   example: Forcing node to start...
+
+- cause: Bitnami's setup failed to boot it, and discarded the log that says why
+  possible_causes:
+    - it has too little CPU to boot in time
+    - a setting is invalid
+    - it can't resolve or reach its peers or the API server
+  code: NOT-READY
+  origin: start
+  patterns:
+    - Couldn't start RabbitMQ in background
+  fix: set the chart value `image.debug` to true, which shows the log of the next attempt
+  computed: edit
+  minor: true
+  risk: none
+  source: Bitnami's RabbitMQ image, `librabbitmq.sh`
+  example: "ERROR ==> Couldn't start RabbitMQ in background."

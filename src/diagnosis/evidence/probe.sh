@@ -74,6 +74,13 @@ section cookie-mode
 for file in "${HOME:-}/.erlang.cookie" /var/lib/rabbitmq/.erlang.cookie; do
   if [ -e "$file" ]; then stat -c '%a' "$file" && break; fi
 done
+section unwritable
+for entry in "$dir" "$base" "$volume"; do
+  [ "$entry" != / ] || continue
+  [ -d "$entry" ] || continue
+  [ -w "$entry" ] || echo "$entry has $(stat -L -c 'owner %u:%g and mode %a' "$entry"), and the container runs as $(id -u):$(id -g)"
+  break
+done
 section resolver
 grep '^search ' /etc/resolv.conf 2>/dev/null
 # The age in seconds and PID of each Erlang VM in this container: the broker's, and any hung CLIs.

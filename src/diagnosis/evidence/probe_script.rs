@@ -39,6 +39,8 @@ pub struct ProbeResult {
     pub traffic: Option<Result<Sample, String>>,
     /// The cookie file's mode in octal, such as `600`.
     pub cookie_mode: Option<String>,
+    /// Describes the data directory's owner and mode, if the container can't write to it.
+    pub unwritable: Option<String>,
     /// The container's Erlang VMs, starting with the broker's.
     pub vms: Vec<Process>,
     pub open_files: Option<OpenFileLimits>,
@@ -164,6 +166,7 @@ impl ProbeResult {
             queues,
             traffic: sections.get("traffic").map(|answer| read_traffic(answer)),
             cookie_mode: section("cookie-mode").split_whitespace().next().map(str::to_owned),
+            unwritable: section("unwritable").lines().find(|it| !it.is_empty()).map(str::to_owned),
             open_files: vms.first().and_then(|vm| OpenFileLimits::of(vm, section("open-files"))),
             vms,
             search_domains: section("resolver").to_owned(),

@@ -110,7 +110,8 @@ fn general_risk(snapshot: &Snapshot, command: &Command, stated: &Risk) -> Option
         Some("credentials") => "brokers may restart, and clients may need new credentials",
         Some("migrate") => "clients have to reconnect to the new brokers",
         Some("rebuild") => "all messages will be lost",
-        Some("ctl") | None => "takes effect immediately, with no plan to review",
+        Some("ctl") => "changes the running broker directly",
+        None => "takes effect immediately, with no plan to review",
         Some(_) => "depends on the plan, which lists any restart or data loss before you confirm",
     })
 }

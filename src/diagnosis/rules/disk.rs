@@ -1,12 +1,14 @@
-//! The rule for full volumes.
+//! Rules for volumes that a broker can't write to.
 
 use crate::chart::settings::Place;
 use crate::diagnosis::boot_failure;
 use crate::diagnosis::catalog::Name;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::fix::{self, Change, Fix};
+use crate::diagnosis::remedy::make_volume_writable;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
+use crate::text::printable::one_line;
 use crate::ui::output;
 
 /// Symptom: the broker crashes with `{error,enospc}` on every boot.
@@ -31,6 +33,17 @@ pub(super) fn full(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Findi
         .evidence(format!("log: {event}"))
         .caution("never delete files on the volume to free space");
     Some(finding)
+}
+
+/// Symptom: the broker never boots. Bitnami's image doesn't log why.
+/// Cause: the volume belongs to another user, as a new hostPath or NFS volume does.
+/// Source: seen with Bitnami's chart 16.0.16 on a hostPath volume.
+pub(super) fn unwritable(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
+    let ownership = broker.probe.unwritable.as_ref().filter(|_| !broker.runs())?;
+
+    let title = format!("{} cannot write to its data directory", broker.name());
+    let fix = make_volume_writable(snapshot, broker).note("unless the volume is mounted read-only");
+    Some(Finding::error(ErrorCode::NotReady, title).evidence(one_line(ownership)).fix(fix))
 }
 
 /// Returns a fix that doubles every broker's volume from its current `size` in bytes.

@@ -110,6 +110,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Start, Broker(rejected::feature_flag)),
     (Layer::Boot, Verdict(&[ErrorCode::AppStopped])),
     (Layer::Boot, Broker(disk::full)),
+    (Layer::Boot, Broker(disk::unwritable)),
     (Layer::Boot, Broker(serving::frozen)),
     (Layer::Boot, Broker(boot::inconsistent)),
     (Layer::Boot, Broker(cluster::empty_broker)),

@@ -122,7 +122,7 @@ fn is_retrying(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
     let BrokerSnapshot { previous_log, last_end, .. } = broker;
     let has_given_up = !events::reasons(previous_log).is_empty()
         || (OWN_EXIT_CODES.contains(&last_end.exit_code)
-            && last_end.seconds() < Some(TYPICAL_START_TIME)
+            && last_end.seconds() < Some(LONG_BOOT)
             && rabbitmq::phase(previous_log, broker.name()) != BootPhase::StartupComplete);
 
     // A healthy broker may fail once, for example because its name doesn't resolve yet.
