@@ -125,3 +125,24 @@ fn finds_broken_dns_at_any_moment_of_a_crash_loop() {
         }
     }
 }
+
+/// Bitnami's image discards the log of its first boot.
+#[test]
+fn explains_a_silent_boot_from_the_state_of_the_pod() {
+    let cases = [
+        ("@@ unwritable\n/data has owner 0:0", "× NOT-READY  rmq-2 cannot write"),
+        (
+            "@@ names\nkubernetes.default.svc cluster 2\napi cluster_formation.k8s.host 2",
+            "× DNS  rmq-2 cannot resolve",
+        ),
+    ];
+    for (section, finding) in cases {
+        let mut scenario = recorded("healthy-khepri");
+        boots(&mut scenario, 2, 20);
+        scenario.logs[2].clear();
+        scenario.probes[2] = format!("{section}\n@@ vms\n201 7\n200 8\n@@ end\n");
+
+        let page = scenario.page();
+        assert!(page.contains(finding) && !page.contains("CLI-HUNG"), "{page}");
+    }
+}
