@@ -23,7 +23,7 @@ use crate::profile::draft::{InitAnswers, InitField, ProfileDraft};
 use crate::profile::existing::{self, ExistingFile};
 use crate::profile::{self, ChartLookupFn, InvalidProfile, Release};
 use crate::system::units::ReleaseName;
-use crate::system::{process, yaml};
+use crate::system::yaml;
 use crate::text::mqctl;
 use chart::NewChart;
 
@@ -122,7 +122,7 @@ impl InitArgs {
 }
 
 pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
-    process::remove_from_env(credentials::INIT_VARIABLES.map(|(_, name)| name.to_owned()).into());
+    credentials::withhold_variables();
 
     let path = profile_path(args, context)?;
     let given = answers_from_flags(args, context, &path)?;

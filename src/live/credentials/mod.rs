@@ -15,7 +15,7 @@ use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::profile::{Profile, Release, SecretSource};
 use crate::system::secret::{Secret, SecretKind, SecretStore};
-use crate::system::secrets_file;
+use crate::system::{process, secrets_file};
 use crate::text::{Command, Text, mqctl, text};
 use crate::ui::output;
 use advice::AdviceInput;
@@ -43,8 +43,8 @@ mod source;
 pub mod tls_secret;
 pub mod users;
 
-/// The variables that `init` reads existing secrets from. The pipeline templates use the same names.
-pub(crate) const INIT_VARIABLES: [(SecretKind, &str); 2] =
+/// The variables that `init` and a first install read existing secrets from.
+const VARIABLES: [(SecretKind, &str); 2] =
     [(SecretKind::ErlangCookie, "RABBITMQ_COOKIE"), (SecretKind::Password, "RABBITMQ_PASSWORD")];
 
 /// Where a secret was found.
@@ -170,11 +170,11 @@ pub(crate) fn without_fallback(
     local(context, profile)
 }
 
-/// Like `local`, and adds the secrets in [`INIT_VARIABLES`].
+/// Like `local`, and adds the secrets in [`VARIABLES`].
 pub(crate) fn for_init(context: &Context, profile: &Profile) -> Result<ResolvedCredentials> {
     let mut credentials = local(context, profile)?;
 
-    for (kind, name) in INIT_VARIABLES {
+    for (kind, name) in VARIABLES {
         if context.variable(name).is_none() {
             continue;
         }
@@ -194,6 +194,40 @@ pub(crate) fn for_init(context: &Context, profile: &Profile) -> Result<ResolvedC
         }
     }
     Ok(credentials)
+}
+
+/// Keeps child processes from inheriting [`VARIABLES`].
+pub(crate) fn withhold_variables() {
+    process::remove_from_env(VARIABLES.map(|(_, name)| name.to_owned()).into());
+}
+
+/// Takes the secrets that would be generated from [`VARIABLES`], since a pipeline has no secrets
+/// file. They never override a stored secret, because applications use the same names.
+pub(crate) fn fill_from_variables(
+    context: &Context,
+    profile: &Profile,
+    credentials: &mut ResolvedCredentials,
+) -> Result<()> {
+    let missing = credentials.to_generate();
+    let (set, unset): (Vec<_>, Vec<_>) = VARIABLES
+        .into_iter()
+        .filter(|(kind, _)| missing.contains(kind))
+        .partition(|(_, name)| context.variable(name).is_some());
+
+    if let ([(_, given)], [(_, forgotten)]) = (set.as_slice(), unset.as_slice()) {
+        let message = format!("`${given}` is set, but `${forgotten}` is not");
+        return Err(Failure::before_changes(ErrorKind::Usage, message)
+            .hint("set both, or unset both to generate new credentials")
+            .into());
+    }
+
+    // Treating them as the profile's sources keeps them out of the pipeline's checkout.
+    for (kind, name) in set {
+        let source = SecretSource::Env(name.to_owned());
+        let secret = resolve(context, profile, kind, &source)?;
+        credentials.insert(kind, secret, CredentialOrigin::Profile(source.to_string()));
+    }
+    Ok(())
 }
 
 /// Like `local`, but leaves out a secret whose source is absent. Never plan a change with the

@@ -132,6 +132,7 @@ pub(crate) fn prepare(
     opt_ins: OptIns<'_>,
     context: &Context,
 ) -> Result<PreparedPlan> {
+    credentials::withhold_variables();
     let release = context.load_with_policy(name, LookupPolicy::Always)?;
     context.require_tools()?;
     let local = read_local_credentials(context, &release.profile)?;
@@ -171,7 +172,12 @@ pub(crate) fn prepare_for(
         }
     }
 
-    let credentials = credentials::check_against_cluster(local, profile, &mut state)?;
+    let mut credentials = credentials::check_against_cluster(local, profile, &mut state)?;
+    // During a migration, the variables would describe the old release.
+    if !matches!(operation, Some(OperationKind::Migrate)) {
+        credentials::fill_from_variables(context, profile, &mut credentials)?;
+    }
+
     let may_move = upgrades && operation.is_some_and(OperationKind::may_move_volumes);
     let moving = if may_move { move_volumes::plan(context, release, &state)? } else { None };
 

@@ -67,3 +67,26 @@ fn init_stores_a_given_secret_and_never_replaces_it() {
         assert!(read(&world, SECRETS_FILE).contains(secret));
     }
 }
+
+#[test]
+fn a_first_install_takes_a_missing_secret_from_its_variable() {
+    let world = World::new();
+    let sources = "credentials: {erlangCookie: {file: cookie.txt}}";
+    world.profile("prodmq", &format!("format: 1\nnamespace: rabbitmq\n{sources}\n"));
+    world.write("work/profiles/cookie.txt", COOKIE);
+
+    let install = ["install", "prodmq", "--yes", "-vv"];
+    let run = world.run_with(("RABBITMQ_PASSWORD", PASSWORD), &install).assert_exit(0);
+    assert!(run.stderr.contains("$RABBITMQ_PASSWORD"), "{run}");
+    assert!(!run.output().contains(PASSWORD), "{run}");
+    assert!(!world.path(SECRETS_FILE).exists());
+}
+
+#[test]
+fn a_first_install_refuses_only_one_of_the_variables() {
+    let world = World::new();
+    let install = ["install", "prodmq", "--yes"];
+    let run = world.run_with(("RABBITMQ_COOKIE", COOKIE), &install).assert_exit(64);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("but `$RABBITMQ_PASSWORD` is not"), "{run}");
+}
