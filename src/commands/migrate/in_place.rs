@@ -92,7 +92,7 @@ impl InPlaceChange<'_> {
         let delete = text![mqctl!["delete", name], "   "]
             .comment("keeps the volumes and the Secret; disconnects all clients");
         let install = text![mqctl!["install", name], "  "].comment(format!(
-            "reuses the volumes; clients can reconnect {}",
+            "reuses the volumes; in-cluster clients can reconnect {}",
             self.describe_address()
         ));
 

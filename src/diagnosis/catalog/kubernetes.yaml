@@ -250,6 +250,16 @@
   source: Kubernetes, `k8s.io/apiserver/pkg/util/webhook`
   example: 'Internal error occurred: failed calling webhook "policy.example.com": connect: connection refused'
 
+- cause: the StatefulSet's name is too long for its pods' revision label
+  code: ADMISSION
+  origin: admission
+  patterns:
+    - 'metadata\.labels: Invalid value: "[a-z0-9.-]+-[4-9bcdf]{6,10}": must be no more than 63'
+  fix: recreate the StatefulSet with a name of at most 52 characters
+  risk: the new StatefulSet won't use any volumes of the old one
+  source: seen with a 58-character name
+  example: 'Pod "q-0" is invalid: metadata.labels: Invalid value: "q-b8bb8d465": must be no more than 63 characters'
+
 - cause: the pod's service account does not exist
   code: ADMISSION
   origin: admission

@@ -677,6 +677,22 @@
   source: rabbitmq-server issue 1670
   example: 'Error during startup: {error,emfile}'
 
+- cause: its start script isn't allowed to act as root
+  possible_causes:
+    - the container's capabilities were dropped
+    - the storage doesn't trust root, as with NFS
+  code: NOT-READY
+  origin: start
+  patterns:
+    - '^chown: .*: Operation not permitted'
+    - failed switching to .*operation not permitted
+  fix: set `runAsUser` to the broker's user, so that the script doesn't need to
+  computed: numeric-user
+  minor: true
+  risk: none
+  source: seen with the official image's entry point and `drop [ALL]`
+  example: "chown: changing ownership of '/var/lib/rabbitmq': Operation not permitted"
+
 - cause: it has no permission to write to its volume
   code: NOT-READY
   origin: start

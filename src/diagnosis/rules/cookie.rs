@@ -131,13 +131,22 @@ pub(super) fn unusable_file(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opt
     } else {
         format!("{pod} cannot use its cookie file")
     };
+    let is_empty = evidence.contains("Too short");
     let finding =
         Finding::error(ErrorCode::Cookie, title).warning_if(broker.runs()).evidence(evidence);
-    Some(match protect_cookie(snapshot, broker) {
-        Some(fix) => finding.fix(fix),
-        None => finding
-            .fix(Fix::delete_pods(&snapshot.target, &[], &[pod]))
-            .caution("the file is rewritten on startup"),
+
+    // Only our own chart is known to rewrite the file for each new pod.
+    let new_pod = Fix::delete_pods(&snapshot.target, &[], &[pod]);
+    Some(if snapshot.profile.unmanaged().is_none() && snapshot.profile.uses_embedded_chart() {
+        finding.fix(new_pod).caution("the file is rewritten on startup")
+    } else if is_empty {
+        let what = "set an Erlang cookie, and delete any empty .erlang.cookie file from the volume";
+        finding
+            .possible_causes(["no cookie is configured", "an empty file was left on the volume"])
+            .fix(fix::by_hand(snapshot, what, None))
+    } else {
+        let retry = new_pod.note("only helps if the pod sets the file's owner and mode on startup");
+        finding.fix(protect_cookie(snapshot, broker).unwrap_or(retry))
     })
 }
 

@@ -79,7 +79,7 @@ pub(super) fn volume_pending(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Op
 
     let finding =
         Finding::error(ErrorCode::PvcPending, format!("{} cannot get a volume", broker.name()))
-            .subjects([name])
+            .subjects([name, broker.name()])
             .evidence(format!("{name}: {}, StorageClass {class}", claim.status.phase))
             .evidence_lines(&broker.claim_warning)
             .possible_causes(causes)

@@ -38,7 +38,10 @@ impl Event {
     pub(crate) fn is_informative_warning(&self) -> bool {
         let is_retry = self.reason == "BackOff"
             || matches!(self.message.as_str(), "Error: ErrImagePull" | "Error: ImagePullBackOff");
-        self.r#type == "Warning" && !is_retry
+
+        // Kubernetes reports a claim that nothing provisions as `Normal`.
+        let is_unbound = matches!(self.reason.as_str(), "FailedBinding" | "ExternalProvisioning");
+        (self.r#type == "Warning" || is_unbound) && !is_retry
     }
 
     pub(crate) fn is_failed_probe(&self) -> bool {

@@ -4,6 +4,7 @@
 //! never seen, and for programs other than RabbitMQ. Clients can write to a broker's log, so the
 //! result may be quoted but must not decide anything.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
@@ -45,7 +46,10 @@ static TROUBLE: LazyLock<Regex> = LazyLock::new(|| {
 });
 /// Lines that sound alarming, but that every boot or every crash produces.
 static ROUTINE: LazyLock<Regex> = LazyLock::new(|| {
-    pattern("^Crash dump is being|^\\[os_mon\\]|By default, this feature can still be used")
+    pattern(
+        "^Crash dump is being|^\\[os_mon\\]|By default, this feature can still be used\
+         |^unable to retrieve container logs",
+    )
 });
 /// How Erlang repeats the reason for a failed boot on its way out.
 static ECHO: LazyLock<Regex> = LazyLock::new(|| {
@@ -143,23 +147,20 @@ pub(crate) fn digest(log: &str) -> Vec<Quote> {
 /// Returns the errors that a running broker has kept logging since this time, and any setting that
 /// it complained about while booting. RabbitMQ only says that once, and then ignores the setting.
 pub(crate) fn lasting_errors(log: &str, since: Timestamp) -> Vec<Quote> {
-    if !["erro", "crit"].iter().any(|level| log.contains(level)) {
-        return Vec::new();
-    }
-
     let entries = entries(&as_text_format(&strip_colors(log)));
     let booted = entries.iter().position(|entry| LISTENING.is_match(&entry.text)).unwrap_or(0);
     let (boot, service) = entries.split_at(booted);
 
+    // The level isn't a reliable guide: a fatal TLS alert, for example, is only a notice.
     let recent = service.iter().filter(|entry| Timestamp::read(&entry.time) >= Some(since));
     let mut quotes = distinct(recent.filter_map(Entry::quote));
-    quotes.retain(|quote| quote.times >= REPEATED);
+    quotes.retain(|quote| quote.times >= REPEATED && quote.weight >= Weight::Warning);
 
-    let complaints = boot.iter().filter(|entry| BAD_SETTING.is_match(&entry.text));
+    let complaints = boot.iter().filter(|it| it.is_error && BAD_SETTING.is_match(&it.text));
     quotes.extend(distinct(complaints.filter_map(Entry::quote)));
 
-    let errors = quotes.iter().filter(|quote| quote.weight >= Weight::CrashReport);
-    errors.take(MAX_ERRORS).map(Quote::shortened).collect()
+    quotes.sort_by_key(|quote| Reverse(quote.weight));
+    quotes.iter().take(MAX_ERRORS).map(Quote::shortened).collect()
 }
 
 impl Quote {
@@ -386,6 +387,16 @@ Kernel pid terminated (application_controller) ({application_start_failure,unhea
         let error = "chmod: /data/.erlang.cookie: Operation not permitted";
         assert_eq!(texts(&format!("{error}\none\ntwo\nthree")), [error, "three"]);
         assert_eq!(texts("one\ntwo\nthree\nfour"), ["two", "three", "four"]);
+    }
+
+    #[test]
+    fn a_repeated_failure_counts_at_any_level() {
+        let start = "2026-03-02 08:00:01.1+00:00";
+        let log = |text| [7, 8, 9].map(|pid| format!("{start} [notice] <0.{pid}.0> {text}\n"));
+        let count = |text| lasting_errors(&log(text).concat(), Timestamp(0)).len();
+
+        assert_eq!(count("TLS server: generated SERVER ALERT: Fatal - Certificate required"), 1);
+        assert_eq!(count("client unexpectedly closed TCP connection"), 0);
     }
 
     #[test]

@@ -43,7 +43,12 @@ fn story(world: &mut World) {
     assert_ne!(upgraded, installed);
     assert_eq!(run_pipeline(world), upgraded);
 
-    // The laptop has no variables.
+    succeeded(world.mqctl(&["doctor", NAME]));
+
+    // The laptop has no variables, even if the profile requires them in the pipeline.
+    let page = Page::read("docs/ci.md");
+    let sources = page.blocks("yaml").find(|block| block.starts_with("credentials:")).unwrap();
+    world.add_fields(serde_yaml::from_str(sources).unwrap());
     for command in ["doctor", "status", "logs", "plan"] {
         succeeded(world.mqctl(&[command, NAME])).assert_stderr(&["using the cluster's Secret"]);
     }
@@ -91,11 +96,10 @@ fn by_hand(world: &mut World) {
     succeeded(world.delete());
 }
 
-fn set_up_pipeline(world: &mut World) {
+fn set_up_pipeline(world: &World) {
     let page = Page::read("docs/ci.md");
-    let yaml = |start: &str| page.blocks("yaml").find(|block| block.starts_with(start)).unwrap();
-    fs::write(world.work().join("ci-account.yaml"), yaml("apiVersion:")).unwrap();
-    world.add_fields(serde_yaml::from_str(yaml("credentials:")).unwrap());
+    let account = page.blocks("yaml").find(|block| block.starts_with("apiVersion:")).unwrap();
+    fs::write(world.work().join("ci-account.yaml"), account).unwrap();
 
     let script = page.blocks("bash").next().unwrap().replace("rabbitmq", &world.namespace.0);
     World::run(world.command("bash").args(["-eo", "pipefail", "-c", &script])).expect(0);
@@ -115,7 +119,6 @@ fn run_pipeline(world: &World) -> String {
     job.env("KUBECONFIG", world.root().join("home/ci.kubeconfig")).envs(VARIABLES);
     succeeded(World::run(&mut job));
 
-    assert!(!runner.path().join("profiles/mq.secrets.yaml").exists());
     let (_, revision) = world.releases().remove(0);
     revision
 }

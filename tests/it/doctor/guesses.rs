@@ -113,3 +113,10 @@ fn raises_the_open_file_limit_no_further_than_the_hard_limit() {
         assert!(has(&finding, "steps", step), "{finding}");
     }
 }
+
+#[test]
+fn a_failed_chown_calls_for_another_user_rather_than_a_group() {
+    let line = "chown: changing ownership of '/var/lib/rabbitmq': Operation not permitted";
+    let page = crashed(line).page();
+    assert!(page.contains("runAsUser") && page.contains("capabilities"), "{page}");
+}
