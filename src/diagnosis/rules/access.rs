@@ -92,13 +92,15 @@ fn default_user_password(snapshot: &Snapshot) -> Option<Finding> {
         users.is_some_and(|users| users.iter().any(|known| known.name == *user))
     })?;
 
-    let title =
-        format!("the password for `{}` doesn't match the one given to the pods", one_line(user));
+    let title = format!("the brokers reject the pods' password for `{}`", one_line(user));
     let change = change_password(snapshot, broker);
     let fails_probe = probes::is_login_refused(broker);
     let finding = Finding::error(ErrorCode::CredPvc, title)
         .warning_if(!fails_probe)
-        .evidence("a broker only reads that password on first boot")
+        .possible_causes([
+            "it changed after the first boot, which is the only time that a broker reads it",
+            "it ends with a line break, as it does after `echo PASSWORD | base64`",
+        ])
         .evidence_lines(fails_probe.then_some("the probes are failing because they log in with it"))
         .fix(
             Fix::operation(change)

@@ -9,6 +9,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::snapshot::duration;
+use crate::kube::kubectl;
 use crate::kube::objects::Event;
 use crate::kube::objects::pod::{ContainerStatus, Volume};
 use crate::kube::read::Read;
@@ -17,8 +18,9 @@ use crate::kube::tools::Tools;
 use crate::live::state::{BrokerPod, PodState};
 use crate::rabbitmq::log::digest::{self, Quote, Weight, covers, readable};
 use crate::rabbitmq::log::trusted::LOG_LINES;
-use crate::system::parallel;
+use crate::system::process::StdinPart;
 use crate::system::units::count;
+use crate::system::{character_codes, parallel};
 
 mod cited_lines;
 pub(crate) mod report;
@@ -49,6 +51,8 @@ enum SymptomSource {
     Log,
     #[strum(to_string = "previous log")]
     PreviousLog,
+    #[strum(to_string = "log file")]
+    LogFile,
     #[strum(to_string = "configuration")]
     Configuration,
 }
@@ -93,6 +97,8 @@ pub(crate) fn headline(symptoms: &[Symptom]) -> Option<&str> {
 pub(crate) struct Details {
     /// The current and previous logs of init containers and unready sidecars, by container name.
     other_logs: Vec<(String, [String; 2])>,
+    /// The end of the log, if the broker writes it to a file.
+    log_file: Option<String>,
     cited_lines: Vec<String>,
 }
 
@@ -102,7 +108,8 @@ impl Details {
     }
 
     pub(crate) fn texts_mut(&mut self) -> impl Iterator<Item = &mut String> {
-        self.other_logs.iter_mut().flat_map(|(_, logs)| logs).chain(&mut self.cited_lines)
+        let logs = self.other_logs.iter_mut().flat_map(|(_, logs)| logs);
+        logs.chain(&mut self.log_file).chain(&mut self.cited_lines)
     }
 }
 
@@ -132,16 +139,32 @@ impl Observed<'_> {
         let other_logs = parallel::map(&others, MAX_PARALLEL_READS, |container| {
             (container.name.clone(), fetch_logs(tools, self.target, &self.pod.name, container))
         });
+        let log_file = self.fetch_log_file(tools);
 
-        let mut errors: Vec<Quote> = self.logs.iter().flat_map(|log| digest::digest(log)).collect();
+        let mut errors: Vec<Quote> =
+            self.logs.iter().chain(&log_file).flat_map(|log| digest::digest(log)).collect();
         errors.retain(|quote| quote.weight > Weight::Warning);
         let cited_lines = cited_lines::fetch(tools, self.target, &self.pod.object.spec, &errors);
 
-        let mut details = Details { other_logs, cited_lines };
+        let mut details = Details { other_logs, log_file, cited_lines };
         for text in details.texts_mut() {
             *text = redact(text);
         }
         details
+    }
+
+    /// A chart that replaces the image's configuration also turns off its console logging. The
+    /// console then ends with a banner that names the file.
+    fn fetch_log_file(&self, tools: &Tools) -> Option<String> {
+        if !self.pod.is_running() || !self.logs[0].contains("Logs: /") {
+            return None;
+        }
+
+        let script = vec![StdinPart::Text(include_str!("log_file.sh").to_owned())];
+        let read =
+            kubectl::exec_script(self.target, &self.pod.name, &self.target.container, script);
+        let reply = tools.local.unrecorded(|| tools.run(&read)).ok()?;
+        reply.success().then(|| character_codes::long_log_as_text(&reply.stdout))
     }
 
     pub(crate) fn symptoms(&self, details: &Details) -> Vec<Symptom> {
@@ -171,9 +194,11 @@ impl Observed<'_> {
         let cited = details.cited_lines.iter();
         symptoms.extend(cited.map(|line| Symptom::new(SymptomSource::Configuration, line)));
 
-        for warning in self.warnings() {
-            if !symptoms.iter().any(|known| warning.is_in(&known.text)) {
-                symptoms.push(warning);
+        let in_file = details.log_file.iter().flat_map(|log| digest::digest(log));
+        let in_file = in_file.map(|quote| Symptom::quoting(SymptomSource::LogFile, quote));
+        for symptom in in_file.chain(self.warnings()) {
+            if !symptoms.iter().any(|known| symptom.is_in(&known.text)) {
+                symptoms.push(symptom);
             }
         }
         symptoms

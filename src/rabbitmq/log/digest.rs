@@ -48,7 +48,8 @@ static TROUBLE: LazyLock<Regex> = LazyLock::new(|| {
 static ROUTINE: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         "^Crash dump is being|^\\[os_mon\\]|By default, this feature can still be used\
-         |^unable to retrieve container logs",
+         |^unable to retrieve container logs|^HTTP listener registry could not find context\
+         |^Logging: switching to|^Application syslog exited with reason: stopped",
     )
 });
 /// How Erlang repeats the reason for a failed boot on its way out.
