@@ -71,7 +71,7 @@ fn values_of(chart: &str) -> String {
 
 #[test]
 fn passes_values_under_the_keys_of_each_chart() {
-    assert_snapshot!(values_of("stable"), @r#"{"fullnameOverride":"prodmq","image":{"registry":"docker.io","repository":"library/rabbitmq","tag":"4.3.8-management"},"livenessProbe":{"initialDelaySeconds":600},"persistence":{"size":"8Gi"},"rabbitmq":{"existingErlangSecret":"prodmq-mqctl-credentials","existingPasswordSecret":"prodmq-mqctl-credentials","username":"user"},"replicas":3}"#);
+    assert_snapshot!(values_of("stable"), @r#"{"fullnameOverride":"prodmq","image":{"registry":"docker.io","repository":"library/rabbitmq","tag":"4.3.8-management"},"livenessProbe":{"initialDelaySeconds":600},"persistence":{"size":"8Gi"},"podManagementPolicy":"Parallel","rabbitmq":{"existingErlangSecret":"prodmq-mqctl-credentials","existingPasswordSecret":"prodmq-mqctl-credentials","username":"user"},"replicas":3}"#);
     assert_snapshot!(values_of("cloudpirates"), @r#"{"auth":{"existingSecret":"prodmq-mqctl-credentials","username":"user"},"fullnameOverride":"prodmq","image":{"registry":"docker.io","repository":"library/rabbitmq","tag":"4.3.8-management"},"livenessProbe":{"initialDelaySeconds":600},"peerDiscoveryK8sPlugin":{"enabled":true},"persistence":{"size":"8Gi"},"replicaCount":3}"#);
     assert_snapshot!(values_of("groundhog2k"), @r#"{"authentication":{"erlangCookie":{"secretKey":"erlang-cookie"},"existingSecret":"prodmq-mqctl-credentials","password":{"secretKey":"password"},"user":{"secretKey":"username"}},"fullnameOverride":"prodmq","image":{"registry":"docker.io","repository":"library/rabbitmq","tag":"4.3.8-management"},"k8sPeerDiscoveryPlugin":{"enabled":true},"podManagementPolicy":"Parallel","replicaCount":3,"startupProbe":{"failureThreshold":75},"storage":{"requestedSize":"8Gi"},"terminationGracePeriodSeconds":120}"#);
     assert_snapshot!(values_of("bitnami"), @r#"{"auth":{"existingErlangSecret":"prodmq-mqctl-credentials","existingPasswordSecret":"prodmq-mqctl-credentials","username":"user"},"customLivenessProbe":{"exec":{"command":["rabbitmq-diagnostics","-q","ping"]},"failureThreshold":6,"initialDelaySeconds":120,"periodSeconds":30,"timeoutSeconds":20},"customReadinessProbe":{"exec":{"command":["sh","-c","! pgrep -f '^/bin/bash /opt/bitnami/scripts/rabbitmq/entrypoint.sh' && rabbitmq-diagnostics -q check_running && rabbitmq-diagnostics -q check_local_alarms"]},"initialDelaySeconds":10,"periodSeconds":30,"timeoutSeconds":20},"fullnameOverride":"prodmq","global":{"security":{"allowInsecureImages":true}},"image":{"registry":"docker.io","repository":"library/rabbitmq","tag":"4.3.8-management"},"persistence":{"size":"8Gi"},"podManagementPolicy":"Parallel","replicaCount":3,"resources":{"limits":{"ephemeral-storage":"2Gi","memory":"1Gi"},"requests":{"cpu":"250m","ephemeral-storage":"50Mi","memory":"1Gi"}}}"#);
@@ -106,72 +106,25 @@ fn shows_how_a_profile_maps_to_another_chart() {
     let run = world.run(&["inspect", "prodmq"]).assert_exit(65);
     assert_snapshot!(abbreviate(&without_files(&run)), @r#"
     $ mqctl inspect prodmq   [exit 65]
-    stdout | test / rabbitmq / prodmq
+    stdout | test / rabbitmq / prodmq     profiles/prodmq.yaml · bitnami rabbitmq-16.0.16
     stdout | 
-    stdout | field                                      value                              from                            passed as
-    stdout | release                                    prodmq                             derived from file name          release
-    stdout | namespace                                  rabbitmq                           line 2                          --namespace
-    stdout | context                                    test                               derived from kubeconfig         --kube-context
-    stdout | protected                                  false                              default                         not passed
-    stdout | chart.ref                                  profiles/../charts/bitnami-like    line 3                          chart
-    stdout | chart.version                              16.0.16                            derived from chart              not passed
-    stdout | chart.dialect                              bitnami                            derived from chart              not passed
-    stdout | image.repository                           rabbitmq                           line 4                          values
-    stdout | image.tag                                  4.3.8-management                   line 4                          values
-    stdout | replicas                                   3                                  default                         values
-    stdout | storage.class                              (cluster default)                  default                         values
-    stdout | storage.size                               8Gi                                default                         values
-    stdout | credentials.username                       user                               default                         values
-    stdout | credentials.password                       -                                  Secret, or generated            not passed: Secret
-    stdout | credentials.erlangCookie                   -                                  Secret, or generated            not passed: Secret
-    stdout | timeouts.install                           10m                                default                         --timeout
-    stdout | timeouts.boot                              10m                                default                         not passed
-    stdout | timeouts.reconnect                         1m                                 default                         not passed
-    stdout | expose                                     -                                  default                         not passed
-    stdout | definitions                                -                                  default                         not passed: broker
-    stdout | values.fullnameOverride                    prodmq                             line 5                          values
-    stdout | image.registry                             docker.io                          derived from image.repository   values
-    stdout | auth.existingPasswordSecret                prodmq-mqctl-credentials           derived from release            values
-    stdout | auth.existingErlangSecret                  prodmq-mqctl-credentials           derived from release            values
-    stdout | global.security.allowInsecureImages        true                               derived from image.repository   values
-    stdout | podManagementPolicy                        Parallel                           mqctl (see below)               values
-    stdout | customLivenessProbe.exec.command           ["rabbitmq-diagnostics","-q","p…   mqctl (see below)               values
-    stdout | customLivenessProbe.failureThreshold       6                                  mqctl (see below)               values
-    stdout | customLivenessProbe.initialDelaySeconds    120                                mqctl (see below)               values
-    stdout | customLivenessProbe.periodSeconds          30                                 mqctl (see below)               values
-    stdout | customLivenessProbe.timeoutSeconds         20                                 mqctl (see below)               values
-    stdout | customReadinessProbe.exec.command          ["sh","-c","! pgrep -f '^/bin/b…   mqctl (see below)               values
-    stdout | customReadinessProbe.initialDelaySeconds   10                                 mqctl (see below)               values
-    stdout | customReadinessProbe.periodSeconds         30                                 mqctl (see below)               values
-    stdout | customReadinessProbe.timeoutSeconds        20                                 mqctl (see below)               values
-    stdout | resources.limits.ephemeral-storage         2Gi                                mqctl (see below)               values
-    stdout | resources.limits.memory                    1Gi                                mqctl (see below)               values
-    stdout | resources.requests.cpu                     250m                               mqctl (see below)               values
-    stdout | resources.requests.ephemeral-storage       50Mi                               mqctl (see below)               values
-    stdout | resources.requests.memory                  1Gi                                mqctl (see below)               values
+    stdout | field                     value                            from
+    stdout | chart.ref                 profiles/../charts/bitnami-like  line 3
+    stdout | image.repository          rabbitmq                         line 4
+    stdout | image.tag                 4.3.8-management                 line 4
+    stdout | replicas                  3                                default
+    stdout | storage.class             (cluster default)                default
+    stdout | storage.size              8Gi                              default
+    stdout | credentials.username      user                             default
+    stdout | credentials.password      -                                Secret, or generated
+    stdout | credentials.erlangCookie  -                                Secret, or generated
+    stdout | values.fullnameOverride   prodmq                           line 5
     stdout | 
-    stdout | profile   profiles/prodmq.yaml
-    stdout | chart     bitnami rabbitmq-16.0.16
-    stdout | image     rabbitmq:4.3.8-management
-    stdout | 
-    stdout | Chart defaults that mqctl overrides, unless you set them in `values:`
-    stdout | podManagementPolicy: Parallel                pods that start in order wait for each other forever after a full shutdown
-    stdout | customLivenessProbe                          the default probe logs in, so it kills the brokers after a password change
-    stdout | customReadinessProbe                         the default probe logs in, so all pods become unready after a password change
-    stdout | resources.limits.ephemeral-storage: 2Gi      the default preset limits a broker to 384Mi of memory and throttles its CPU
-    stdout | resources.limits.memory: 1Gi
-    stdout | resources.requests.cpu: 250m
-    stdout | resources.requests.ephemeral-storage: 50Mi
-    stdout | resources.requests.memory: 1Gi
-    stdout | 
-    stdout | Objects from mqctl's built-in list (`helm template` rejected the values)
-    stdout | Service                 by helm         prodmq, prodmq-headless
-    stdout | StatefulSet             by helm         prodmq
-    stdout | Secret                  by mqctl        prodmq-mqctl-credentials
-    stdout | Pod                     by Kubernetes   prodmq-0, prodmq-1, prodmq-2
-    stdout | PersistentVolumeClaim   by Kubernetes   data-prodmq-0, data-prodmq-1, data-prodmq-2
+    stdout | Risks weren't checked: `helm template` rejected the values
+    stdout | Use -v to see all settings, chart overrides, objects and risks.
     stderr | error: profiles/prodmq.yaml: the chart rejected these settings: `helm template`: not here
-    stderr | hint: helm show values profiles/../charts/bitnami-like   # lists the available `values`
+    stderr | hint: helm show values profiles/../charts/bitnami-like
+    stderr |       # lists the available `values`
     1. reads helm template prodmq profiles/../charts/bitnami-like --values - HELM_TARGET
       < {
       <   "auth": {
@@ -253,12 +206,6 @@ fn resolves_a_deadlock_of_stable_and_names_the_setting() {
     The StatefulSet now starts pods in parallel. Commit the change to profiles/prodmq.yaml.
     Recovery strategies
       1   start all brokers together   loses nothing   about 30 s   recommended
-      -   newest-first        refused: the start order doesn't matter on Khepri
-      -   forget              refused: no volume was lost
-      -   replace             refused: use --broker to choose whose data to discard
-      -   force-boot          refused: a force boot has no effect on Khepri; use `together`
-      -   khepri-standalone   refused: a majority of the volumes survived and can boot normally; use `together`
-      -   repair              refused: no broker is running without its metadata
 
        0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
     test / rabbitmq / prodmq     Recovery: start all brokers together

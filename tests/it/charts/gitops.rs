@@ -63,17 +63,22 @@ fn says_what_the_export_lacks() {
     let run = world.run(&arguments("values", &[])).assert_exit(0);
     assert_snapshot!(run.stderr, @"
     Not included: Secret prodmq-mqctl-credentials with the keys erlang-cookie, password, username
-      mqctl install prodmq --without-chart   # before you deploy; also creates the namespace
+      mqctl install prodmq --without-chart
+      # before you deploy; also creates the namespace
     Not included: Secret prodmq-mqctl-tls with the generated certificate
-      mqctl install prodmq --without-chart   # before you deploy, and to renew it
+      mqctl install prodmq --without-chart
+      # before you deploy, and to renew it
     Not included: the built-in chart; export it with this version of mqctl
       mqctl chart export charts/rabbitmq
     Not included: Service prodmq-external for clients outside the cluster
-      mqctl install prodmq --without-chart   # after you deploy
+      mqctl install prodmq --without-chart
+      # after you deploy
     Not included: the definitions in profiles/./d.json
-      mqctl install prodmq --without-chart   # after you deploy
+      mqctl install prodmq --without-chart
+      # after you deploy
     Not included: the profile's `users`
-      mqctl install prodmq --without-chart   # after you deploy
+      mqctl install prodmq --without-chart
+      # after you deploy
     Included: `initialQueueType: classic`, because the default queue type is stored on the volumes
     ");
     let json =

@@ -108,7 +108,8 @@ fn prints_the_command_that_installs_the_operator() {
     assert_snapshot!(refused.output(), @"
     $ mqctl install prodmq --yes   [exit 78]
     error: the RabbitMQ Cluster Operator is not installed in this cluster; nothing was changed
-    hint: kubectl --context test --namespace rabbitmq-system apply --filename https://github.com/rabbitmq/cluster-operator/releases/download/v2.20.0/cluster-operator.yml   # as a cluster administrator
+    hint: kubectl --context test --namespace rabbitmq-system apply --filename https://github.com/rabbitmq/cluster-operator/releases/download/v2.20.0/cluster-operator.yml
+          # as a cluster administrator
     see: mqctl explain OPERATOR
     ");
 }
@@ -166,7 +167,8 @@ fn refuses_to_install_over_a_cluster_that_is_being_deleted() {
     assert_snapshot!(refused.output(), @"
     $ mqctl install prodmq --yes   [exit 75]
     error: RabbitmqCluster `prodmq` is waiting for the operator to finish deleting it; nothing was changed
-    hint: kubectl --context test --namespace rabbitmq get pods --all-namespaces --selector app.kubernetes.io/name=rabbitmq-cluster-operator   # then try again
+    hint: kubectl --context test --namespace rabbitmq get pods --all-namespaces --selector app.kubernetes.io/name=rabbitmq-cluster-operator
+          # then try again
     see: mqctl explain OPERATOR
     ");
 }
@@ -181,7 +183,8 @@ fn refuses_to_turn_a_release_of_the_built_in_chart_into_a_rabbitmq_cluster() {
     $ mqctl upgrade prodmq --yes   [exit 78]
     error: release `prodmq` already exists with chart `mqctl-rabbitmq-1.1.0`; nothing was changed
     hint: chart: builtin   # in the profile
-    hint: mqctl migrate prodmq --chart operator   # then run this to switch charts
+    hint: mqctl migrate prodmq --chart operator
+          # then run this to switch charts
     see: mqctl explain RELEASE-TAKEN
     ");
 }
@@ -216,7 +219,8 @@ fn refuses_to_start_empty_beside_the_volumes_of_another_chart() {
     world.profile("prodmq", &format!("{PROFILE}chart: operator\n"));
     assert_snapshot!(refused(&world, "install"), @"
     error: the brokers would start empty: their data is in `data-prodmq-0`, but this chart uses different volumes; nothing was changed
-    hint: restore `chart` and `values` in the profile, then run mqctl install prodmq
+    hint: restore `chart` and `values` in the profile, then run 
+          mqctl install prodmq
     hint: after that, use `mqctl migrate prodmq` to move the data, or `mqctl delete prodmq --purge` to delete it
     see: mqctl explain VOLUMES
     ");
@@ -250,7 +254,8 @@ fn does_not_start_a_cluster_with_zero_replicas() {
     let world = changed(|cluster| cluster["spec"]["replicas"] = 0.into());
     assert_snapshot!(refused(&world, "start"), @"
     error: the RabbitmqCluster `prodmq` has zero replicas; nothing was changed
-    hint: mqctl upgrade prodmq   # restores the replica count from the profile
+    hint: mqctl upgrade prodmq
+          # restores the replica count from the profile
     see: mqctl explain OPERATOR
     ");
 }
@@ -297,7 +302,8 @@ fn check_names_the_missing_operator() {
     test / rabbitmq / prodmq
     tools         passed    helm 3.19, kubectl 1.34, Kubernetes 1.34
     operator      failed    the RabbitMQ Cluster Operator is not installed in this cluster
-      hint: kubectl --context test --namespace rabbitmq-system apply --filename https://github.com/rabbitmq/cluster-operator/releases/download/v2.20.0/cluster-operator.yml   # as a cluster administrator
+      hint: kubectl --context test --namespace rabbitmq-system apply --filename https://github.com/rabbitmq/cluster-operator/releases/download/v2.20.0/cluster-operator.yml
+            # as a cluster administrator
       hint: mqctl explain OPERATOR
     storage       failed    `storage.class`: the cluster has no default StorageClass; available: standard
       hint: storage: {class: NAME}   # in the profile

@@ -162,7 +162,8 @@ fn quotes_helm_if_the_chart_is_not_found() {
     let run = refused("ref: acme/rabbitmq, version: 1.0.0", "Error: repo acme not found");
     assert_snapshot!(run.stderr, @"
     error: could not fetch chart `acme/rabbitmq` 1.0.0: helm: repo acme not found; nothing was changed
-    hint: helm repo add acme URL   # see the chart's documentation for the URL
+    hint: helm repo add acme URL
+          # see the chart's documentation for the URL
     ");
     let run = refused(
         "ref: bitnami/rabbitmq, version: 16.0.17",
@@ -178,7 +179,8 @@ fn quotes_helm_if_the_chart_is_not_found() {
     );
     assert_snapshot!(run.stderr, @r#"
     error: could not fetch chart `oci://registry.example/charts/rabbitmq` 1.0.0: helm: failed to perform "FetchReference" on source: unauthorized; nothing was changed
-    hint: helm registry login registry.example   # if the registry requires a login
+    hint: helm registry login registry.example
+          # if the registry requires a login
     "#);
 }
 

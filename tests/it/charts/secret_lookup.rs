@@ -42,7 +42,8 @@ fn reports_a_secret_without_the_expected_passwords() {
     run.assert_unchanged();
     assert_snapshot!(run.stderr, @"
     error: the chart could not find the password and Erlang cookie in its Secret (PASSWORDS ERROR); nothing was changed
-    hint: mqctl credentials adopt prodmq   # restores the Secret from the brokers
+    hint: mqctl credentials adopt prodmq
+          # restores the Secret from the brokers
     see: mqctl explain HELM-PASSWORDS
     ");
 }

@@ -65,6 +65,9 @@ fn lists_all_codes() {
     VHOST-CLOSED         a virtual host is refusing all connections
     EXCHANGE-TYPE        an exchange needs a plugin that isn't running
     NO-ENDPOINTS         the Service doesn't route to any broker
+    PORT-MISMATCH        a Service port or probe doesn't match the broker's listeners
+    MISSING-USER         the configured user doesn't exist or has no permissions
+    MISSING-PLUGIN       a plugin is configured, but isn't running
     METADATA-STORE       brokers are running, but the metadata store is incomplete
     STREAM-COORDINATOR   the stream coordinator has no leader or is missing a member
     VOLUME-REPLACED      a broker's volume was replaced with a blank one
@@ -98,7 +101,7 @@ fn lists_all_codes() {
     BACKUP               the last backup failed or is out of date
     BROKER-WARNING       a running broker logged a known problem
     PVC-PENDING          a volume claim is stuck waiting for a volume
-    DNS                  a broker can't resolve another broker's hostname
+    DNS                  a broker can't resolve a hostname that it needs
     QQ-LEADERLESS        quorum queues or streams have no leader
     QQ-MEMBERS           quorum queues or streams have too few running members
     STOPPED-Q            classic queues or virtual hosts are down

@@ -47,6 +47,7 @@ fn names_the_failure_within_a_list_of_several_lines() {
     decoded: 2026-03-02 08:00:01.2+00:00 [error] <0.1.0> {error,"queue b1: cluster_not_formed"}
     QQ-LEADERLESS  a new quorum queue could not start on a majority of its brokers
       fix:   mqctl doctor NAME
+      note:  replace NAME with the profile or release name
       risk:  none
     see: mqctl explain QQ-LEADERLESS
     "#);

@@ -91,7 +91,8 @@ fn restores_a_lost_secrets_file_without_running_brokers() {
     assert_snapshot!(run.output(), @"
     $ mqctl credentials adopt prodmq --yes   [exit 0]
     Adopted the credentials.
-    Next: mqctl install prodmq   # starts the brokers
+    Next: mqctl install prodmq
+          # starts the brokers
     test / rabbitmq / prodmq     Adopt the cluster's credentials
 
       ~  Write prodmq.secrets.yaml  Erlang cookie and password from the Secret
@@ -110,7 +111,8 @@ fn install_suggests_adopt_for_missing_credentials() {
     assert_snapshot!(refused(&forgotten(PASSWORD), &["install", "prodmq", "--yes"]), @"
     $ mqctl install prodmq --yes   [exit 78]
     error: could not find the Erlang cookie and password for the existing volumes of `prodmq` (data-prodmq-0, data-prodmq-1, data-prodmq-2); nothing was changed
-    hint: read them from the brokers: mqctl credentials adopt prodmq
+    hint: read them from the brokers: 
+          mqctl credentials adopt prodmq
     hint: or restore profiles/prodmq.secrets.yaml (keys erlangCookie, password; chmod 600)
     see: mqctl explain CRED-UNKNOWN
     ");
@@ -123,7 +125,10 @@ fn install_suggests_adopt_for_missing_credentials() {
     assert_snapshot!(refused(&one_is_lost, &["install", "prodmq", "--yes"]), @"
     $ mqctl install prodmq --yes   [exit 78]
     error: could not find the Erlang cookie for the existing volumes of `prodmq` (data-prodmq-0, data-prodmq-1, data-prodmq-2); nothing was changed
-    hint: keep the data and set a new Erlang cookie: mqctl credentials adopt prodmq, then mqctl install prodmq
+    hint: keep the data and set a new Erlang cookie: 
+          mqctl credentials adopt prodmq
+          then 
+          mqctl install prodmq
     hint: or restore profiles/prodmq.secrets.yaml (keys erlangCookie, password; chmod 600)
     see: mqctl explain CRED-UNKNOWN
     ");
@@ -178,8 +183,10 @@ fn replaces_a_secret_that_differs_from_the_brokers() {
                                     cookie      password
       prodmq.secrets.yaml           e79a…46     0cbf…e2
       Secret in the cluster         deb8…55     5b6c…9c     <- differs
-    hint: use the cluster's credentials: mqctl credentials adopt prodmq
-    hint: or change the cluster to match: mqctl credentials rotate prodmq --cookie
+    hint: use the cluster's credentials: 
+          mqctl credentials adopt prodmq
+    hint: or change the cluster to match: 
+          mqctl credentials rotate prodmq --cookie
     see: mqctl explain CRED-MISMATCH
     ");
     assert_snapshot!(world.run(&DRY).assert_exit(0).output(), @"
@@ -227,7 +234,8 @@ fn names_the_value_for_a_source_that_mqctl_cannot_write() {
     assert_snapshot!(run.output(), @"
     $ mqctl credentials adopt prodmq --yes   [exit 78]
     error: the password from $MQ_PASSWORD is wrong, and mqctl cannot change it there (expected sha256:0cbf130646e2); nothing was changed
-    hint: mqctl credentials show prodmq --reveal   # prints the correct one from the Secret
+    hint: mqctl credentials show prodmq --reveal
+          # prints the correct one from the Secret
     see: mqctl explain CRED-MISMATCH
     ");
     let file = fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
@@ -260,7 +268,8 @@ fn rejects_adoption_without_evidence() {
     assert_snapshot!(refused(&divided, &ADOPT), @"
     $ mqctl credentials adopt prodmq --yes   [exit 78]
     error: the brokers use different Erlang cookies: `prodmq-0` has e79a…46, `prodmq-1` has abab…ab; nothing was changed
-    hint: restart the broker that has the wrong cookie: kubectl --context test --namespace rabbitmq delete pod prodmq-1
+    hint: restart the broker that has the wrong cookie: 
+          kubectl --context test --namespace rabbitmq delete pod prodmq-1
     see: mqctl explain CRED-MISMATCH
     ");
 
@@ -273,7 +282,8 @@ fn rejects_adoption_without_evidence() {
     assert_snapshot!(refused(&booting, &[&ADOPT[..], &["--new-password"]].concat()), @"
     $ mqctl credentials adopt prodmq --yes --new-password   [exit 78]
     error: could not find the password, and no broker is ready to check or change it; nothing was changed
-    hint: mqctl status prodmq   # run the same command again when a broker is ready
+    hint: mqctl status prodmq
+          # run the same command again when a broker is ready
     see: mqctl explain CRED-UNKNOWN
     ");
 
@@ -284,8 +294,10 @@ fn rejects_adoption_without_evidence() {
     assert_snapshot!(refused(&cut_short, &ADOPT), @"
     $ mqctl credentials adopt prodmq --yes   [exit 78]
     error: the Erlang cookie rotation for `prodmq` was interrupted; nothing was changed
-    hint: mqctl credentials rotate prodmq --cookie   # finishes it
-    hint: mqctl abandon prodmq   # abandons it
+    hint: mqctl credentials rotate prodmq --cookie
+          # finishes it
+    hint: mqctl abandon prodmq
+          # abandons it
     see: mqctl explain UNFINISHED
     ");
 }

@@ -54,7 +54,8 @@ fn adopts_the_secret_of_a_deleted_release() {
     assert_snapshot!(run.output(), @"
     $ mqctl credentials adopt prodmq --yes   [exit 0]
     Adopted the credentials.
-    Next: mqctl install prodmq   # starts the brokers
+    Next: mqctl install prodmq
+          # starts the brokers
     test / rabbitmq / prodmq     Adopt the cluster's credentials
 
       ~  Write prodmq.secrets.yaml              Erlang cookie and password from Secret prodmq; backup: old-eb8c8e7a7aea.prodmq.secrets.yaml

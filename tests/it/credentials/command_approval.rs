@@ -48,7 +48,8 @@ fn rejects_unapproved_source_commands() {
     $ mqctl plan prodmq   [exit 64]
     error: the profile runs a command that has not been approved on this machine; nothing was changed
       profiles/prodmq.yaml:4  `credentials.password`  ./password.sh 'a b'
-    hint: mqctl credentials show prodmq   # run in a terminal to approve it
+    hint: mqctl credentials show prodmq
+          # run in a terminal to approve it
     hint: in a pipeline that trusts the profile, pass --allow-commands or set MQCTL_ALLOW_COMMANDS=1
     see: mqctl explain CONSENT
     ");

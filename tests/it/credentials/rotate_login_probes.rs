@@ -39,8 +39,10 @@ fn refuses_a_new_password_until_an_upgrade_replaces_the_probes() {
     run.assert_unchanged();
     assert_snapshot!(run.stderr, @"
     error: the probes of `prodmq` may log in with the password, so changing it would make every pod unready; nothing was changed
-    hint: mqctl upgrade prodmq   # replaces these probes; then run the same command again
-    hint: mqctl delete prodmq && mqctl credentials rotate prodmq && mqctl install prodmq   # changes it with downtime, keeping the volumes
+    hint: mqctl upgrade prodmq
+          # replaces these probes; then run the same command again
+    hint: mqctl delete prodmq && mqctl credentials rotate prodmq && mqctl install prodmq
+          # changes it with downtime, keeping the volumes
     ");
 
     // A pod that the rollout hasn't reached yet still has the old probe.

@@ -164,7 +164,8 @@ fn rejects_a_user_of_another_owner() {
     assert_snapshot!(refused(&world.run(&UPGRADE), 78), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
     error: `users`: user `orders` already exists, and mqctl did not create it; nothing was changed
-    hint: choose a different name, or allow mqctl to change and delete this user: kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- rabbitmqctl set_user_tags orders mqctl:rabbitmq/prodmq monitoring
+    hint: choose a different name, or allow mqctl to change and delete this user: 
+          kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- rabbitmqctl set_user_tags orders mqctl:rabbitmq/prodmq monitoring
     ");
 
     let world = with_users(World::with_secrets());
@@ -290,6 +291,7 @@ fn reports_all_mistakes_of_users() {
      10:46  `users.3.password.secret`      unknown key; valid keys: name, key
      10:69  `users.3.permissions`          expected a list, found a string
      11:3   `users.4`                      expected a mapping with name, password, binding, permissions, tags
-    hint: mqctl profile schema   # a JSON Schema for your editor
+    hint: mqctl profile schema
+          # a JSON Schema for your editor
     ");
 }

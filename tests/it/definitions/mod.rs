@@ -125,7 +125,8 @@ fn rejects_an_invalid_file_before_any_change() {
     assert_snapshot!(refused(&world.run(&["check", "--offline", "prodmq"]), 65), @"
     $ mqctl check --offline prodmq   [exit 65]
     error: `definitions`: `profiles/prodmq.definitions.json`: file not found
-    hint: mqctl definitions export NAME --file FILE   # creates the file from running brokers
+    hint: mqctl definitions export NAME --file FILE
+          # creates the file from running brokers
     ");
 }
 

@@ -81,7 +81,7 @@ fn bitnami_defaults() -> Value {
 fn manifests_get_a_patch_and_a_file_for_the_setting() {
     assert_snapshot!(memory_fix(&short_of_memory()), @r#"
     prodmq-0, prodmq-1, prodmq-2 assume more memory than the container's limit
-    kubectl create configmap prodmq-settings --from-literal '90-settings.conf=total_memory_available_override_value = 858993456' && kubectl patch statefulset/prodmq --type strategic --patch '{"spec":{"template":{"spec":{"containers":[{"name":"rabbitmq","resources":{"limits":{"memory":"1024Mi"}},"volumeMounts":[{"mountPath":"/etc/rabbitmq/conf.d/90-settings.conf","name":"added-settings","subPath":"90-settings.conf"}]}],"volumes":[{"configMap":{"name":"prodmq-settings"},"name":"added-settings"}]}}}}'     make the same change in its manifests
+    kubectl create configmap prodmq-settings --from-literal '90-settings.conf=total_memory_available_override_value = 858993456' && kubectl patch statefulset/prodmq --type strategic --patch '{"spec":{"template":{"spec":{"containers":[{"name":"rabbitmq","resources":{"limits":{"memory":"1024Mi"}},"volumeMounts":[{"mountPath":"/etc/rabbitmq/conf.d/90-settings.conf","name":"added-settings","subPath":"90-settings.conf"}]}],"volumes":[{"configMap":{"name":"prodmq-settings"},"name":"added-settings"}]}}}}'   # make the same change in its manifests
     the brokers restart one at a time, so clients have to reconnect and transient messages are lost
     "#);
 }
@@ -99,7 +99,7 @@ fn an_existing_file_is_edited_without_being_printed() {
     world.object("configmap.conf", &conf);
     assert_snapshot!(memory_fix(&world), @r#"
     prodmq-0, prodmq-1, prodmq-2 assume more memory than the container's limit
-    kubectl get configmap/conf --output json | jq '.data."rabbitmq.conf" |= (gsub("(^|\n) *total_memory_available_override_value *=.*"; "") | . + "\ntotal_memory_available_override_value = 858993456\n")' | kubectl replace --filename - && kubectl patch statefulset/prodmq --type strategic --patch '{"spec":{"template":{"spec":{"containers":[{"name":"rabbitmq","resources":{"limits":{"memory":"1024Mi"}}}]}}}}'     make the same change in its manifests
+    kubectl get configmap/conf --output json | jq '.data."rabbitmq.conf" |= (gsub("(^|\n) *total_memory_available_override_value *=.*"; "") | . + "\ntotal_memory_available_override_value = 858993456\n")' | kubectl replace --filename - && kubectl patch statefulset/prodmq --type strategic --patch '{"spec":{"template":{"spec":{"containers":[{"name":"rabbitmq","resources":{"limits":{"memory":"1024Mi"}}}]}}}}'   # make the same change in its manifests
     the brokers restart one at a time, so clients have to reconnect and transient messages are lost
     "#);
 }
@@ -112,8 +112,8 @@ fn a_known_chart_gets_its_values_and_keeps_its_preset() {
         from_helm("rabbitmq/templates/statefulset.yaml", "rabbitmq-16.0.16", &chart, &json!({}));
     assert_snapshot!(memory_fix(&world), @"
     prodmq-0, prodmq-1, prodmq-2 assume more memory than the container's limit
-    helm upgrade prodmq oci://registry-1.docker.io/bitnamicharts/rabbitmq --version 16.0.16 --reuse-values --set 'extraConfiguration=total_memory_available_override_value = 858993456' --set resources.limits.memory=1024Mi --set resources.requests.cpu=250m     make the same change in your values file
-    the brokers restart one at a time, so clients have to reconnect and transient messages are lost
+    helm upgrade prodmq oci://registry-1.docker.io/bitnamicharts/rabbitmq --version 16.0.16 --reuse-values --set 'extraConfiguration=total_memory_available_override_value = 858993456' --set resources.limits.memory=1024Mi --set resources.requests.cpu=250m   # make the same change in your values file
+    the brokers restart one at a time, so clients have to reconnect and transient messages are lost; Helm reuses its stored values, so check them first if others can edit Secrets in this namespace
     ");
 }
 
@@ -126,8 +126,8 @@ fn a_subchart_gets_its_values_below_its_alias() {
         from_helm("shop/charts/bus/templates/statefulset.yaml", "bus-16.0.16", &chart, &values);
     assert_snapshot!(memory_fix(&world), @r#"
     prodmq-0, prodmq-1, prodmq-2 assume more memory than the container's limit
-    helm get values prodmq --all --output json | jq '{bus: {extraConfiguration: (.bus.extraConfiguration | . + "\ntotal_memory_available_override_value = 858993456\n")}}' | helm upgrade prodmq CHART --version 1.2.0 --reuse-values --set bus.resources.limits.memory=1024Mi --values -     replace CHART with the location of `shop-1.2.0`; make the same change in your values file
-    the brokers restart one at a time, so clients have to reconnect and transient messages are lost
+    helm get values prodmq --all --output json | jq '{bus: {extraConfiguration: (.bus.extraConfiguration | . + "\ntotal_memory_available_override_value = 858993456\n")}}' | helm upgrade prodmq CHART --version 1.2.0 --reuse-values --set bus.resources.limits.memory=1024Mi --values -   # replace CHART with the location of the chart shop-1.2.0; make the same change in your values file
+    the brokers restart one at a time, so clients have to reconnect and transient messages are lost; Helm reuses its stored values, so check them first if others can edit Secrets in this namespace
     "#);
 }
 
@@ -196,7 +196,7 @@ fn git_gets_a_description_and_no_patch() {
     });
     assert_snapshot!(memory_fix(&world), @"
     prodmq-0, prodmq-1, prodmq-2 assume more memory than the container's limit
-    in the Git source of Flux Kustomization `apps`, merge `spec: {template: {spec: {containers: [{name: rabbitmq, resources: {limits: {memory: 1024Mi}}}]}}}` into statefulset/prodmq, and add `total_memory_available_override_value = 858993456` to rabbitmq.conf; once that's synced: mqctl --namespace rabbitmq doctor prodmq --wait
+    in the Git source of Flux Kustomization `apps`, merge `spec: {template: {spec: {containers: [{name: rabbitmq, resources: {limits: {memory: 1024Mi}}}]}}}` into statefulset/prodmq, and add `total_memory_available_override_value = 858993456` to rabbitmq.conf, and sync it, then: mqctl --namespace rabbitmq doctor prodmq --wait
     the brokers restart one at a time, so clients have to reconnect and transient messages are lost
     ");
 }

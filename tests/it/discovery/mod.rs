@@ -89,7 +89,8 @@ fn lists_several_releases_and_diagnoses_all() {
       rabbitmq/prodmq
       shop/bus
     hint: run the same command with one of these as the release name
-    hint: mqctl doctor -A   # checks all of them
+    hint: mqctl doctor -A
+          # checks all of them
     ");
 
     let report = world.run(&["doctor", "-A", "-o", "json"]).assert_exit(4).json();
@@ -147,7 +148,7 @@ fn a_mistyped_profile_is_corrected_instead_of_installed() {
 fn no_fix_needs_a_profile() {
     let world = without_mqctl(doctor::without_image());
     let report = world.run(&["doctor", "-o", "json"]).assert_exit(4).json();
-    assert_snapshot!(report["findings"][0]["fix"].as_str().unwrap(), @"correct the image name and tag: kubectl --context test --namespace rabbitmq edit statefulset/prodmq && kubectl --context test --namespace rabbitmq delete pod --ignore-not-found prodmq-2     make the same change in its manifests");
+    assert_snapshot!(report["findings"][0]["fix"].as_str().unwrap(), @"kubectl --context test --namespace rabbitmq edit statefulset/prodmq && kubectl --context test --namespace rabbitmq delete pod --ignore-not-found prodmq-2   # in the editor, correct the image name and tag; make the same change in its manifests");
 }
 
 #[test]

@@ -34,7 +34,8 @@ fn finds_the_force_boot_setting_in_the_statefulset() {
     assert_snapshot!(told(&stable), @"
     ‼ FORCEBOOT-ON  force boot is still enabled for rmq-0, rmq-1, rmq-2, so the next start will ignore newer metadata on the other brokers
         it's set in the StatefulSet
-        fix:   remove the force-boot setting from the pod template, then: mqctl upgrade rmq
+        fix:   remove the force-boot setting from the pod template
+        then:  mqctl upgrade rmq
         risk:  the brokers restart one at a time, so clients have to reconnect and transient messages are lost; if it stays enabled, newer queues, users and settings can be lost
         see:   mqctl explain FORCEBOOT-ON
     ");
@@ -69,7 +70,7 @@ fn reports_an_interrupted_force_boot() {
         it's set in the StatefulSet
         a recovery (force-boot) was interrupted
         fix:   mqctl recover rmq
-        risk:  none; if it stays enabled, newer queues, users and settings can be lost
+        risk:  depends on the plan, which lists any restart or data loss before you confirm; if it stays enabled, newer queues, users and settings can be lost
         see:   mqctl explain FORCEBOOT-ON
     ");
 }
@@ -126,10 +127,10 @@ fn reads_events_if_a_container_restarts_repeatedly() {
     assert_snapshot!(run.stdout.lines().skip_while(|line| !line.contains("PROBE-KILL")).take(6).collect::<Vec<_>>().join("\n"), @"
     × PROBE-KILL  the livenessProbe is restarting prodmq-2 before it can finish booting
         kubelet: Container rabbitmq failed liveness probe, will be restarted
-        exit code 0 after 4m 30s, 3 restarts
-        fix:   values: {livenessProbe: {enabled: false}}     in the profile, then: mqctl upgrade prodmq
+        last exit: code 0 after 4m 30s, 3 restarts
+        fix:   values: {livenessProbe: {enabled: false}}   # in the profile
+        then:  mqctl upgrade prodmq
         risk:  the brokers restart one at a time, so clients have to reconnect and transient messages are lost; each interrupted boot makes the next one longer
-        see:   mqctl explain PROBE-KILL
     ");
     let events =
         run.calls.iter().filter(|call| call.args.iter().any(|arg| arg == "events")).count();

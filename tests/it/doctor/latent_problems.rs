@@ -151,7 +151,7 @@ fn suggests_how_to_prevent_each_problem() {
       ‼ BOOT-MNESIA  the brokers won't start after a full shutdown: rmq-0 will wait for the others, which Kubernetes only creates once rmq-0 is ready (`mqctl recover` starts them without losing messages)
           StatefulSet/rmq
           fix:   mqctl upgrade rmq --recreate-statefulset
-          risk:  none
+          risk:  applies the whole profile, which may restart the brokers
           see:   mqctl explain BOOT-MNESIA
 
     RabbitMQ 4.0 is out of community support, so plan an upgrade
@@ -160,7 +160,8 @@ fn suggests_how_to_prevent_each_problem() {
     assert_snapshot!(told(&short), @"
       ‼ PROBE-KILL  the livenessProbe kills a starting broker after 140 s, but the broker may wait up to 300 s for its peers
           StatefulSet/rmq
-          fix:   values: {livenessProbe: {enabled: false}}     in the profile, then: mqctl upgrade rmq
+          fix:   values: {livenessProbe: {enabled: false}}   # in the profile
+          then:  mqctl upgrade rmq
           risk:  the brokers restart one at a time, so clients have to reconnect and transient messages are lost
           see:   mqctl explain PROBE-KILL
 
@@ -229,7 +230,7 @@ fn reports_who_manages_the_release() {
     assert_snapshot!(told_of(13), @"
       ‼ OWNERSHIP  StatefulSet/rmq, Service/rmq-headless belong to no Helm release
           fix:   mqctl install rmq --adopt-objects
-          risk:  none: the plan shows all changes first
+          risk:  applies the whole profile, which may restart the brokers; the plan shows all changes first
           see:   mqctl explain OWNERSHIP
 
     RabbitMQ 4.0 is out of community support, so plan an upgrade
@@ -244,8 +245,9 @@ fn reports_another_running_operation() {
     });
     assert_snapshot!(told(&scenario), @"
       i LOCKED  another mqctl process is changing the release: ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
-          fix:   mqctl abandon rmq     if that process is stuck
-          risk:  none
+          fix:   mqctl abandon rmq
+          note:  if that process is stuck
+          risk:  the operation can't be resumed afterward
           see:   mqctl explain LOCKED
 
     RabbitMQ 4.0 is out of community support, so plan an upgrade
@@ -263,9 +265,9 @@ fn reports_a_helm_record_with_a_removed_api() {
     assert_snapshot!(warned.join("\n"), @"
     ‼ RECORD-API  Helm's release record contains PodDisruptionBudget/prodmq with API version policy/v1beta1, which this cluster does not serve
         revision 4: Helm can neither upgrade nor uninstall the release
-        fix:   helm --kube-context test --namespace rabbitmq mapkubeapis prodmq   # needs a plugin: helm plugin install https://github.com/helm/helm-mapkubeapis
-        risk:  none; but `helm uninstall` would fail and leave the release `uninstalling`
-        see:   mqctl explain RECORD-API
+        fix:   helm --kube-context test --namespace rabbitmq mapkubeapis prodmq
+        note:  needs a plugin: helm plugin install https://github.com/helm/helm-mapkubeapis
+        risk:  takes effect immediately, with no plan to review; but `helm uninstall` would fail and leave the release `uninstalling`
     ");
     assert!(!run.calls.iter().any(|call| call.program == "helm"), "{run}");
     let run = probed(helm_records::broken("uninstalling")).run(&DOCTOR).assert_exit(4);

@@ -169,12 +169,12 @@ fn shows_the_cause_and_its_consequences() {
 
       × IMG  prodmq-2 cannot pull its image rabbitmq:4.3.8-management
           cannot pull image: ImagePullBackOff: Back-off pulling image "rabbitmq:9.9.9"
+          log: Server startup complete
           leads to: QQ-LEADERLESS 1 quorum queue has no leader
-          fix:   correct the image name and tag, then: mqctl upgrade prodmq
+          fix:   correct the image name and tag
+          then:  mqctl upgrade prodmq
           risk:  the brokers restart one at a time, so clients have to reconnect and transient messages are lost
           see:   mqctl explain IMG
-
-    ✓ All other checks passed
     "#);
 }
 
@@ -207,14 +207,13 @@ fn reports_a_peer_whose_name_does_not_resolve() {
 
       × DNS  prodmq-2 cannot resolve other brokers' hostnames
           prodmq-2 cannot resolve prodmq-0, whose pod IP is 10.42.0.0
+          log: Server startup complete
           possible causes:
             - the DNS server is down
             - a NetworkPolicy blocks port 53
-          fix:   kubectl --context test --namespace kube-system get pods --selector k8s-app=kube-dns --output wide
-          risk:  none: the brokers will recover on their own once DNS works again
+          fix:   kubectl --context test --namespace rabbitmq get networkpolicies && kubectl --context test --namespace kube-system get pods --selector k8s-app=kube-dns --output wide
+          risk:  none; the brokers will recover on their own once DNS works again
           see:   mqctl explain DNS
-
-    ✓ All other checks passed
     ");
 }
 
@@ -232,9 +231,12 @@ fn prints_findings_as_json() {
             "evidence": [
               "`orders`: 1 of 2 members online; broker down: prodmq-2"
             ],
-            "fix": "mqctl status prodmq     shows which brokers need to come back",
+            "fix": "mqctl status prodmq   # shows which brokers need to come back",
             "forecast": false,
             "message": "1 quorum queue has no leader",
+            "notes": [
+              "shows which brokers need to come back"
+            ],
             "risk": "none; but deleting an affected queue loses its messages",
             "severity": "error",
             "steps": [
@@ -248,7 +250,8 @@ fn prints_findings_as_json() {
           }
         ],
         "evidence": [
-          "cannot pull image: ImagePullBackOff: Back-off pulling image \"rabbitmq:9.9.9\""
+          "cannot pull image: ImagePullBackOff: Back-off pulling image \"rabbitmq:9.9.9\"",
+          "log: Server startup complete"
         ],
         "fix": "correct the image name and tag, then: mqctl upgrade prodmq",
         "forecast": false,
@@ -257,6 +260,9 @@ fn prints_findings_as_json() {
         "risk": "the brokers restart one at a time, so clients have to reconnect and transient messages are lost",
         "severity": "error",
         "steps": [
+          {
+            "manual": "correct the image name and tag"
+          },
           {
             "command": "mqctl upgrade prodmq"
           }
@@ -352,7 +358,8 @@ fn reports_an_unreachable_cluster() {
     run.assert_unchanged();
     assert_snapshot!(run.stderr, @"
     error: the state of `prodmq` is unknown: `kubectl get`: unable to connect to the server: i/o timeout
-    hint: kubectl cluster-info   # checks whether the API server responds
+    hint: kubectl cluster-info
+          # checks whether the API server responds
     see: mqctl explain UNREACHABLE
     ");
     world.profile("prodmq", &format!("{PROFILE}context: prod-eu1\n"));

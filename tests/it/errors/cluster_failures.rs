@@ -36,7 +36,8 @@ fn rejects_a_terminating_namespace() {
     assert_snapshot!(refused(&world.run(&INSTALL), 75), @"
     $ mqctl install prodmq --yes   [exit 75]
     error: namespace `rabbitmq` is being deleted (Some content in the namespace has finalizers remaining: kubernetes.io/pvc-protection in 1 resource instances); nothing was changed
-    hint: kubectl --context test --namespace rabbitmq wait --for=delete namespace/rabbitmq --timeout=5m   # then try again
+    hint: kubectl --context test --namespace rabbitmq wait --for=delete namespace/rabbitmq --timeout=5m
+          # then try again
     see: mqctl explain NAMESPACE
     ");
     let refused_too: [&[&str]; 5] = [
@@ -188,7 +189,8 @@ fn reports_a_quota_that_rejects_pods() {
       prodmq-1   not created yet
       prodmq-2   not created yet
     hint: run the same command again to continue
-    hint: kubectl --context test --namespace rabbitmq get events --sort-by .lastTimestamp   # shows the events for prodmq
+    hint: kubectl --context test --namespace rabbitmq get events --sort-by .lastTimestamp
+          # shows the events for prodmq
     see: mqctl explain ADMISSION
     Steps not run: Test the login, Verify the release
     "#);

@@ -112,7 +112,8 @@ fn reports_a_kubeconfig_without_a_context() {
     assert_snapshot!(refused(&world.run(&INSTALL), 69), @"
     $ mqctl install prodmq --yes   [exit 69]
     error: `kubectl get`: unable to connect to the server: The connection to the server localhost:8080 was refused - did you specify the right host or port?
-    hint: kubectl config use-context NAME   # without a context, kubectl connects to localhost
+    hint: kubectl config use-context NAME
+          # without a context, kubectl connects to localhost
     see: mqctl explain UNREACHABLE
     ");
 }
@@ -124,7 +125,8 @@ fn rejects_old_versions_of_helm_and_kubectl() {
     assert_snapshot!(refused(&world.run(&INSTALL), 69), @"
     $ mqctl install prodmq --yes   [exit 69]
     error: `helm list`: unknown flag: --superseded
-    hint: mqctl requires at least Helm 3.8 and kubectl 1.22; check with: mqctl version
+    hint: mqctl requires at least Helm 3.8 and kubectl 1.22; check with: 
+          mqctl version
     ");
     let world = World::with_secrets();
     world.respond(

@@ -47,7 +47,8 @@ fn rejects_helm_2() {
     assert_snapshot!(refused(&world.run(&INSTALL), 69), @"
     $ mqctl install prodmq --yes   [exit 69]
     error: `helm` is Helm 2, but mqctl requires Helm 3.8 or later
-    hint: install Helm 3 or 4, then convert the release: helm 2to3 convert RELEASE
+    hint: install Helm 3 or 4, then convert the release: 
+          helm 2to3 convert RELEASE
     ");
 }
 
@@ -72,13 +73,15 @@ fn reports_an_unreachable_cluster() {
     assert_snapshot!(refused(&world.run(&INSTALL), 69), @"
     $ mqctl install prodmq --yes   [exit 69]
     error: `kubectl get`: unable to connect to the server: The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?
-    hint: kubectl cluster-info   # checks whether the API server responds
+    hint: kubectl cluster-info
+          # checks whether the API server responds
     see: mqctl explain UNREACHABLE
     ");
     assert_snapshot!(refused(&world.run(&["status", "prodmq"]), 69), @"
     $ mqctl status prodmq   [exit 69]
     error: the state of `prodmq` is unknown: `kubectl get`: unable to connect to the server: The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?
-    hint: kubectl cluster-info   # checks whether the API server responds
+    hint: kubectl cluster-info
+          # checks whether the API server responds
     see: mqctl explain UNREACHABLE
     ");
     refused(&world.run(&["delete", "prodmq", "--yes"]), 69);
@@ -221,7 +224,8 @@ fn rejects_a_release_name_used_by_another_chart() {
     $ mqctl install prodmq --yes   [exit 78]
     error: release `prodmq` already exists with chart `rabbitmq-16.0.16`; nothing was changed
     hint: set a different `release` in the profile
-    hint: or import it: mqctl init NAME --from-release prodmq --namespace rabbitmq --chart PATH
+    hint: or import it: 
+          mqctl init NAME --from-release prodmq --namespace rabbitmq --chart PATH
     see: mqctl explain RELEASE-TAKEN
     ");
 }
@@ -270,7 +274,7 @@ fn requires_yes_without_a_terminal() {
       ~  Stop prodmq-2
       ~  Stop prodmq-1
       ~  Stop prodmq-0               last, so that it has the newest metadata
-      -  Uninstall the Helm release  deletes the StatefulSet, Services and ConfigMap; keeps the volumes and Secret
+      -  Uninstall the Helm release  deletes the StatefulSet, Services and ConfigMap
 
       Downtime   All queues are unavailable while the brokers are stopped
       Clients    Connections are closed when their broker stops

@@ -102,7 +102,8 @@ fn names_everything_that_is_missing() {
       queue `mails` lost 5 of 7 messages
       queue `orders` is gone, along with 200 messages
       queue `empty` is gone
-    hint: mqctl doctor prodmq   # looks for the cause
+    hint: mqctl doctor prodmq
+          # looks for the cause
     see: mqctl explain DATA-LOST
     ");
 

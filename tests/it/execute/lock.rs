@@ -126,7 +126,8 @@ fn names_a_running_holder_without_waiting() {
     `prodmq` is locked by ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC; waiting up to 45 s
     error: another mqctl process is changing `prodmq`: ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC; nothing was changed
     hint: wait for it to finish, then run the same command again
-    hint: mqctl abandon prodmq   # if that process died or needs to be stopped
+    hint: mqctl abandon prodmq
+          # if that process died or needs to be stopped
     see: mqctl explain LOCKED
     ");
 }
@@ -213,7 +214,8 @@ fn second_install_names_the_first_and_keeps_nothing() {
 
     error: could not create Secret prodmq-mqctl-credentials: another mqctl process is changing `prodmq`: ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
     hint: wait for it to finish, then run the same command again
-    hint: mqctl abandon prodmq   # if that process died or needs to be stopped
+    hint: mqctl abandon prodmq
+          # if that process died or needs to be stopped
     see: mqctl explain LOCKED
     Steps not run: Write prodmq.secrets.yaml, Install the Helm release, Wait for 3 brokers to start, Test the login, Verify the release
     ");
@@ -361,7 +363,8 @@ fn waits_for_a_recent_operation_of_another_helm() {
     assert_snapshot!(said[0], @"
     error: `prodmq` has been pending-upgrade since 2999-01-01 12:03 (revision 4); another Helm process may still be running; nothing was changed
     hint: run the same command again once Helm finishes
-    hint: mqctl abandon prodmq   # if Helm is no longer running
+    hint: mqctl abandon prodmq
+          # if Helm is no longer running
     see: mqctl explain HELM-PENDING
     ");
 }

@@ -214,8 +214,10 @@ fn refusal_status_and_doctor_name_a_killed_rotation() {
     refused.assert_unchanged();
     assert_snapshot!(refused.stderr, @"
     error: the password rotation for `prodmq` was interrupted; nothing was changed
-    hint: mqctl credentials rotate prodmq   # finishes it
-    hint: mqctl abandon prodmq   # abandons it
+    hint: mqctl credentials rotate prodmq
+          # finishes it
+    hint: mqctl abandon prodmq
+          # abandons it
     see: mqctl explain UNFINISHED
     ");
 

@@ -64,7 +64,7 @@ fn opens_and_tests_a_node_port() {
     stdout | External address: amqp://user@127.0.0.1:NODEPORT
     stderr | test / rabbitmq / prodmq     Expose as NodePort, amqp
     stderr | 
-    stderr |   +  Create Service prodmq-external  NodePort, amqp
+    stderr |   +  Create Service prodmq-external
     stderr |        The profile doesn't set `expose`, so install and upgrade will leave this Service alone
     stderr | 
     stderr | warning: `ports`: passwords and messages are sent unencrypted over amqp
@@ -202,7 +202,7 @@ fn warns_if_the_load_balancer_does_not_answer() {
     stdout | External address: amqp://user@127.83.0.1:5672   http://127.83.0.1:15672
     stderr | test / rabbitmq / prodmq     Expose as LoadBalancer 127.83.0.1, amqp and management, from 10.0.0.0/8
     stderr | 
-    stderr |   +  Create Service prodmq-external  LoadBalancer 127.83.0.1, amqp and management, from 10.0.0.0/8
+    stderr |   +  Create Service prodmq-external
     stderr |        The profile doesn't set `expose`, so install and upgrade will leave this Service alone
     stderr | 
     stderr | warning: `ports`: passwords and messages are sent unencrypted over amqp and management
@@ -272,7 +272,7 @@ fn explains_a_missing_external_address() {
     $ mqctl expose prodmq --yes --timeout 1s   [exit 75]
     test / rabbitmq / prodmq     Expose as LoadBalancer, amqp
 
-      +  Create Service prodmq-external  LoadBalancer, amqp
+      +  Create Service prodmq-external
            The profile doesn't set `expose`, so install and upgrade will leave this Service alone
 
     warning: `sourceRanges`: not set, so anyone who can reach the load balancer can try to log in
@@ -282,7 +282,8 @@ fn explains_a_missing_external_address() {
 
        0.0s Created Service prodmq-external
     error: failed while waiting for the external address: `prodmq-external` has no address after 1s: the cluster has no load balancer (on kind, k3d and bare metal, you have to install one)
-    hint: mqctl expose prodmq --type NodePort   # works without a load balancer
+    hint: mqctl expose prodmq --type NodePort
+          # works without a load balancer
     hint: run the same command again to wait longer
     ");
     world.respond(
@@ -307,7 +308,8 @@ fn explains_a_missing_external_address() {
     warning: `ports`: passwords and messages are sent unencrypted over amqp
 
     error: failed while waiting for the external address: `prodmq-external` has no address after 1s: error syncing load balancer: quota exceeded
-    hint: mqctl expose prodmq --type NodePort   # works without a load balancer
+    hint: mqctl expose prodmq --type NodePort
+          # works without a load balancer
     hint: run the same command again to wait longer
     ");
 }

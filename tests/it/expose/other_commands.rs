@@ -218,7 +218,7 @@ fn explains_each_rejection() {
     $ mqctl expose prodmq   [exit 64]
     test / rabbitmq / prodmq     Expose as LoadBalancer, amqp
 
-      +  Create Service prodmq-external  LoadBalancer, amqp
+      +  Create Service prodmq-external
            The profile doesn't set `expose`, so install and upgrade will leave this Service alone
 
     warning: `sourceRanges`: not set, so anyone who can reach the load balancer can try to log in

@@ -24,7 +24,7 @@ fn reports_missing_programs() {
     $ mqctl init prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
-      +  Create profiles/prodmq.yaml  with every field documented
+      +  Create profiles/prodmq.yaml  safe to commit
       ~  Write profiles/.gitignore    keeps *.secrets.yaml out of Git
       ~  Write prodmq.secrets.yaml    Erlang cookie and password: generated, 32 characters, mode 0600
 
@@ -92,11 +92,12 @@ fn reports_missing_permissions() {
     $ mqctl init prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
-      +  Create profiles/prodmq.yaml  with every field documented
+      +  Create profiles/prodmq.yaml  safe to commit
       ~  Write profiles/.gitignore    keeps *.secrets.yaml out of Git
       ~  Write prodmq.secrets.yaml    Erlang cookie and password: generated, 32 characters, mode 0600
 
-    warning: namespace `rabbitmq` doesn't exist, and you aren't allowed to create it. Ask an administrator to run kubectl create namespace rabbitmq
+    warning: namespace `rabbitmq` doesn't exist, and you aren't allowed to create it. Ask an administrator to run 
+             kubectl create namespace rabbitmq
     warning: you're missing permissions needed to install in namespace `rabbitmq`: create statefulsets
     ");
 }
@@ -114,7 +115,8 @@ fn reports_all_invalid_flags() {
       `--namespace`: expected 1 to 63 characters (a-z, 0-9, `-`), not starting or ending with `-`, found `A_b`
       `--replicas`: expected 1 to 9 brokers, found `12`
       `--size`: expected a size such as 8Gi, found `8GB`
-    hint: mqctl init --help   # describes each option
+    hint: mqctl init --help
+          # describes each option
     ");
 }
 

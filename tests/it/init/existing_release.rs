@@ -70,7 +70,8 @@ fn a_forged_record_runs_no_command_and_names_no_other_release() {
     $ mqctl upgrade prodmq --yes   [exit 64]
     error: the profile runs a command that has not been approved on this machine; nothing was changed
       profiles/prodmq.yaml:5  `credentials.password`  steal
-    hint: mqctl credentials show prodmq   # run in a terminal to approve it
+    hint: mqctl credentials show prodmq
+          # run in a terminal to approve it
     hint: in a pipeline that trusts the profile, pass --allow-commands or set MQCTL_ALLOW_COMMANDS=1
     see: mqctl explain CONSENT
     ");
@@ -82,7 +83,8 @@ fn refuses_the_flags_of_a_new_release() {
     assert_snapshot!(world.run(&["init", "prodmq", "--replicas", "1", "--yes"]).output(), @"
     $ mqctl init prodmq --replicas 1 --yes   [exit 64]
     error: `prodmq` already exists in namespace `rabbitmq`, but the flags describe a new release; nothing was changed
-    hint: mqctl init prodmq -n rabbitmq   # to take it over
+    hint: mqctl init prodmq -n rabbitmq
+          # to take it over
     hint: for a new release, choose a different name or --namespace
     ");
 }
@@ -101,13 +103,15 @@ fn knows_where_the_public_charts_are() {
     $ mqctl init prodmq --yes   [exit 69]
     `prodmq` already exists in namespace `rabbitmq`; reading its settings
     error: could not fetch chart `stable/rabbitmq` 6.18.2: helm: repo stable not found; nothing was changed
-    hint: helm repo add stable https://charts.helm.sh/stable   # then run the same command again
+    hint: helm repo add stable https://charts.helm.sh/stable
+          # then run the same command again
     hint: or point --chart at a copy of the chart
 
     $ mqctl init prodmq --yes   [exit 69]
     `prodmq` already exists in namespace `rabbitmq`; reading its settings
     error: could not fetch chart `oci://registry-1.docker.io/bitnamicharts/rabbitmq` 16.0.16: helm: no such host; nothing was changed
-    hint: helm registry login registry-1.docker.io   # if the registry requires a login
+    hint: helm registry login registry-1.docker.io
+          # if the registry requires a login
     hint: or point --chart at a copy of the chart
     ");
 }
@@ -124,8 +128,10 @@ fn names_the_dependency_of_a_wrapper_chart() {
     $ mqctl init prodmq --yes   [exit 78]
     `prodmq` already exists in namespace `rabbitmq`; reading its settings
     error: `prodmq` uses chart `rabbitmq-16.0.16`, which includes RabbitMQ as subchart `mq`, so its settings cannot be imported; nothing was changed
-    hint: mqctl doctor prodmq -n rabbitmq   # works without a profile, as do status and recover
-    hint: mqctl migrate prodmq -n rabbitmq --chart builtin --as prodmq-new   # moves it to a release with a profile
+    hint: mqctl doctor prodmq -n rabbitmq
+          # works without a profile, as do status and recover
+    hint: mqctl migrate prodmq -n rabbitmq --chart builtin --as prodmq-new
+          # moves it to a release with a profile
     ");
 }
 
@@ -138,8 +144,10 @@ fn refuses_a_stateful_set_without_helm() {
     $ mqctl --namespace rabbitmq init prodmq --yes   [exit 78]
     `prodmq` already exists in namespace `rabbitmq`; reading its settings
     error: `prodmq` is a StatefulSet without a Helm release, so its settings cannot be imported; nothing was changed
-    hint: mqctl doctor prodmq -n rabbitmq   # works without a profile, as do status and recover
-    hint: mqctl migrate prodmq -n rabbitmq --chart builtin --as prodmq-new   # moves it to a release with a profile
+    hint: mqctl doctor prodmq -n rabbitmq
+          # works without a profile, as do status and recover
+    hint: mqctl migrate prodmq -n rabbitmq --chart builtin --as prodmq-new
+          # moves it to a release with a profile
     ");
 }
 

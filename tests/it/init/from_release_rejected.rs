@@ -33,12 +33,14 @@ fn rejects_a_missing_release() {
     world.respond("helm history rabbit *", 1, "", "Error: release: not found");
     assert_snapshot!(refused(&world, &init, 78), @"
     error: no Helm release `rabbit` in namespace `rabbitmq`; existing releases: prodmq; nothing was changed
-    hint: helm list --all-namespaces   # then add --namespace NAME
+    hint: helm list --all-namespaces
+          # then add --namespace NAME
     ");
     world.remove("cluster/release");
     assert_snapshot!(refused(&world, &init, 78), @"
     error: no Helm release `rabbit` in namespace `rabbitmq`; existing releases: none; nothing was changed
-    hint: helm list --all-namespaces   # then add --namespace NAME
+    hint: helm list --all-namespaces
+          # then add --namespace NAME
     ");
 }
 
@@ -67,8 +69,10 @@ fn rejects_a_cluster_of_the_operator() {
     world.remove(FILE);
     assert_snapshot!(refused(&world, &STABLE, 78), @"
     error: `prodmq` is a RabbitmqCluster that mqctl did not create, so its settings cannot be imported; nothing was changed
-    hint: mqctl doctor prodmq -n rabbitmq   # works without a profile, as do status and recover
-    hint: mqctl migrate prodmq -n rabbitmq --chart builtin --as prodmq-new   # moves it to a release with a profile
+    hint: mqctl doctor prodmq -n rabbitmq
+          # works without a profile, as do status and recover
+    hint: mqctl migrate prodmq -n rabbitmq --chart builtin --as prodmq-new
+          # moves it to a release with a profile
     ");
     // The same with a third-party chart.
     let world = bare(&stable());
@@ -88,7 +92,6 @@ fn rejects_a_pending_release() {
     assert_snapshot!(refused(&world, &STABLE, 75), @"
     error: `prodmq` has been pending-upgrade since 2026-11-22 08:57 (revision 1), so Helm may still be running; nothing was changed
     hint: try again once Helm has finished
-    hint: helm --kube-context test --namespace rabbitmq rollback prodmq   # if Helm is no longer running
     see: mqctl explain HELM-PENDING
     ");
     pending["status"] = "pending-install".into();
@@ -115,7 +118,8 @@ fn rejects_a_release_without_a_deployed_revision() {
     world.remove("cluster/statefulset.prodmq");
     assert_snapshot!(refused(&world, &STABLE, 78), @"
     error: StatefulSet `prodmq` of release `prodmq` no longer exists; nothing was changed
-    hint: restore it first: helm --kube-context test --namespace rabbitmq rollback prodmq
+    hint: helm --kube-context test --namespace rabbitmq rollback prodmq 1
+          # restores it
     ");
 }
 
@@ -124,7 +128,8 @@ fn rejects_a_missing_or_different_chart() {
     let world = plain(&stable());
     assert_snapshot!(refused(&of_unknown_publisher(), &["init", "prodmq", "--from-release", "prodmq", "--yes"], 64), @"
     error: --chart is required: `prodmq` was installed with rabbitmq-6.18.2; nothing was changed
-    hint: helm pull REPOSITORY/rabbitmq --version 6.18.2 --untar   # then add --chart ./rabbitmq
+    hint: helm pull REPOSITORY/rabbitmq --version 6.18.2 --untar
+          # then add --chart ./rabbitmq
     ");
     let with = |chart: &str| {
         refused(
@@ -136,19 +141,22 @@ fn rejects_a_missing_or_different_chart() {
     assert_snapshot!(with("./charts/bitnami-like"), @"
     error: cannot create a profile for `prodmq`; nothing was changed
       chart.version         the chart is version 16.0.16, not `6.18.2`
-    hint: helm pull REPOSITORY/rabbitmq --version 6.18.2 --untar   # then add --chart ./rabbitmq
+    hint: helm pull REPOSITORY/rabbitmq --version 6.18.2 --untar
+          # then add --chart ./rabbitmq
     ");
     assert_snapshot!(with("./charts/nowhere"), @"
     error: cannot create a profile for `prodmq`; nothing was changed
       chart.ref             `profiles/../charts/nowhere`: no chart found: cannot read `./charts/nowhere/Chart.yaml`: No such file or directory (os error 2)
-    hint: helm pull REPOSITORY/rabbitmq --version 6.18.2 --untar   # then add --chart ./rabbitmq
+    hint: helm pull REPOSITORY/rabbitmq --version 6.18.2 --untar
+          # then add --chart ./rabbitmq
     ");
     world.write("work/profiles/nginx-6.18.2.tgz", "");
     world.write("shown.chart", "apiVersion: v2\nname: nginx\nversion: 6.18.2\n");
     world.write("shown.values", "");
     assert_snapshot!(with("./profiles/nginx-6.18.2.tgz"), @"
     error: `prodmq` uses chart `rabbitmq-6.18.2`, but --chart is stable nginx-6.18.2; nothing was changed
-    hint: helm pull REPOSITORY/rabbitmq --version 6.18.2 --untar   # then add --chart ./rabbitmq
+    hint: helm pull REPOSITORY/rabbitmq --version 6.18.2 --untar
+          # then add --chart ./rabbitmq
     see: mqctl explain RELEASE-TAKEN
     ");
 }
@@ -162,7 +170,8 @@ fn quotes_helm_if_the_chart_is_unknown() {
         ["init", "prodmq", "--from-release", "prodmq", "--chart", "stable/rabbitmq", "--yes"];
     assert_snapshot!(refused(&world, &init, 69), @"
     error: could not fetch chart `stable/rabbitmq` 6.18.2: helm: repo stable not found; nothing was changed
-    hint: helm repo add stable https://charts.helm.sh/stable   # then run the same command again
+    hint: helm repo add stable https://charts.helm.sh/stable
+          # then run the same command again
     hint: or point --chart at a copy of the chart
     ");
 }
@@ -192,7 +201,8 @@ fn rejects_another_user() {
     world.object("secret.prodmq-mqctl-credentials", &secret);
     assert_snapshot!(refused(&world, &STABLE, 78), @"
     error: `prodmq` was installed with user `user`, but mqctl's Secret is for `shop`; nothing was changed
-    hint: kubectl --context test --namespace rabbitmq get secret prodmq-mqctl-credentials --output yaml   # shows which release it belongs to
+    hint: kubectl --context test --namespace rabbitmq get secret prodmq-mqctl-credentials --output yaml
+          # shows which release it belongs to
     see: mqctl explain USERNAME
     ");
 }
@@ -303,7 +313,9 @@ fn refuses_an_unknown_chart() {
         ["init", "shop", "--from-release", "prodmq", "--chart", "./charts/unknown-like", "--yes"];
     assert_snapshot!(refused(&world, &init, 78), @"
     error: `prodmq` uses chart `mq-1.2.0`, whose values mqctl does not recognize; nothing was changed
-    hint: mqctl status prodmq   # works without a profile, as do doctor, recover and backup
-    hint: mqctl migrate prodmq   # moves it to a chart that mqctl manages
+    hint: mqctl status prodmq
+          # works without a profile, as do doctor, recover and backup
+    hint: mqctl migrate prodmq
+          # moves it to a chart that mqctl manages
     ");
 }

@@ -55,7 +55,7 @@ fn creates_a_profile_from_flags() {
     stdout | Next: mqctl install prodmq
     stderr | test / rabbitmq / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.8-management · 5 brokers · 20Gi fast
     stderr | 
-    stderr |   +  Create profiles/prodmq.yaml  with every field documented
+    stderr |   +  Create profiles/prodmq.yaml  safe to commit
     stderr |   ~  Write profiles/.gitignore    keeps *.secrets.yaml out of Git
     stderr |   ~  Write prodmq.secrets.yaml    Erlang cookie and password: generated, 32 characters, mode 0600
     stderr |   +  Create namespace rabbitmq
@@ -80,60 +80,22 @@ fn creates_a_profile_from_flags() {
     wrote work/profiles/prodmq.yaml (644)
     "#);
     assert_snapshot!(read(&world, FILE), @"
-    # Profile for the RabbitMQ cluster `prodmq`.
-    # This file contains no secrets, so it's safe to commit.
-    # Commented-out lines show defaults and examples.
+    # Profile for the RabbitMQ cluster `prodmq`. It's safe to commit.
+    # See `mqctl help profile` for more settings, or `mqctl profile schema` for all.
 
     format: 1                            # file format version
-    # release: prodmq                    # Helm release name, used in object names
     namespace: rabbitmq                  # created if it doesn't exist
-    # context: prod-eu1                  # refuse to use any other kube context
-    # protected: false                   # if true, deleting data requires typing
-    #                                    # the release name in a terminal
-    # chart:                             # Helm chart to install
-    #   ref: builtin                     # builtin is mqctl's own chart;
-    #                                    # operator uses the Cluster Operator
-    # image:                             # broker container image
-    #   repository: rabbitmq             # without the tag; the built-in chart
-    #                                    # needs the official image's layout
-    # version: 4.3.8                     # RabbitMQ version; or set image.tag
+    # version: 4.3.8                     # RabbitMQ version
     replicas: 5                          # 1 to 9 brokers; use an odd number
     # resources:                         # CPU and memory per broker
-    #   requests: {cpu: 100m}            # reserved on the node
     #   limits:                          # the most a broker can use
-    #     memory: 1Gi                    # publishers block at about half of this
-    # plugins: [rabbitmq_mqtt]           # in addition to management and Prometheus;
-    #                                    # their ports are added to the Service
-    # configuration: heartbeat = 30      # rabbitmq.conf; use `|` for several lines
-    defaultQueueType: classic            # for durable queues declared with no type
-    #                                    # classic: stored on one broker, and
-    #                                    #   unavailable while that broker is down
-    #                                    # quorum: replicated across brokers, but
-    #                                    #   drops a message after 20 redeliveries
-    #                                    #   and rejects x-max-priority, global
-    #                                    #   prefetch, and clean-session MQTT QoS 1
-    # tls:                               # adds TLS listeners (off by default)
-    #   secret: rabbitmq-tls             # kubernetes.io/tls Secret; to have mqctl
-    #                                    # create one, use `generate: true` instead
+    #     memory: 1Gi                    # a broker is killed above this
+    defaultQueueType: classic            # classic isn't replicated; quorum is, but
+    #                                    # drops a message after 20 redeliveries
+    #                                    # and rejects some client features
     storage:                             # each broker's volume
       class: fast                        # omit to use the default StorageClass
       size: 20Gi                         # at least 64Mi
-    # credentials:                       # secret sources, never the actual secrets
-    #   username: user                   # the initial administrator
-    #   password: {env: PASSWORD}        # env, file, command or secret;
-    #                                    # defaults to prodmq.secrets.yaml
-    #   erlangCookie: {env: COOKIE}      # same options as the password
-    # expose:                            # adds an external Service (off by default)
-    #   type: LoadBalancer               # or NodePort; see mqctl expose --help
-    #   sourceRanges: [10.0.0.0/8]       # networks allowed to connect
-    # users: []                          # application users; see mqctl help profile
-    # definitions: definitions.json      # users, queues and policies to import
-    # values: {}                         # additional chart values
-    # backup: {repository: ../backups}   # a directory or a restic repository
-    # doctor: {ignoreQueues: []}         # don't warn when these queues fill up
-    # timeouts:                          # how long mqctl waits
-    #   install: 10m                     # for Helm
-    #   boot: 10m                        # for the brokers to form a cluster
     ");
     assert!(read(&world, "work/profiles/.gitignore").ends_with("\n*.secrets.yaml\n"));
 }
@@ -170,7 +132,7 @@ fn dry_run_prints_the_plan() {
     $ mqctl init prodmq --dry-run -n shop   [exit 0]
     test / shop / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
-      +  Create profiles/prodmq.yaml  with every field documented
+      +  Create profiles/prodmq.yaml  safe to commit
       ~  Write profiles/.gitignore    keeps *.secrets.yaml out of Git
       ~  Write prodmq.secrets.yaml    Erlang cookie and password: generated, 32 characters, mode 0600
       +  Create namespace shop
@@ -225,7 +187,8 @@ fn keeps_an_existing_profile_with_other_content() {
     -values:
     -  erlangArguments: +S 1:1
     hint: add --replace to overwrite it
-    hint: mqctl inspect prodmq   # shows its settings
+    hint: mqctl inspect prodmq
+          # shows its settings
     ");
     let run = world.run(&["init", "prodmq", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
@@ -312,7 +275,8 @@ fn does_not_print_an_invalid_profile() {
     $ mqctl init prodmq --yes   [exit 64]
     error: `profiles/prodmq.yaml` already exists and is invalid; nothing was changed
     hint: add --replace to overwrite it
-    hint: mqctl inspect prodmq   # shows its errors
+    hint: mqctl inspect prodmq
+          # shows its errors
     ");
     let run = world.run(&["init", "prodmq", "--yes", "--replace", "-vv"]).assert_exit(0);
     assert!(!run.to_string().contains(objects::PASSWORD), "{run}");
@@ -393,7 +357,7 @@ fn writes_the_profile_to_a_custom_path() {
     Next: mqctl install --profile mq/shop.yaml
     test / rabbitmq / shop     New profile: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
-      +  Create mq/shop.yaml        with every field documented
+      +  Create mq/shop.yaml        safe to commit
       ~  Write mq/.gitignore        keeps *.secrets.yaml out of Git
       ~  Write shop.secrets.yaml    Erlang cookie and password: generated, 32 characters, mode 0600
       +  Create namespace rabbitmq

@@ -390,12 +390,14 @@ fn timeout_report_shows_the_state_of_each_pod() {
        0.0s prodmq-2 cannot pull image: ImagePullBackOff: Back-off pulling image "rabbitmq:9.9.9"
     error: failed while waiting for 3 brokers to start: timed out after 1s with 0 of 3 brokers ready
       prodmq-0   waiting for tables from peers (retries left: 7)
-        | Starting RabbitMQ 4.0.5
-        | Waiting for Mnesia tables for 30000 ms, 7 retries left
+        | log: Starting RabbitMQ 4.0.5
+        | log: Waiting for Mnesia tables for 30000 ms, 7 retries left
       prodmq-1   cannot be scheduled: 0/3 nodes are available: 3 Insufficient memory.
       prodmq-2   cannot pull image: ImagePullBackOff: Back-off pulling image "rabbitmq:9.9.9"
-    hint: mqctl doctor prodmq   # explains why the brokers won't start
-    hint: kubectl --context test --namespace rabbitmq get events --sort-by .lastTimestamp   # shows the events for prodmq
+    hint: mqctl doctor prodmq
+          # explains why the brokers won't start
+    hint: kubectl --context test --namespace rabbitmq get events --sort-by .lastTimestamp
+          # shows the events for prodmq
     see: mqctl explain UNSCHEDULABLE
     Steps not run: Test the login, Verify the release
     "#);

@@ -50,7 +50,8 @@ fn finds_existing_objects_before_running_helm() {
     }
     assert_snapshot!(refused(&by_hand().run(&["install", "prodmq", "--yes"])), @"
     error: `Service/prodmq` already exists and is not managed by Helm; nothing was changed
-    hint: mqctl install prodmq --adopt-objects   # adopts it and overwrites it with the chart's version
+    hint: mqctl install prodmq --adopt-objects
+          # adopts it and overwrites it with the chart's version
     hint: set a different `release` in the profile, or `fullnameOverride` under `values`
     see: mqctl explain OWNERSHIP
     ");

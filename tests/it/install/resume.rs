@@ -95,9 +95,10 @@ fn only_waits_if_pods_are_starting() {
       prodmq-0   ready
       prodmq-1   ready
       prodmq-2   recovering queues
-        | Recovering 3 queues of type rabbit_classic_queue
+        | log: Recovering 3 queues of type rabbit_classic_queue
     hint: run the same command again to continue
-    hint: kubectl --context test --namespace rabbitmq get events --sort-by .lastTimestamp   # shows the events for prodmq
+    hint: kubectl --context test --namespace rabbitmq get events --sort-by .lastTimestamp
+          # shows the events for prodmq
     see: mqctl explain NOT-READY
     Steps not run: Test the login, Verify the release
     ");
@@ -154,7 +155,8 @@ fn generates_no_new_secrets_for_existing_volumes() {
     assert_snapshot!(run.output(), @"
     $ mqctl install prodmq --yes   [exit 78]
     error: could not find the Erlang cookie and password for the existing volumes of `prodmq` (data-prodmq-0, data-prodmq-1, data-prodmq-2); nothing was changed
-    hint: read them from the brokers: mqctl credentials adopt prodmq
+    hint: read them from the brokers: 
+          mqctl credentials adopt prodmq
     hint: or restore profiles/prodmq.secrets.yaml (keys erlangCookie, password; chmod 600)
     see: mqctl explain CRED-UNKNOWN
     ");
@@ -184,8 +186,10 @@ fn rejects_contradicting_secrets() {
                                     cookie      password
       prodmq.secrets.yaml           deb8…55     0cbf…e2
       Secret in the cluster         e79a…46     0cbf…e2     <- differs
-    hint: use the cluster's credentials: mqctl credentials adopt prodmq
-    hint: or change the cluster to match: mqctl credentials rotate prodmq --cookie
+    hint: use the cluster's credentials: 
+          mqctl credentials adopt prodmq
+    hint: or change the cluster to match: 
+          mqctl credentials rotate prodmq --cookie
     see: mqctl explain CRED-MISMATCH
     ");
     world.secrets_file("ANOTHERCOOKIE", "another-password");
@@ -195,8 +199,10 @@ fn rejects_contradicting_secrets() {
                                     cookie      password
       prodmq.secrets.yaml           deb8…55     5b6c…9c
       Secret in the cluster         e79a…46     0cbf…e2     <- differs
-    hint: use the cluster's credentials: mqctl credentials adopt prodmq
-    hint: or change the cluster to match: mqctl credentials rotate prodmq --cookie
+    hint: use the cluster's credentials: 
+          mqctl credentials adopt prodmq
+    hint: or change the cluster to match: 
+          mqctl credentials rotate prodmq --cookie
     see: mqctl explain CRED-MISMATCH
     ");
 }

@@ -20,7 +20,7 @@ fn stops_brokers_in_order_and_keeps_the_data() {
     stderr |   ~  Stop prodmq-2
     stderr |   ~  Stop prodmq-1
     stderr |   ~  Stop prodmq-0               last, so that it has the newest metadata
-    stderr |   -  Uninstall the Helm release  deletes the StatefulSet, Services and ConfigMap; keeps the volumes and Secret
+    stderr |   -  Uninstall the Helm release  deletes the StatefulSet, Services and ConfigMap
     stderr | 
     stderr |   Downtime   All queues are unavailable while the brokers are stopped
     stderr |   Clients    Connections are closed when their broker stops
@@ -66,9 +66,12 @@ fn purge_deletes_volumes_and_secret() {
     assert_snapshot!(run.output(), @"
     $ mqctl delete prodmq --purge --confirm prodmq   [exit 0]
     Purged. To delete what's left:
-      kubectl --context test --namespace rabbitmq delete --ignore-not-found configmap/prodmq-mqctl-journal   # includes the history
-      rm -f ~/home/.local/state/mqctl/prodmq/test_rabbitmq_*.json   # saved definitions, with password hashes
-      rm -f profiles/prodmq.secrets.yaml profiles/prodmq.yaml   # unless another release or profile needs them
+      kubectl --context test --namespace rabbitmq delete --ignore-not-found configmap/prodmq-mqctl-journal
+      # includes the history
+      rm -f ~/home/.local/state/mqctl/prodmq/test_rabbitmq_*.json
+      # saved definitions, with password hashes
+      rm -f profiles/prodmq.secrets.yaml profiles/prodmq.yaml
+      # unless another release or profile needs them
     Namespace rabbitmq was kept because it may contain other resources.
     test / rabbitmq / prodmq     Delete the release, Secret and volumes
 

@@ -80,7 +80,8 @@ fn rebuild_names_the_lost_messages_and_needs_the_release_name() {
       +  Install the Helm release    1 StatefulSet, 2 Services, 4 other objects
       +  Import the backup           1 virtual host, 1 queue
 
-    warning: this can't be undone without a backup, so create one first: mqctl backup create prodmq --repository backups
+    warning: this can't be undone without a backup, so create one first: 
+             mqctl backup create prodmq --repository backups
     warning: RabbitMQ doesn't export queues that aren't running, so redeclare them and their bindings after an import: queue `/ stuck`
     1,219 messages will be lost, plus an unknown number in 2 queues
           1212  orders
@@ -187,8 +188,10 @@ fn rebuild_without_brokers_imports_the_last_backup_of_this_cluster() {
     assert_snapshot!(refused.output(), @"
     $ mqctl rebuild prodmq --confirm prodmq   [exit 78]
     error: could not export definitions from any broker in `prodmq`, and `~/home/.local/state/mqctl/prodmq` contains no backup; nothing was changed
-    hint: mqctl rebuild prodmq --file PATH   # use a backup stored elsewhere
-    hint: mqctl rebuild prodmq --no-import   # recreate only what the profile declares
+    hint: mqctl rebuild prodmq --file PATH
+          # use a backup stored elsewhere
+    hint: mqctl rebuild prodmq --no-import
+          # recreate only what the profile declares
     ");
     assert_eq!(
         imported_queue(&down().run(&[&REBUILD[..], &["--no-import"]].concat()).assert_exit(0)),

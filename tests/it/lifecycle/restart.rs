@@ -67,7 +67,7 @@ fn restarts_the_highest_ordinal_first() {
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl restart prodmq --dry-run   [exit 0]
-    test / rabbitmq / prodmq     Restart 3 brokers, one at a time
+    test / rabbitmq / prodmq     Restart 3 brokers
 
       ~  Restart prodmq-2  once every queue has a majority without it
       ~  Restart prodmq-1  once every queue has a majority without it
@@ -75,9 +75,7 @@ fn restarts_the_highest_ordinal_first() {
 
       Restarts   3 brokers, one at a time
       Clients    None are connected
-      Messages   No queue holds transient messages right now
-
-    warning: classic queues will be unavailable while their broker restarts, and will lose transient messages: `mails`
+      Messages   No message loss is expected
 
     Use -v to see all 5 steps.
     ");
@@ -107,8 +105,10 @@ fn refuses_a_restart_that_costs_a_queue_its_majority() {
     ];
     assert_snapshot!(texts.concat(), @"
     error: 2 queues would have no majority without `prodmq-1`: `alone`, `pair`; nothing was changed
-    hint: mqctl scale prodmq 3   # gives every queue a member on every broker
-    hint: mqctl stop prodmq && mqctl start prodmq   # restarts all brokers, with downtime
+    hint: mqctl scale prodmq 3
+          # gives every queue a member on every broker
+    hint: mqctl stop prodmq && mqctl start prodmq
+          # restarts all brokers, with downtime
     see: mqctl explain NOT-WHOLE
     error: 1 queue would have no majority without `prodmq-2`: `orders`; nothing was changed
     hint: mqctl doctor prodmq

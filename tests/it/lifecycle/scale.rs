@@ -152,7 +152,8 @@ fn refuses_to_remove_brokers_from_an_unhealthy_cluster() {
     hint: mqctl doctor prodmq
     see: mqctl explain FEWER-NODES
     error: `prodmq-2` is a member of the cluster and must be running to leave it; nothing was changed
-    hint: mqctl scale prodmq 3   # starts it; then try again
+    hint: mqctl scale prodmq 3
+          # starts it; then try again
     see: mqctl explain FEWER-NODES
     error: Kubernetes would delete the volumes of `prodmq` when its brokers stop (`whenScaled: Delete`); nothing was changed
     hint: kubectl --context test --namespace rabbitmq patch statefulset prodmq --patch '{"spec":{"persistentVolumeClaimRetentionPolicy":{"whenScaled":"Retain"}}}'

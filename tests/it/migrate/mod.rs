@@ -151,7 +151,7 @@ fn plan_explains_the_reason_and_the_message_transfer() {
 
       ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
       ~  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
-      +  Create profiles/prodmq-next.yaml             with every field documented
+      +  Create profiles/prodmq-next.yaml             safe to commit
       +  Create Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
       ~  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
       +  Install the Helm release                     1 StatefulSet, 2 Services, 4 other objects
@@ -179,12 +179,13 @@ fn moves_and_counts_all_messages() {
     $ mqctl migrate prodmq --chart builtin --yes   [exit 0]
     All messages from prodmq are now in prodmq-next.
     Connect to amqp://user@prodmq-next.rabbitmq.svc:5672
-    Next: mqctl migrate prodmq --retire   # keeps the volumes
+    Next: mqctl migrate prodmq --retire
+          # keeps the volumes
     test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
       ~  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
-      +  Create profiles/prodmq-next.yaml             with every field documented
+      +  Create profiles/prodmq-next.yaml             safe to commit
       +  Create Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
       ~  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
       +  Install the Helm release                     1 StatefulSet, 2 Services, 4 other objects
@@ -278,12 +279,12 @@ fn new_profile_keeps_the_settings_of_the_old_one() {
     format: 1                            # file format version
     namespace: rabbitmq                  # created if it doesn't exist
     chart:                               # Helm chart to install
-      ref: builtin                       # builtin is mqctl's own chart;
+      ref: builtin                       # builtin, operator, a path or REPO/CHART
     image:                               # broker container image
-      repository: rabbitmq               # without the tag; the built-in chart
-      tag: 4.3.8-management              # RabbitMQ version; replaces `version`
+      repository: rabbitmq               # without the tag
+      tag: 4.3.8-management              # RabbitMQ version
     replicas: 3                          # 1 to 9 brokers; use an odd number
-    defaultQueueType: classic            # for durable queues declared with no type
+    defaultQueueType: classic            # classic isn't replicated; quorum is, but
     storage:                             # each broker's volume
       size: 8Gi                          # at least 64Mi
     credentials:                         # secret sources, never the actual secrets
@@ -316,7 +317,7 @@ fn reports_queues_missing_in_the_new_cluster() {
 
       ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
       ~  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
-      +  Create profiles/prodmq-next.yaml             with every field documented
+      +  Create profiles/prodmq-next.yaml             safe to commit
       +  Create Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
       ~  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
       +  Install the Helm release                     1 StatefulSet, 2 Services, 4 other objects
@@ -392,7 +393,7 @@ fn keeps_the_shovels_while_clients_are_connected() {
 
       ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 7 clients
       ~  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
-      +  Create profiles/prodmq-next.yaml             with every field documented
+      +  Create profiles/prodmq-next.yaml             safe to commit
       +  Create Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
       ~  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
       +  Install the Helm release                     1 StatefulSet, 2 Services, 4 other objects
@@ -436,7 +437,8 @@ fn keeps_the_shovels_while_clients_are_connected() {
     assert_snapshot!(refused.output(), @"
     $ mqctl migrate prodmq --retire --yes   [exit 78]
     error: cannot retire `prodmq`: 7 clients are still connected to `prodmq`: 10.1.2.1:4711 (user shop), 10.1.2.2:4711 (user shop), 10.1.2.3:4711 (user shop), 10.1.2.4:4711 (user shop), 10.1.2.5:4711 (user shop), …; nothing was changed
-    hint: mqctl migrate prodmq   # to move the rest
+    hint: mqctl migrate prodmq
+          # to move the rest
     hint: point its clients to amqp://user@prodmq-next.rabbitmq.svc:5672
     see: mqctl explain MIGRATION
     ");
@@ -460,7 +462,7 @@ fn stops_waiting_for_messages_at_the_timeout() {
 
       ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
       ~  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
-      +  Create profiles/prodmq-next.yaml             with every field documented
+      +  Create profiles/prodmq-next.yaml             safe to commit
       +  Create Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
       ~  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
       +  Install the Helm release                     1 StatefulSet, 2 Services, 4 other objects
@@ -495,7 +497,8 @@ fn stops_waiting_for_messages_at_the_timeout() {
        0.0s 17 messages left out of 10,000
     error: failed while moving the messages: 17 messages left in `prodmq` after 1s: / bills; the shovels are still running
     hint: run the same command again to continue
-    hint: kubectl --context test --namespace rabbitmq exec prodmq-next-0 --container rabbitmq -- rabbitmqctl shovel_status   # shows the state of each shovel
+    hint: kubectl --context test --namespace rabbitmq exec prodmq-next-0 --container rabbitmq -- rabbitmqctl shovel_status
+          # shows the state of each shovel
     Steps not run: Delete the shovels
     ");
     assert!(!run.calls.iter().any(|call| call.stdin.contains("parameters:clear")), "{run}");

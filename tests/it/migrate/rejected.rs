@@ -18,14 +18,16 @@ fn rejects_retiring_without_a_completed_migration() {
     assert_snapshot!(refused(&leaving()), @"
     $ mqctl migrate prodmq --retire --yes   [exit 78]
     error: cannot retire `prodmq` because it has not been migrated; nothing was changed
-    hint: mqctl migrate prodmq --chart builtin   # migrate it first
+    hint: mqctl migrate prodmq --chart builtin
+          # migrate it first
     ");
     let world = moved();
     world.object("inventory.prodmq", &inventory(&QUEUES, &[0, 3]));
     assert_snapshot!(refused(&world), @"
     $ mqctl migrate prodmq --retire --yes   [exit 78]
     error: cannot retire `prodmq`: 3 messages left in `prodmq`: / bills; nothing was changed
-    hint: mqctl migrate prodmq   # to move the rest
+    hint: mqctl migrate prodmq
+          # to move the rest
     hint: point its clients to amqp://user@prodmq-next.rabbitmq.svc:5672
     see: mqctl explain MIGRATION
     ");
@@ -44,8 +46,10 @@ fn refuses_to_delete_a_cluster_with_remaining_messages() {
     assert_snapshot!(run.output(), @"
     $ mqctl delete prodmq --yes   [exit 78]
     error: `prodmq` is being migrated to `prodmq-next`, and still has 3 messages; nothing was changed
-    hint: mqctl migrate prodmq            # move the rest and delete the shovels
-    hint: mqctl migrate prodmq --retire   # then uninstall prodmq
+    hint: mqctl migrate prodmq
+          # move the rest and delete the shovels
+    hint: mqctl migrate prodmq --retire
+          # then uninstall prodmq
     see: mqctl explain MIGRATION
     ");
     world.object("inventory.prodmq", &emptied());
@@ -76,7 +80,8 @@ fn needs_consent_to_delete_uncounted_messages() {
     assert_snapshot!(plain, @"
     error: `prodmq` is being migrated to `prodmq-next`, and its remaining messages cannot be counted: cannot move messages from `prodmq`, because none of its brokers is ready; nothing was changed
     hint: mqctl doctor prodmq
-    hint: mqctl delete prodmq --confirm prodmq   # delete anyway; its messages stay on the volumes
+    hint: mqctl delete prodmq --confirm prodmq
+          # delete anyway; its messages stay on the volumes
     see: mqctl explain MIGRATION
     ");
     assert_eq!(
@@ -110,11 +115,13 @@ fn keeps_volumes_if_the_new_chart_can_use_them() {
       ✓ data directory       mnesia
       ✓ user id              999
     To switch charts in place, without moving messages:
-      1  mqctl delete prodmq      # keeps the volumes and the Secret; disconnects all clients
+      1  mqctl delete prodmq
+         # keeps the volumes and the Secret; disconnects all clients
       2  In profiles/prodmq.yaml, replace `chart` and the old chart's `values` with:
          chart: builtin
          values: {"defaultQueueType":"classic"}
-      3  mqctl install prodmq     # reuses the volumes; clients can reconnect at the same address
+      3  mqctl install prodmq
+         # reuses the volumes; in-cluster clients can reconnect at the same address
     The brokers will be down between steps 1 and 3. To roll back, repeat the steps with the old `chart` and `values`.
     To migrate without downtime, rerun this command with --as prodmq-next
     "#);

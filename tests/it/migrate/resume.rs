@@ -123,7 +123,7 @@ fn retires_the_old_cluster_when_it_is_empty() {
       ~  Stop prodmq-2
       ~  Stop prodmq-1
       ~  Stop prodmq-0               last, so that it has the newest metadata
-      -  Uninstall the Helm release  deletes the StatefulSet, Services and ConfigMap; keeps the volumes and Secret
+      -  Uninstall the Helm release  deletes the StatefulSet, Services and ConfigMap
 
       Downtime   All queues are unavailable while the brokers are stopped
       Clients    None are connected

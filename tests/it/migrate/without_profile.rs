@@ -37,7 +37,7 @@ fn takes_the_settings_and_the_password_from_the_cluster() {
 
       ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
       ~  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
-      +  Create profiles/prodmq-next.yaml             with every field documented
+      +  Create profiles/prodmq-next.yaml             safe to commit
       +  Create Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
       ~  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
       +  Install the Helm release                     1 StatefulSet, 2 Services, 4 other objects
@@ -145,8 +145,10 @@ fn converts_queues_within_the_builtin_chart() {
     to_be_left(&world);
     assert_snapshot!(world.run(&MOVE).assert_exit(64).stderr, @"
     error: `prodmq` already uses this chart: builtin 1.1.0; nothing was changed
-    hint: to change its settings, edit the profile and run: mqctl upgrade prodmq
-    hint: mqctl migrate prodmq --chart builtin --as prodmq-next   # to move to a second release
+    hint: to change its settings, edit the profile and run: 
+          mqctl upgrade prodmq
+    hint: mqctl migrate prodmq --chart builtin --as prodmq-next
+          # to move to a second release
     ");
 
     let options = ["--as", "prodmq-next", "--queues", "quorum", "--dry-run"];

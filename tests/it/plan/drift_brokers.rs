@@ -40,12 +40,14 @@ fn reports_a_missing_user() {
     ");
     assert_snapshot!(told(&with_answers(&json!({"users": []}))), @"
     status [exit 0]
-      drift         user `user` doesn't exist on the brokers: mqctl ctl prodmq --broker prodmq-0 -- add_user user   # prompts for a password
+      drift         user `user` doesn't exist on the brokers: mqctl ctl prodmq --broker prodmq-0 -- add_user user
+                    # prompts for a password
     json: broker user: administrator / no such user
     plan [exit 0]
     drift from the profile
       broker   user `user` doesn't exist on the brokers
-               fix: mqctl ctl prodmq --broker prodmq-0 -- add_user user   # prompts for a password
+               fix: mqctl ctl prodmq --broker prodmq-0 -- add_user user
+                    # prompts for a password
     json: broker user: administrator / no such user
     ");
 }

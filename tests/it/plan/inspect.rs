@@ -36,46 +36,20 @@ fn shows_a_complete_profile() {
     let run = world.run(&["inspect", "prodmq"]).assert_exit(0);
     assert_snapshot!(abbreviate(&steady(&world, &run.to_string())), @r#"
     $ mqctl inspect prodmq   [exit 0]
-    stdout | test / rabbitmq / prodmq
+    stdout | test / rabbitmq / prodmq     profiles/prodmq.yaml · builtin 1.1.0
     stdout | 
-    stdout | field                        value                              from                      passed as
-    stdout | release                      prodmq                             derived from file name    release
-    stdout | namespace                    rabbitmq                           line 2                    --namespace
-    stdout | context                      test                               derived from kubeconfig   --kube-context
-    stdout | protected                    false                              default                   not passed
-    stdout | chart.ref                    builtin                            default                   chart
-    stdout | image.repository             rabbitmq                           default                   values
-    stdout | image.tag                    4.3.8-management                   default                   values
-    stdout | replicas                     5                                  line 3                    values
-    stdout | storage.class                fast                               line 5                    values
-    stdout | storage.size                 8Gi                                default                   values
-    stdout | credentials.username         user                               default                   not passed: Secret
-    stdout | credentials.password         sha256:0cbf130646e2                prodmq.secrets.yaml       not passed: Secret
-    stdout | credentials.erlangCookie     sha256:e79a60fa4346                prodmq.secrets.yaml       not passed: Secret
-    stdout | timeouts.install             10m                                default                   --timeout
-    stdout | timeouts.boot                10m                                default                   not passed
-    stdout | timeouts.reconnect           1m                                 default                   not passed
-    stdout | expose                       -                                  default                   not passed
-    stdout | definitions                  -                                  default                   not passed: broker
-    stdout | values.configuration         "vm_memory_high_watermark.relat…   line 8                    values
-    stdout | values.service.type          NodePort                           line 7                    values
-    stdout | credentials.existingSecret   prodmq-mqctl-credentials           derived from release      values
-    stdout | annotations.mqctl/values     0123456789abcdef                   derived from all values   values
+    stdout | field                     value                             from
+    stdout | image.repository          rabbitmq                          default
+    stdout | image.tag                 4.3.8-management                  default
+    stdout | replicas                  5                                 line 3
+    stdout | storage.class             fast                              line 5
+    stdout | storage.size              8Gi                               default
+    stdout | credentials.password      sha256:0cbf130646e2               prodmq.secrets.yaml
+    stdout | credentials.erlangCookie  sha256:e79a60fa4346               prodmq.secrets.yaml
+    stdout | values.configuration      "vm_memory_high_watermark.relat…  line 8
+    stdout | values.service.type       NodePort                          line 7
     stdout | 
-    stdout | profile   profiles/prodmq.yaml
-    stdout | chart     builtin 1.1.0, digest CHART
-    stdout | image     rabbitmq:4.3.8-management
-    stdout | 
-    stdout | Objects rendered by `helm template`
-    stdout | NetworkPolicy           by helm         prodmq
-    stdout | PodDisruptionBudget     by helm         prodmq
-    stdout | ServiceAccount          by helm         prodmq
-    stdout | ConfigMap               by helm         prodmq-config
-    stdout | Service                 by helm         prodmq, prodmq-headless
-    stdout | StatefulSet             by helm         prodmq
-    stdout | Secret                  by mqctl        prodmq-mqctl-credentials
-    stdout | Pod                     by Kubernetes   prodmq-0, prodmq-1, prodmq-2, prodmq-3, prodmq-4
-    stdout | PersistentVolumeClaim   by Kubernetes   data-prodmq-0, data-prodmq-1, data-prodmq-2, data-prodmq-3, data-prodmq-4
+    stdout | Use -v to see all settings, chart overrides, objects and risks.
     1. reads helm template prodmq '~/home/.cache/mqctl/charts/builtin-1.1.0-CHART' --values - HELM_TARGET
       < {
       <   "annotations": {
@@ -214,7 +188,8 @@ fn reports_values_that_helm_rejects() {
     looked_only(&run);
     assert_snapshot!(run.stderr, @"
     error: profiles/prodmq.yaml: the chart rejected these settings: `helm template`: - at '/terminationGracePeriodSeconds': minimum: got 10, want 90
-    hint: mqctl chart values   # lists the available `values`
+    hint: mqctl chart values
+          # lists the available `values`
     ");
     assert!(
         run.stdout.contains("Risks weren't checked: `helm template` rejected the values"),

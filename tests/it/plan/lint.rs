@@ -276,20 +276,20 @@ fn warns_before_a_first_install_of_stable() {
     let world = wished("stable");
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.output(), @r#"
+    assert_snapshot!(run.output(), @"
     $ mqctl plan prodmq   [exit 0]
     test / rabbitmq / prodmq     Install: stable rabbitmq-6.18.2 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
       ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
       +  Install the Helm release                1 StatefulSet, 2 Services, and the chart's other objects
+           podManagementPolicy: Parallel            pods that start in order wait for each other forever after a full shutdown
            livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s
+           Service prodmq-headless will publish unready pods
 
     forecast: potential problems and how to prevent them
       BOOT-MNESIA  the brokers won't start after a full shutdown: prodmq-0 will wait for the others, which Kubernetes only creates once prodmq-0 is ready (`mqctl recover` starts them without losing messages)
                    fix: values: {podManagementPolicy: Parallel}
-      DNS          the brokers won't start after a full shutdown: they will wait for each other, but have no DNS names until they are ready
-                   fix: kubectl --context test --namespace rabbitmq patch service prodmq-headless --patch '{"spec":{"publishNotReadyAddresses":true}}'
       PROBE-KILL   the livenessProbe kills a starting broker after 270 s, but the broker may wait up to 300 s for its peers
                    fix: values: {livenessProbe: {initialDelaySeconds: 600}}
       GRACE        a broker that takes more than 10 s to stop is killed and loses unconfirmed messages
@@ -298,7 +298,7 @@ fn warns_before_a_first_install_of_stable() {
                    fix: kubectl --context test --namespace rabbitmq create poddisruptionbudget prodmq --selector app=rabbitmq,release=prodmq --max-unavailable 1
 
     Use -v to see all 6 steps.
-    "#);
+    ");
     assert_eq!(section(&world.run(&["inspect", "prodmq", "-v"]).assert_exit(0)), section(&run));
 }
 

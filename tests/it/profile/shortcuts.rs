@@ -73,7 +73,8 @@ fn names_the_values_for_an_unsupported_shortcut() {
     error: profiles/prodmq.yaml has 2 errors
       4:1   `version`   mqctl doesn't know this chart's image tags; set `image.repository` and `image.tag` instead
       5:1   `tls`       not supported for this chart; under `values:`, add `auth: {tls: {enabled: true, existingSecret: NAME}}`
-    hint: mqctl profile schema   # a JSON Schema for your editor
+    hint: mqctl profile schema
+          # a JSON Schema for your editor
     ");
 }
 
@@ -87,7 +88,8 @@ fn rejects_a_setting_in_two_places() {
       9:3   `values.resources`       also set by `resources` on line 3; keep only one of them
      10:3   `values.extraPlugins`    also set by `plugins` on line 4; keep only one of them
      11:3   `values.configuration`   also set by `configuration` on line 5; keep only one of them
-    hint: mqctl profile schema   # a JSON Schema for your editor
+    hint: mqctl profile schema
+          # a JSON Schema for your editor
     ");
 }
 
@@ -119,7 +121,8 @@ configuration: |
       9:3   `configuration`             `default_pass`: the password comes from the profile's `credentials`; remove this setting
      10:3   `configuration`             a profile must not contain secrets; use `ssl_options.password = $(NAME)` and add `{name: NAME, valueFrom: {secretKeyRef: {name: SECRET, key: KEY}}}` to `values.extraEnv`
      11:3   `configuration`             `listeners.tcp`: the chart's Services and readiness probe use port 5672; set `plainListeners: false` under `tls` instead
-    hint: mqctl profile schema   # a JSON Schema for your editor
+    hint: mqctl profile schema
+          # a JSON Schema for your editor
     ");
 }
 
@@ -145,14 +148,16 @@ fn leads_from_guessed_keys_to_the_right_ones() {
       6:1   `config`          unknown key; try `configuration: "KEY = VALUE"`
       7:1   `nodeSelector`    unknown key; chart values go under `values:`
       8:13  `resources.cpu`   unknown key; try `resources: {requests: {cpu: 500m}}`
-    hint: mqctl profile schema   # a JSON Schema for your editor
+    hint: mqctl profile schema
+          # a JSON Schema for your editor
     "#);
     assert_snapshot!(errors("values: {tls: {enabled: true}, resources: {limit: {}}, memory: 2Gi}\n"), @"
     error: profiles/prodmq.yaml has 3 errors
       3:16  `values.tls.enabled`       unknown key; try `tls: {secret: NAME}` at the top level of the profile
       3:44  `values.resources.limit`   unknown key; did you mean `resources.limits`?
       3:56  `values.memory`            unknown key; try `resources: {limits: {memory: 2Gi}}` at the top level of the profile
-    hint: mqctl profile schema   # a JSON Schema for your editor
+    hint: mqctl profile schema
+          # a JSON Schema for your editor
     ");
 }
 
@@ -223,7 +228,8 @@ fn rejects_misspelled_settings() {
       3:11  `plugins.0`       unknown plugin `rabbitmq_tracng`; did you mean `rabbitmq_tracing`?
       5:3   `configuration`   unknown setting; did you mean `heartbeat`?
       6:3   `configuration`   unknown setting; did you mean `listeners.ssl.own`?
-    hint: mqctl profile schema   # a JSON Schema for your editor
+    hint: mqctl profile schema
+          # a JSON Schema for your editor
     ");
 }
 

@@ -72,19 +72,16 @@ fn finds_the_last_stopped_broker_from_pods_and_volumes() {
     $ mqctl recover prodmq --evidence-only --yes   [exit 0]
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · Mnesia · 3 of 3 brokers read
 
-    Evidence
-
       prodmq-0 ──► prodmq-1 ──► prodmq-2
 
-      broker     state                                             store    last change            outlived             read
-      prodmq-0   waiting for tables from peers (retries left: 9)   Mnesia   2026-11-22T08:55:00Z   -                    now
-      prodmq-1   not created yet                                   Mnesia   2026-11-22T08:55:00Z   prodmq-0             now
-      prodmq-2   not created yet                                   Mnesia   2026-11-22T08:55:00Z   prodmq-0, prodmq-1   now
+      prodmq-0   waiting for tables from peers (retries left: 9)
+      prodmq-1   not created yet
+      prodmq-2   not created yet
 
       newest        prodmq-2 (certain)
       why           it saw every other broker stop
-      record        prodmq-2 saw prodmq-0 stop at 2026-11-22T08:53:20Z, according to LATEST.LOG
-      record        prodmq-2 saw prodmq-1 stop at 2026-11-22T08:54:10Z, according to LATEST.LOG
+      record        prodmq-2 saw prodmq-0 stop at 2026-11-22T08:53:20Z (LATEST.LOG)
+      record        prodmq-2 saw prodmq-1 stop at 2026-11-22T08:54:10Z (LATEST.LOG)
       all at once   starting all brokers together would load the newest copy
       helper pods   prodmq-mqctl-reader-1, prodmq-mqctl-reader-2 (created to read volumes, then deleted)
     test / rabbitmq / prodmq     Read the data on prodmq-1, prodmq-2 using 2 helper pods
@@ -210,9 +207,7 @@ fn prints_the_evidence_as_json() {
         "release": "prodmq"
       },
       "verdict": "unhealthy",
-      "warnings": [
-        "helper pods: prodmq-mqctl-reader-1, prodmq-mqctl-reader-2 (created to read volumes, then deleted)"
-      ]
+      "warnings": []
     }
     "#);
 }
@@ -281,19 +276,16 @@ fn reports_a_tie() {
     assert_snapshot!(world.run(&RECOVER).assert_exit(0).stdout, @"
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · Mnesia · 3 of 3 brokers read
 
-    Evidence
-
       prodmq-0 ──► prodmq-1 ··· prodmq-2
 
-      broker     state                                             store    last change            outlived   read
-      prodmq-0   waiting for tables from peers (retries left: 9)   Mnesia   2026-11-22T08:55:00Z   -          now
-      prodmq-1   not created yet                                   Mnesia   2026-11-22T08:55:00Z   prodmq-0   now
-      prodmq-2   not created yet                                   Mnesia   2026-11-22T08:55:00Z   prodmq-0   now
+      prodmq-0   waiting for tables from peers (retries left: 9)
+      prodmq-1   not created yet
+      prodmq-2   not created yet
 
       newest        prodmq-1 or prodmq-2 (tied)
       why           none of them saw the others stop
-      record        prodmq-1 saw prodmq-0 stop at 2026-11-22T08:53:20Z, according to LATEST.LOG
-      record        prodmq-2 saw prodmq-0 stop at 2026-11-22T08:53:20Z, according to LATEST.LOG
+      record        prodmq-1 saw prodmq-0 stop at 2026-11-22T08:53:20Z (LATEST.LOG)
+      record        prodmq-2 saw prodmq-0 stop at 2026-11-22T08:53:20Z (LATEST.LOG)
       all at once   starting all brokers together would load prodmq-0's copy, losing any queues and users declared after it stopped
       helper pods   prodmq-mqctl-reader-1, prodmq-mqctl-reader-2 (created to read volumes, then deleted)
     ");
@@ -317,20 +309,18 @@ fn keeps_the_saved_evidence_if_the_files_change() {
     assert_snapshot!(run.stdout, @"
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · Mnesia · 3 of 3 brokers read
 
-    Evidence (first read at 2026-11-22T11:00:00Z, saved in ConfigMap prodmq-mqctl-evidence)
-
       prodmq-0 ──► prodmq-1 ──► prodmq-2
 
-      broker     state                                             store    last change            outlived             read
-      prodmq-0   waiting for tables from peers (retries left: 9)   Mnesia   2026-11-22T08:55:00Z   -                    first at 2026-11-22T11:00:00Z
-      prodmq-1   not created yet                                   Mnesia   2026-11-22T08:55:00Z   prodmq-0             first at 2026-11-22T11:00:00Z; rewritten since
-      prodmq-2   not created yet                                   Mnesia   2026-11-22T08:55:00Z   prodmq-0, prodmq-1   first at 2026-11-22T11:00:00Z; rewritten since
+      prodmq-0   waiting for tables from peers (retries left: 9)
+      prodmq-1   not created yet
+      prodmq-2   not created yet
 
       newest        prodmq-2 (certain)
       why           it saw every other broker stop
-      record        prodmq-2 saw prodmq-0 stop at 2026-11-22T08:53:20Z, according to LATEST.LOG
-      record        prodmq-2 saw prodmq-1 stop at 2026-11-22T08:54:10Z, according to LATEST.LOG
+      record        prodmq-2 saw prodmq-0 stop at 2026-11-22T08:53:20Z (LATEST.LOG)
+      record        prodmq-2 saw prodmq-1 stop at 2026-11-22T08:54:10Z (LATEST.LOG)
       all at once   starting all brokers together would load the newest copy
+      first read    2026-11-22T11:00:00Z (ConfigMap prodmq-mqctl-evidence)
       helper pods   prodmq-mqctl-reader-1, prodmq-mqctl-reader-2 (created to read volumes, then deleted)
     ");
     assert!(
@@ -398,12 +388,9 @@ fn uses_a_running_broker_as_the_source() {
     assert_snapshot!(run.stdout, @"
     test / rabbitmq / prodmq     unhealthy: 1 of 3 brokers running · builtin 1.1.0 · Mnesia · 3 of 3 brokers read
 
-    Evidence
-
-      broker     state             store    last change            saw running                    read
-      prodmq-0   ready             Mnesia   2026-11-22T08:55:00Z   prodmq-0, prodmq-1, prodmq-2   now
-      prodmq-1   not created yet   Mnesia   2026-11-22T08:55:00Z   prodmq-1, prodmq-2             now
-      prodmq-2   not created yet   Mnesia   2026-11-22T08:55:00Z   prodmq-2                       now
+      prodmq-0   ready
+      prodmq-1   not created yet
+      prodmq-2   not created yet
 
       newest        prodmq-0: the other brokers will copy their data from the running ones
       helper pods   prodmq-mqctl-reader-1, prodmq-mqctl-reader-2 (created to read volumes, then deleted)

@@ -102,20 +102,13 @@ fn resets_the_force_boot_value_of_the_chart() {
     prodmq is back up.
     The volumes still hold copies of the old data. If nothing is missing, delete them in each pod:
         kubectl TARGET exec prodmq-0 --container rabbitmq -- sh -c 'rm -r /opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
-    The StatefulSet now starts pods in parallel. Commit the change to profiles/prodmq.yaml.
     Recovery strategies
       1   start prodmq-2 and prodmq-1 first, then the others   loses nothing stored on prodmq-2              about 60 s    recommended
       2   force-boot prodmq-2, then start the others           loses anything stored only on other brokers   about 330 s
-      -   together            refused: it would load prodmq-0's copy and lose queues and users created after it stopped
-      -   forget              refused: no volume was lost
-      -   replace             refused: all other brokers must be running, but prodmq-0 isn't
-      -   khepri-standalone   refused: the metadata is in Mnesia
-      -   repair              refused: no broker is running without its metadata
 
        0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
     test / rabbitmq / prodmq     Recovery: force-boot prodmq-2
 
-      ~  Update profiles/prodmq.yaml             values: {podManagementPolicy: Parallel}
       ~  Back up the data on prodmq-0, prodmq-1, prodmq-2  to the same volumes, since it's unclear which broker is newest
       ~  Hold back prodmq-0, prodmq-1            recreates StatefulSet prodmq, starting at ordinal 2
       !  Enable force boot in the chart          DESTRUCTIVE: runs helm upgrade to force-boot prodmq-2
@@ -127,9 +120,8 @@ fn resets_the_force_boot_value_of_the_chart() {
 
     warning: no broker can export the definitions first; there are no backups in ~/home/.local/state/mqctl/prodmq
 
-    Use -v to see all 15 steps.
+    Use -v to see all 14 steps.
 
-       0.0s Updated profiles/prodmq.yaml
        0.0s Backed up the data on prodmq-0, prodmq-1, prodmq-2
        0.0s Held back prodmq-0, prodmq-1
        0.0s prodmq-2 is starting with the chart's force boot enabled

@@ -24,18 +24,15 @@ fn helper_pods_need_consent() {
     $ mqctl recover prodmq --evidence-only   [exit 3]
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · Mnesia · 1 of 3 brokers read
 
-    Evidence
-
       prodmq-0 ··· prodmq-1 ··· prodmq-2
 
-      broker     state                                             store    last change            outlived   read
-      prodmq-0   waiting for tables from peers (retries left: 9)   Mnesia   2026-11-22T08:55:00Z   -          now
-      prodmq-1   not created yet                                   -        -                      -          no
-      prodmq-2   not created yet                                   -        -                      -          no
+      prodmq-0   waiting for tables from peers (retries left: 9)
+      prodmq-1   not created yet
+      prodmq-2   not created yet
 
-      newest        prodmq-0 or prodmq-1 or prodmq-2 (tied)
-      why           prodmq-1, prodmq-2 may be newer but could not be read
-      all at once   starting all brokers together would load prodmq-0's copy, losing any queues and users declared after it stopped
+      newest        unknown
+      why           prodmq-1, prodmq-2 may be newer but haven't been read
+      all at once   unknown until every volume has been read
       not read      prodmq-1: not created yet; pass --yes to read its volume with a helper pod
       not read      prodmq-2: not created yet; pass --yes to read its volume with a helper pod
        0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence

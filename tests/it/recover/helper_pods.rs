@@ -175,12 +175,9 @@ fn names_missing_permissions_for_exec_and_pods() {
     $ mqctl recover prodmq --evidence-only --yes   [exit 3]
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · 0 of 3 brokers read
 
-    Evidence
-
-      broker     state                                             store   last change   saw running   read
-      prodmq-0   waiting for tables from peers (retries left: 9)   -       -             -             no
-      prodmq-1   not created yet                                   -       -             -             no
-      prodmq-2   not created yet                                   -       -             -             no
+      prodmq-0   waiting for tables from peers (retries left: 9)
+      prodmq-1   not created yet
+      prodmq-2   not created yet
 
       newest     unknown: no broker could be read
       not read   prodmq-0: pods "prodmq-0" is forbidden: User "ci" cannot create resource "pods/exec"; `kubectl create`: pods is forbidden: User "ci" cannot create resource "pods"
@@ -231,22 +228,19 @@ fn treats_a_lost_volume_as_empty() {
     assert_snapshot!(world.run(&RECOVER).assert_exit(0).stdout, @"
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · Mnesia · 3 of 3 brokers read
 
-    Evidence
-
       prodmq-0 ──► prodmq-1
       prodmq-2 ···     stop time unknown
 
-      broker     state                                             store    last change            outlived   read
-      prodmq-0   waiting for tables from peers (retries left: 9)   Mnesia   2026-11-22T08:55:00Z   -          now
-      prodmq-1   not created yet                                   Mnesia   2026-11-22T08:55:00Z   prodmq-0   now
-      prodmq-2   not created yet                                   blank    -                      -          now
+      prodmq-0   waiting for tables from peers (retries left: 9)
+      prodmq-1   not created yet
+      prodmq-2   not created yet
 
       newest        prodmq-1 (likely)
       why           no broker saw it stop, but evidence from another broker is missing
-      record        prodmq-1 saw prodmq-0 stop at 2026-11-22T08:53:20Z, according to LATEST.LOG
+      record        prodmq-1 saw prodmq-0 stop at 2026-11-22T08:53:20Z (LATEST.LOG)
       all at once   unsafe until the lost member is forgotten, because it could start as a separate, empty broker
-      blank         prodmq-2 has an empty volume; prodmq-0, prodmq-1 still list it as a member
       helper pods   prodmq-mqctl-reader-1 (created to read volumes, then deleted)
+      blank         prodmq-2 has an empty volume; prodmq-0, prodmq-1 still list it as a member
     ");
     let run = world.run(&[&RECOVER[..3], &["--no-helper-pods"]].concat()).assert_exit(0);
     assert!(

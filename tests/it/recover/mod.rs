@@ -119,12 +119,6 @@ fn starts_the_newest_brokers_first_after_a_tie() {
     prodmq is back up.
     Recovery strategies
       1   start prodmq-1 and prodmq-2 first, then the others   loses nothing stored on prodmq-1   about 60 s   recommended
-      -   together            refused: it would load prodmq-0's copy and lose queues and users created after it stopped
-      -   forget              refused: no volume was lost
-      -   replace             refused: use --broker to choose whose data to discard
-      -   force-boot          refused: prodmq-1 and prodmq-2 are tied; use `newest-first`, or pick one with --broker
-      -   khepri-standalone   refused: the metadata is in Mnesia
-      -   repair              refused: no broker is running without its metadata
 
        0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
     test / rabbitmq / prodmq     Recovery: start the newest broker first
@@ -164,12 +158,6 @@ fn recreates_an_ordered_statefulset_as_parallel() {
     prodmq is back up.
     Recovery strategies
       1   start all brokers together   loses nothing   about 30 s   recommended
-      -   newest-first        refused: no broker is known to have stopped earlier
-      -   forget              refused: no volume was lost
-      -   replace             refused: use --broker to choose whose data to discard
-      -   force-boot          refused: starting all brokers together loses nothing; use `together`
-      -   khepri-standalone   refused: the metadata is in Mnesia
-      -   repair              refused: no broker is running without its metadata
 
        0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
     test / rabbitmq / prodmq     Recovery: start all brokers together
@@ -197,12 +185,6 @@ fn resolves_a_khepri_deadlock() {
     prodmq is back up.
     Recovery strategies
       1   start all brokers together   loses nothing   about 30 s   recommended
-      -   newest-first        refused: the start order doesn't matter on Khepri
-      -   forget              refused: no volume was lost
-      -   replace             refused: use --broker to choose whose data to discard
-      -   force-boot          refused: a force boot has no effect on Khepri; use `together`
-      -   khepri-standalone   refused: a majority of the volumes survived and can boot normally; use `together`
-      -   repair              refused: no broker is running without its metadata
 
        0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
     test / rabbitmq / prodmq     Recovery: start all brokers together
@@ -275,12 +257,6 @@ fn forgets_a_lost_member_only_after_typed_consent() {
     assert_snapshot!(story(&run), @r#"
     Recovery strategies
       1   keep prodmq-2, forget prodmq-1, then let it rejoin   loses the classic queues on prodmq-1 and their messages, plus anything stored only there   about 90 s   recommended
-      -   together            refused: prodmq-1 has a blank volume and would start empty, outside the cluster
-      -   newest-first        refused: prodmq-1 has a blank volume and would start empty, outside the cluster
-      -   replace             refused: use --broker to choose whose data to discard
-      -   force-boot          refused: the lost member must be forgotten first; use `forget`
-      -   khepri-standalone   refused: the metadata is in Mnesia
-      -   repair              refused: no broker is running without its metadata
 
        0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
     test / rabbitmq / prodmq     Recovery: forget prodmq-1
@@ -310,12 +286,6 @@ fn forgets_a_lost_member_only_after_typed_consent() {
     prodmq is back up.
     Recovery strategies
       1   keep prodmq-2, forget prodmq-1, then let it rejoin   loses the classic queues on prodmq-1 and their messages, plus anything stored only there   about 90 s   recommended
-      -   together            refused: prodmq-1 has a blank volume and would start empty, outside the cluster
-      -   newest-first        refused: prodmq-1 has a blank volume and would start empty, outside the cluster
-      -   replace             refused: use --broker to choose whose data to discard
-      -   force-boot          refused: the lost member must be forgotten first; use `forget`
-      -   khepri-standalone   refused: the metadata is in Mnesia
-      -   repair              refused: no broker is running without its metadata
 
     test / rabbitmq / prodmq     Recovery: forget prodmq-1
 
@@ -415,12 +385,6 @@ fn starts_the_only_khepri_volume_alone() {
     prodmq is back up.
     Recovery strategies
       1   continue with prodmq-2 alone, then let prodmq-0 and prodmq-1 rejoin   classic queues on prodmq-0, prodmq-1 come back empty; anything stored only there is lost   about 90 s   recommended
-      -   together       refused: without a majority of the volumes, blank brokers would form a new, empty cluster
-      -   newest-first   refused: the start order doesn't matter on Khepri
-      -   forget         refused: forgetting a member requires a majority of the volumes
-      -   replace        refused: all other brokers must be running, but prodmq-1 isn't
-      -   force-boot     refused: a force boot has no effect on Khepri; use `khepri-standalone`
-      -   repair         refused: no broker is running without its metadata
 
        0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
     test / rabbitmq / prodmq     Recovery: continue from prodmq-2 alone

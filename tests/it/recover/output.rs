@@ -42,10 +42,13 @@ fn suggests_a_purge_if_no_strategy_is_possible() {
     let forced = ["force-boot", "prodmq", "--broker", "prodmq-2", "--confirm", "prodmq"];
     assert_snapshot!([told(&AUTO), told(&forced)].join("\n"), @"
     error: no recovery strategy is possible: no volume contains data, so there is nothing to recover; nothing was changed
-    hint: mqctl recover prodmq --evidence-only   # shows the evidence
-    hint: mqctl rebuild prodmq   # last resort: loses all messages and imports the latest backup
+    hint: mqctl recover prodmq --evidence-only
+          # shows the evidence
+    hint: mqctl rebuild prodmq
+          # last resort: loses all messages and imports the latest backup
     error: cannot use the `force-boot` strategy: no volume contains data, so there is nothing to recover; nothing was changed
-    hint: mqctl rebuild prodmq   # last resort: loses all messages and imports the latest backup
+    hint: mqctl rebuild prodmq
+          # last resort: loses all messages and imports the latest backup
     ");
 }
 
@@ -133,18 +136,23 @@ fn rejects_a_release_without_a_statefulset() {
     };
     assert_snapshot!(without_set(deadlock()), @"
     error: StatefulSet `prodmq` does not exist, and mqctl has no saved copy; nothing was changed
-    hint: mqctl install prodmq   # creates it and starts all brokers together
+    hint: mqctl install prodmq
+          # creates it and starts all brokers together
     ");
     assert_snapshot!(without_set(trap()), @r"
     error: StatefulSet `prodmq` does not exist, and mqctl has no saved copy; installing would start all brokers together, which is unsafe: it would load prodmq-0's copy and lose queues and users created after it stopped; nothing was changed
-    hint: printf '%s\n' prodmq-0 prodmq-1 prodmq-2 | kubectl --context test --namespace rabbitmq create configmap prodmq-hold --from-file=pods=/dev/stdin   # holds all brokers back
-    hint: mqctl install prodmq --timeout 1m; mqctl recover prodmq   # starts the newest first
+    hint: printf '%s\n' prodmq-0 prodmq-1 prodmq-2 | kubectl --context test --namespace rabbitmq create configmap prodmq-hold --from-file=pods=/dev/stdin
+          # holds all brokers back
+    hint: mqctl install prodmq --timeout 1m
+          mqctl recover prodmq
+          # starts the newest first
     ");
     let other = trap();
     speak(&other, "bitnami", "");
     assert_snapshot!(without_set(other), @"
     error: StatefulSet `prodmq` does not exist, and mqctl has no saved copy; installing would start all brokers together, which is unsafe: it would load prodmq-0's copy and lose queues and users created after it stopped; nothing was changed
     hint: values: {podManagementPolicy: OrderedReady}   # set this in the profile so that only prodmq-0 starts
-    hint: mqctl install prodmq --timeout 1m; mqctl recover prodmq
+    hint: mqctl install prodmq --timeout 1m
+          mqctl recover prodmq
     ");
 }

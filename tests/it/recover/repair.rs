@@ -64,12 +64,6 @@ fn starts_all_brokers_with_khepri() {
     prodmq is back up.
     Recovery strategies
       1   boot all brokers on Khepri, which now holds the metadata   loses nothing   about 90 s   recommended
-      -   together            refused: a normal recovery would make the damage worse; use `repair`
-      -   newest-first        refused: a normal recovery would make the damage worse; use `repair`
-      -   forget              refused: a normal recovery would make the damage worse; use `repair`
-      -   replace             refused: a normal recovery would make the damage worse; use `repair`
-      -   force-boot          refused: a normal recovery would make the damage worse; use `repair`
-      -   khepri-standalone   refused: a normal recovery would make the damage worse; use `repair`
 
     test / rabbitmq / prodmq     Recovery: repair the metadata
 
@@ -143,14 +137,9 @@ fn shows_the_lost_data_and_its_location() {
 
       ~  Run a helper pod  deleted afterward; no data is changed
 
-    test / rabbitmq / prodmq     unhealthy: 2 of 3 brokers running · builtin 1.1.0 · Mnesia · 2 of 3 brokers read
-
-    Evidence
-
-      broker     state       store    last change            saw running                    read
-      prodmq-0   ready       Mnesia   2026-11-22T08:55:00Z   prodmq-0, prodmq-1, prodmq-2   now
-      prodmq-1   ready       Mnesia   2026-11-22T08:55:00Z   prodmq-0, prodmq-1, prodmq-2   now
-      prodmq-2   crashed:    -        -                      -                              no
+      prodmq-0   ready
+      prodmq-1   ready
+      prodmq-2   crashed: 
 
       no metadata   prodmq-0, prodmq-1: a refused upgrade to 4.3 removed the users, virtual hosts and queues
       moved to      the Khepri stores on the volumes
@@ -158,12 +147,6 @@ fn shows_the_lost_data_and_its_location() {
 
     Recovery strategies
       1   boot all brokers on Khepri, which now holds the metadata   loses nothing   about 90 s   recommended
-      -   together            refused: a normal recovery would make the damage worse; use `repair`
-      -   newest-first        refused: a normal recovery would make the damage worse; use `repair`
-      -   forget              refused: a normal recovery would make the damage worse; use `repair`
-      -   replace             refused: a normal recovery would make the damage worse; use `repair`
-      -   force-boot          refused: a normal recovery would make the damage worse; use `repair`
-      -   khepri-standalone   refused: a normal recovery would make the damage worse; use `repair`
     ");
 }
 
@@ -199,18 +182,11 @@ fn keeps_a_broker_without_khepri_files() {
     let run = world.run(&AUTO).assert_exit(78);
     run.assert_unchanged();
     assert_snapshot!(story(&run), @"
-    Recovery strategies
-      -   together            refused: a normal recovery would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
-      -   newest-first        refused: a normal recovery would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
-      -   forget              refused: a normal recovery would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
-      -   replace             refused: a normal recovery would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
-      -   force-boot          refused: a normal recovery would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
-      -   khepri-standalone   refused: a normal recovery would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
-      -   repair              refused: prodmq-2 has no Khepri files and may still start
-
     error: no recovery strategy is possible: a normal recovery would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start; nothing was changed
-    hint: mqctl recover prodmq --evidence-only   # shows the evidence
-    hint: mqctl explain METADATA-LOST   # if an upgrade to 4.3 was refused; copy the volumes first
+    hint: mqctl recover prodmq --evidence-only
+          # shows the evidence
+    hint: mqctl explain METADATA-LOST
+          # if an upgrade to 4.3 was refused; copy the volumes first
     ");
 }
 
@@ -266,7 +242,8 @@ fn next_run_completes_a_repair_after_a_failed_helper_pod() {
         run.stderr.lines().skip_while(|line| !line.starts_with("error: ")).collect();
     assert_snapshot!(error.join("\n"), @"
     error: could not write the feature flags on prodmq-2: the helper pod `prodmq-mqctl-reader-2` failed
-    hint: kubectl --context test --namespace rabbitmq logs prodmq-mqctl-reader-2 --container reader   # shows its output
+    hint: kubectl --context test --namespace rabbitmq logs prodmq-mqctl-reader-2 --container reader
+          # shows its output
     Steps not run: Start all brokers, Wait for 3 brokers, Restore the routing tables, Test the login as user, Check all queues, Clear the recovery record
     To finish the recovery: mqctl recover prodmq
     ");
@@ -320,9 +297,12 @@ fn rejects_mixed_metadata_stores_without_missing_tables() {
     };
     assert_snapshot!([refusal(&all_stopped(8, "4.0.5")), refusal(&all_stopped(0, "4.3.8"))].join("\n"), @"
     error: no recovery strategy is possible: the brokers' files belong to different metadata stores, and `repair` is not possible: no broker has lost its Mnesia tables; nothing was changed
-    hint: mqctl recover prodmq --evidence-only   # shows the evidence
-    hint: mqctl explain METADATA-LOST   # if an upgrade to 4.3 was refused; copy the volumes first
+    hint: mqctl recover prodmq --evidence-only
+          # shows the evidence
+    hint: mqctl explain METADATA-LOST
+          # if an upgrade to 4.3 was refused; copy the volumes first
     error: cannot tell which version was running before rabbitmq:4.3.8-management; nothing was changed
-    hint: kubectl --context test --namespace rabbitmq set image statefulset/prodmq rabbitmq=IMAGE   # use the image from before the upgrade, then run mqctl again
+    hint: kubectl --context test --namespace rabbitmq set image statefulset/prodmq rabbitmq=IMAGE
+          # use the image from before the upgrade, then run mqctl again
     ");
 }

@@ -112,8 +112,10 @@ fn other_commands_refer_to_recover_without_a_statefulset() {
     install.assert_unchanged();
     assert_snapshot!(install.stderr, @"
     error: a recovery (together) of `prodmq` was interrupted; nothing was changed
-    hint: mqctl recover prodmq   # finishes it
-    hint: mqctl abandon prodmq   # abandons it
+    hint: mqctl recover prodmq
+          # finishes it
+    hint: mqctl abandon prodmq
+          # abandons it
     see: mqctl explain RECOVERY
     ");
     assert_eq!(world.run(&["plan", "prodmq"]).assert_exit(78).stderr, install.stderr);
@@ -138,11 +140,6 @@ fn force_boots_a_running_container() {
     Recovery strategies
       1   start prodmq-2 and prodmq-1 first, then the others   loses nothing stored on prodmq-2              about 60 s   recommended
       2   force-boot prodmq-2, then start the others           loses anything stored only on other brokers   about 60 s
-      -   together            refused: it would load prodmq-0's copy and lose queues and users created after it stopped
-      -   forget              refused: no volume was lost
-      -   replace             refused: all other brokers must be running, but prodmq-0 isn't
-      -   khepri-standalone   refused: the metadata is in Mnesia
-      -   repair              refused: no broker is running without its metadata
 
        0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
     test / rabbitmq / prodmq     Recovery: force-boot prodmq-2
@@ -248,11 +245,6 @@ fn removes_the_force_boot_command_from_the_statefulset() {
     Recovery strategies
       1   start prodmq-2 and prodmq-1 first, then the others   loses nothing stored on prodmq-2              about 60 s    recommended
       2   force-boot prodmq-2, then start the others           loses anything stored only on other brokers   about 150 s
-      -   together            refused: it would load prodmq-0's copy and lose queues and users created after it stopped
-      -   forget              refused: no volume was lost
-      -   replace             refused: all other brokers must be running, but prodmq-0 isn't
-      -   khepri-standalone   refused: the metadata is in Mnesia
-      -   repair              refused: no broker is running without its metadata
 
        0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
     test / rabbitmq / prodmq     Recovery: force-boot prodmq-2
@@ -325,15 +317,20 @@ fn rejects_a_force_boot_that_cannot_help() {
     refusals.push(refusal(&world, &[]));
     assert_snapshot!(refusals.join("\n"), @"
     error: cannot use the `force-boot` strategy: prodmq-1 and prodmq-2 are tied; use `newest-first`, or pick one with --broker; nothing was changed
-    hint: mqctl recover prodmq --strategy newest-first   # start prodmq-1 and prodmq-2 first, then the others: loses nothing stored on prodmq-1
+    hint: mqctl recover prodmq --strategy newest-first
+          # start prodmq-1 and prodmq-2 first, then the others: loses nothing stored on prodmq-1
     error: cannot use the `force-boot` strategy: a force boot has no effect on Khepri; use `together`; nothing was changed
-    hint: mqctl recover prodmq --strategy together   # start all brokers together: loses nothing
+    hint: mqctl recover prodmq --strategy together
+          # start all brokers together: loses nothing
     error: cannot use the `force-boot` strategy: prodmq-1 has a blank volume and would boot as an empty broker; use `forget`; nothing was changed
-    hint: mqctl recover prodmq --strategy forget   # keep prodmq-2, forget prodmq-1, then let it rejoin: loses the classic queues on prodmq-1 and their messages, plus anything stored only there
+    hint: mqctl recover prodmq --strategy forget
+          # keep prodmq-2, forget prodmq-1, then let it rejoin: loses the classic queues on prodmq-1 and their messages, plus anything stored only there
     error: cannot use the `force-boot` strategy: the lost member must be forgotten first; use `forget`; nothing was changed
-    hint: mqctl recover prodmq --strategy forget   # keep prodmq-2, forget prodmq-1, then let it rejoin: loses the classic queues on prodmq-1 and their messages, plus anything stored only there
+    hint: mqctl recover prodmq --strategy forget
+          # keep prodmq-2, forget prodmq-1, then let it rejoin: loses the classic queues on prodmq-1 and their messages, plus anything stored only there
     error: cannot use the `force-boot` strategy: starting all brokers together loses nothing; use `together`; nothing was changed
-    hint: mqctl recover prodmq --strategy together   # start all brokers together: loses nothing
+    hint: mqctl recover prodmq --strategy together
+          # start all brokers together: loses nothing
     error: cannot use the `force-boot` strategy: all brokers are running, so there is nothing to recover; nothing was changed
     ");
 }

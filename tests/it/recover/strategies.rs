@@ -196,11 +196,11 @@ fn handles_an_unread_broker_that_may_be_the_newest() {
     let mut unread = nodes("4.0-clean-ordered-012");
     unread[2].reading = None;
     assert_snapshot!(told(&weighed(unread), None), @"
-    together          refused: it would load rmq-0's copy and lose queues and users created after it stopped
-    newest-first      refused: rmq-2 may be the newest but could not be read
+    together          refused: rmq-2 may be newer but hasn't been read
+    newest-first      refused: rmq-2 may be newer but hasn't been read
     forget            refused: no volume was lost
     replace           refused: use --broker to choose whose data to discard
-    force-boot        refused: rmq-1 and rmq-2 are tied; use `newest-first`, or pick one with --broker
+    force-boot        refused: rmq-2 may be newer but hasn't been read
     khepri-standalone refused: the metadata is in Mnesia
     repair            refused: no broker is running without its metadata
     ");

@@ -119,7 +119,8 @@ fn warns_about_a_missing_queue() {
     assert_snapshot!(told_after(38, 1204, 3), @"
        0.0s Checked all queues
     warning: 1 of 38 queues missing: `/ q38`
-    hint: mqctl recover prodmq --evidence-only -o json   # shows the evidence from each broker
+    hint: mqctl recover prodmq --evidence-only -o json
+          # shows the evidence from each broker
     ");
 }
 

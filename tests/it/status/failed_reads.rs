@@ -213,9 +213,9 @@ fn counts_only_completed_checks() {
           risk:  none
           see:   mqctl explain SCALED-TO-ZERO
 
-    ✓ All other completed checks passed
     not checked: admission, scheduling, volumes, image, container start, boot, cluster, broker, access, applications (the cluster is scaled to zero)
-    Next: mqctl doctor prodmq --wait --timeout 2m   # waits for the brokers
+    Next: mqctl doctor prodmq --wait --timeout 2m
+          # waits for the brokers
     ");
     let missing = World::with_secrets().run(&["doctor", "prodmq"]).assert_exit(4);
     assert!(

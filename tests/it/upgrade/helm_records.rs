@@ -89,7 +89,8 @@ fn rejects_a_record_with_a_removed_api() {
     assert_snapshot!(broken("deployed").run(&["upgrade", "prodmq", "--yes"]).output(), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
     error: Helm cannot change release `prodmq`: revision 4 contains PodDisruptionBudget/prodmq with API version policy/v1beta1, which this cluster does not serve; nothing was changed
-    hint: helm --kube-context test --namespace rabbitmq mapkubeapis prodmq   # needs a plugin: helm plugin install https://github.com/helm/helm-mapkubeapis
+    hint: helm --kube-context test --namespace rabbitmq mapkubeapis prodmq
+          # needs a plugin: helm plugin install https://github.com/helm/helm-mapkubeapis
     see: mqctl explain RECORD-API
     ");
     let unlock = broken("uninstalling").run(&["abandon", "prodmq", "--yes"]).assert_exit(78);
@@ -143,7 +144,7 @@ fn ignores_apis_that_still_exist() {
 fn status_names_the_removed_api_of_a_healthy_release() {
     let run = broken("deployed").run(&["status", "prodmq"]).assert_exit(0);
     let line = run.stdout.lines().find(|line| line.contains("record")).unwrap_or_default();
-    assert_snapshot!(line.trim(), @"record        Helm can't use it because this cluster doesn't serve PodDisruptionBudget/prodmq in policy/v1beta1: helm --kube-context test --namespace rabbitmq mapkubeapis prodmq   # needs a plugin: helm plugin install https://github.com/helm/helm-mapkubeapis");
+    assert_snapshot!(line.trim(), @"record        Helm can't use it because this cluster doesn't serve PodDisruptionBudget/prodmq in policy/v1beta1: helm --kube-context test --namespace rabbitmq mapkubeapis prodmq");
     let page = broken("deployed").run(&["status", "prodmq", "-o", "json"]).assert_exit(0).json();
     assert_eq!(page["outdatedRecord"], json!(["PodDisruptionBudget/prodmq in policy/v1beta1"]));
 }

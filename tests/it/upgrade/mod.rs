@@ -244,7 +244,8 @@ fn rejects_immutable_changes_before_running_helm() {
     assert_snapshot!(refused(&storage.run(&UPGRADE), 78), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
     error: StatefulSet `prodmq`: cannot change spec.volumeClaimTemplates[data].spec.volumeMode from nothing to Block, because the field is immutable; nothing was changed
-    hint: mqctl upgrade prodmq --recreate-statefulset   # keeps pods and volumes
+    hint: mqctl upgrade prodmq --recreate-statefulset
+          # keeps pods and volumes
     hint: or restore the old value in the profile
     see: mqctl explain IMMUTABLE
     ");

@@ -32,7 +32,8 @@ fn upgrade_explains_how_to_change_pod_management() {
     run.assert_unchanged();
     assert_snapshot!(run.stderr, @"
     error: StatefulSet `prodmq`: cannot change spec.podManagementPolicy from OrderedReady to Parallel, because the field is immutable; nothing was changed
-    hint: mqctl upgrade prodmq --recreate-statefulset   # keeps pods and volumes
+    hint: mqctl upgrade prodmq --recreate-statefulset
+          # keeps pods and volumes
     hint: or restore the old value in the profile
     see: mqctl explain IMMUTABLE
     ");

@@ -54,7 +54,8 @@ fn suggests_recreating_the_statefulset() {
     }
     assert_snapshot!(refused(&at_once().run(&["upgrade", "prodmq", "--yes"])), @"
     error: StatefulSet `prodmq`: cannot change spec.podManagementPolicy from OrderedReady to Parallel, because the field is immutable; nothing was changed
-    hint: mqctl upgrade prodmq --recreate-statefulset   # keeps pods and volumes
+    hint: mqctl upgrade prodmq --recreate-statefulset
+          # keeps pods and volumes
     hint: or restore the old value in the profile
     see: mqctl explain IMMUTABLE
     ");
@@ -293,7 +294,8 @@ fn rejects_impossible_volume_changes_with_alternatives() {
     class.object("storageclass.fast", &objects::named("StorageClass", "fast"));
     assert_snapshot!(refused(&class.run(&["scale", "prodmq", "3", "--yes"])), @"
     error: the volumes use class standard, but the profile specifies fast; nothing was changed
-    hint: mqctl upgrade prodmq   # copies the data to new volumes
+    hint: mqctl upgrade prodmq
+          # copies the data to new volumes
     see: mqctl explain VOLUMES
     ");
     let fixed = larger();

@@ -62,7 +62,8 @@ fn check_plan_and_upgrade_name_a_misspelled_secret() {
     $ mqctl upgrade prodmq --yes   [exit 78]
     error: new pods would fail to start: variable `TOKEN` in container `agent` refers to Secret `ldap`, which does not exist; nothing was changed
     hint: fix the reference in the profile
-    hint: kubectl --context test --namespace rabbitmq create secret generic ldap --from-file=token=FILE   # if the reference is correct
+    hint: kubectl --context test --namespace rabbitmq create secret generic ldap --from-file=token=FILE
+          # if the reference is correct
     see: mqctl explain MISSING-OBJECT
     ");
     assert_eq!(world.run(&PLAN).assert_exit(78).stderr, upgrade.stderr);

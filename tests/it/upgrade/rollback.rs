@@ -80,6 +80,7 @@ fn goes_back_and_shows_the_cause() {
        0.0s 3 brokers are ready
        0.0s The cluster is healthy, and `user` can log in
     error: failed while waiting for 3 brokers to restart: `prodmq-2` keeps failing to start (crashed: OOMKilled, exit code 137, 3 restarts)
+        | last exit: code 137 (OOMKilled), 3 restarts
     mqctl rolled the change back, and all brokers are ready again
     hint: correct the profile, then run the same command again
     see: mqctl explain NOT-READY

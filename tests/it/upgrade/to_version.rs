@@ -107,7 +107,8 @@ fn shows_all_steps_from_3_10_as_one_plan() {
         advanced.config, the HTTP API, and the content of AMQP 1.0 frames
 
     warning: RabbitMQ does not support downgrades, so these volumes cannot go back to 3.10.8-management
-    warning: this can't be undone without a backup, so create one first: mqctl backup create prodmq --repository backups
+    warning: this can't be undone without a backup, so create one first: 
+             mqctl backup create prodmq --repository backups
 
     Use -v to see all 20 steps.
     ");
@@ -193,12 +194,14 @@ fn refuses_impossible_versions_without_writing_the_profile() {
 
     $ mqctl upgrade prodmq --yes --to 4.3   [exit 78]
     error: `version`: cannot go from 3.11.5-management to 4.3.8-management: upgrading past 3.11 requires 3.11.18 or later, not 3.11.5; nothing was changed
-    hint: mqctl upgrade prodmq --to 3.11.28   # run this first
+    hint: mqctl upgrade prodmq --to 3.11.28
+          # run this first
     see: mqctl explain VERSION-STEP
 
     $ mqctl upgrade prodmq --yes --to 3.12 --via 3.11.2   [exit 78]
     error: `version`: cannot go from 3.10.8-management to 3.12.14-management: upgrading past 3.11 requires 3.11.18 or later, not 3.11.2; nothing was changed
-    hint: mqctl upgrade prodmq --to 3.11.28   # run this first
+    hint: mqctl upgrade prodmq --to 3.11.28
+          # run this first
     see: mqctl explain VERSION-STEP
 
     error: `upgrade` needs confirmation, but mqctl is not running interactively; nothing was changed

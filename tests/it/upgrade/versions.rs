@@ -17,21 +17,24 @@ fn rejects_unsupported_version_steps() {
     assert_snapshot!(refused(&from_to("4.0.5-management", "4.3.8-management", &mnesia).run(&UPGRADE), 78), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
     error: `image.tag`: cannot go from 4.0.5-management to 4.3.8-management: this cluster stores its metadata in Mnesia, and 4.3 would lose it while every pod stays Ready; nothing was changed
-    hint: mqctl upgrade prodmq --enable-feature-flags   # plans all necessary steps
+    hint: mqctl upgrade prodmq --enable-feature-flags
+          # plans all necessary steps
     see: mqctl explain VERSION-STEP
     ");
     let khepri = json!({"version": "4.0.5", "khepri": true, "flagsOff": []});
     assert_snapshot!(refused(&from_to("4.0.5-management", "4.3.8-management", &khepri).run(&UPGRADE), 78), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
     error: `image.tag`: cannot go from 4.0.5-management to 4.3.8-management: this upgrade takes several steps: 4.2, then 4.3; nothing was changed
-    hint: mqctl upgrade prodmq --enable-feature-flags   # plans all necessary steps
+    hint: mqctl upgrade prodmq --enable-feature-flags
+          # plans all necessary steps
     see: mqctl explain VERSION-STEP
     ");
     let flags = json!({"version": "4.0.5", "khepri": false, "flagsOff": ["rabbitmq_4.0.0"]});
     assert_snapshot!(refused(&from_to("4.0.5", "4.2.1", &flags).run(&UPGRADE), 78), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
     error: `image.tag`: cannot go from 4.0.5 to 4.2.1: stable feature flags are not enabled: rabbitmq_4.0.0; nothing was changed
-    hint: mqctl upgrade prodmq --enable-feature-flags   # plans all necessary steps
+    hint: mqctl upgrade prodmq --enable-feature-flags
+          # plans all necessary steps
     see: mqctl explain VERSION-STEP
     ");
     assert_snapshot!(refused(&from_to("4.0.5", "3.13.7", &khepri).run(&UPGRADE), 78), @"
@@ -116,7 +119,8 @@ fn completes_a_partial_upgrade_before_the_next() {
     assert_snapshot!(refused(&half_way("4.3.8-management").run(&UPGRADE), 78), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
     error: `image.tag`: cannot go to 4.3.8-management while `prodmq-0` is running 4.0.5, `prodmq-1` is running 4.0.5, `prodmq-2` is running 4.1.2: this cluster stores its metadata in Mnesia, and 4.3 would lose it while every pod stays Ready; nothing was changed
-    hint: mqctl upgrade prodmq --enable-feature-flags   # plans all necessary steps
+    hint: mqctl upgrade prodmq --enable-feature-flags
+          # plans all necessary steps
     see: mqctl explain VERSION-STEP
     ");
     let world = half_way("4.3.8-management");
