@@ -160,6 +160,10 @@ impl Snapshot {
             reading.mark_empty_volume(now, &cluster);
             reading.attach_last_run();
 
+            // In a crash loop, the container may exit at any moment. A serving broker has no such
+            // excuse.
+            let output = output.as_ref().filter(|it| reading.runs() || !it.missed_container());
+
             let mut probe = ProbeResult::default();
             if let Some(output) = output {
                 probe = ProbeResult::read(&output.text);

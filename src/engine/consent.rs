@@ -8,7 +8,7 @@ use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::annotations::PROTECTED;
 use crate::kube::kubectl;
-use crate::text::{Command, Text};
+use crate::text::{Command, Text, text};
 use crate::ui::prompt::{self, Interactivity};
 
 /// How a plan was confirmed.
@@ -103,11 +103,10 @@ fn confirm_by_name(
         let unprotect = kubectl::remove_annotation(&plan.target, &plan.names.secret, PROTECTED);
         return Err(missing_consent(
             format!("`{release}` is protected: to run this plan, type its name in a terminal"),
-            format!(
-                "to lift the protection, remove any `protected: true` from the profile, then \
-                 run: {}",
+            text![
+                "to lift the protection, remove any `protected: true` from the profile, then run: ",
                 unprotect.command()
-            ),
+            ],
         ));
     }
     Err(missing_consent(

@@ -62,6 +62,7 @@ pub(crate) mod wait;
 
 /// The steps of a command, and what mqctl prints about them.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is independent of the others")]
 pub struct Plan {
     /// The command name, such as `upgrade` or `definitions sync`.
     pub command: &'static str,
@@ -111,6 +112,8 @@ pub struct Plan {
     /// No broker is serving clients. The pods may be ready anyway, because some charts' probes pass
     /// while a broker waits for its peers.
     pub(crate) starts_from_outage: bool,
+    /// The plan only gathers evidence, so there's nothing to compare afterward.
+    pub(crate) only_reads_data: bool,
     /// The fastest boot among the current pods. The slower ones may have been waiting for a peer.
     pub(crate) boot_seconds: Option<u32>,
 }
@@ -160,6 +163,7 @@ impl Plan {
             lease: Some(LeaseRequest::on(release, state)),
             operation: None,
             starts_from_outage: false,
+            only_reads_data: false,
             boot_seconds: state.pods.iter().filter_map(|pod| pod.boot).min(),
             running_pods: running.map(|pod| (pod.name.clone(), pod.state.clone())).collect(),
         }

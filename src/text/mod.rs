@@ -154,8 +154,12 @@ impl Text {
 
     #[must_use]
     pub(crate) fn trim_end(mut self) -> Self {
-        if let Some(Span::Words(words)) = self.0.last_mut() {
+        for span in self.0.iter_mut().rev() {
+            let Span::Words(words) = span else { break };
             words.truncate(words.trim_end().len());
+            if !words.is_empty() {
+                break;
+            }
         }
         self
     }

@@ -32,6 +32,8 @@ mod documentation;
 mod drill;
 mod families;
 mod harness;
+#[path = "../hints.rs"]
+mod hints;
 mod lifecycle;
 mod messages;
 mod migrate;

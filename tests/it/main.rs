@@ -50,6 +50,8 @@ mod upgrade;
 
 #[path = "../canaries.rs"]
 mod canaries;
+#[path = "../hints.rs"]
+mod hints;
 #[path = "../program.rs"]
 mod program;
 #[path = "../examples/shown.rs"]

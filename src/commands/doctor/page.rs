@@ -260,8 +260,9 @@ impl<'a> Diagnosis<'a> {
         };
 
         // Next to a failure, passing checks would suggest that we've ruled out every other cause.
-        let is_failing =
-            self.verdict == Verdict::Unhealthy || self.snapshot.in_trouble().next().is_some();
+        let is_failing = self.verdict == Verdict::Unhealthy
+            || self.snapshot.in_trouble().next().is_some()
+            || self.symptoms.iter().any(|symptoms| !symptoms.is_empty());
         if !is_failing && Layer::VARIANTS.iter().any(has_passed) {
             let is_clean =
                 self.shown.is_empty() && self.hidden.is_empty() && self.asides.is_empty();

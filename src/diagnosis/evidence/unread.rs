@@ -50,6 +50,15 @@ pub(crate) fn logs_failure(
 }
 
 impl ProbeOutput {
+    /// Whether the container exited between the reading of its status and the probe.
+    pub(crate) fn missed_container(&self) -> bool {
+        /// How the kubelet, containerd and runc put it.
+        const EXITED: [&str; 3] =
+            ["container not found", "CONTAINER_EXITED", "cannot exec in a stopped"];
+
+        EXITED.iter().any(|words| self.failure.reason.contains(words))
+    }
+
     /// The facts that are missing from the broker's evidence and status.
     pub(crate) fn unavailable_facts(&self, pod: &BrokerPod) -> Vec<FailedRead> {
         let evidence = BrokerReading::parse(&self.text).ok().and_then(|reading| reading.vm);

@@ -104,12 +104,25 @@ fn is_crashing(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
         PodState::Creating(_) => {
             broker.failed_init_container().is_some_and(|it| it.restart_count > 0)
         }
-        PodState::Crashed(_) => broker.pod.restarts > 0,
+        PodState::Crashed(_) => broker.pod.restarts > 0 || has_failed_to_boot(broker),
         PodState::Booting(_) | PodState::Ready => {
-            fails_again(broker) || is_retrying(snapshot, broker)
+            has_failed_to_boot(broker) || fails_again(broker) || is_retrying(snapshot, broker)
         }
         _ => false,
     }
+}
+
+/// Whether the current container gave up while booting, and a restart isn't known to help.
+fn has_failed_to_boot(broker: &BrokerSnapshot) -> bool {
+    !events::reasons(&broker.log).is_empty()
+        && broker.phase() != BootPhase::StartupComplete
+        && !is_transient(&broker.log)
+}
+
+/// A healthy broker may fail once, for example because its name doesn't resolve yet.
+fn is_transient(log: &str) -> bool {
+    catalog::explain_start(&[Origin::Start, Origin::Rule], log)
+        .is_some_and(|found| found.message.transient)
 }
 
 /// Whether the previous container gave up while booting, and this one has yet to outlast it.
@@ -125,10 +138,7 @@ fn is_retrying(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
             && last_end.seconds() < Some(LONG_BOOT)
             && rabbitmq::phase(previous_log, broker.name()) != BootPhase::StartupComplete);
 
-    // A healthy broker may fail once, for example because its name doesn't resolve yet.
-    let is_hiccup = broker.pod.restarts == 1
-        && catalog::explain_start(&[Origin::Start, Origin::Rule], previous_log)
-            .is_some_and(|found| found.message.transient);
+    let is_hiccup = broker.pod.restarts == 1 && is_transient(previous_log);
 
     has_given_up
         && !is_hiccup

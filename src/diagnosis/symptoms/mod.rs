@@ -64,8 +64,13 @@ impl Symptom {
 
     /// Whether `text` already says the same.
     pub(crate) fn is_in(&self, text: &str) -> bool {
+        // A pod's status repeats the registry's response, but introduces it differently.
+        let pull =
+            self.text.strip_prefix("Failed to pull image ").and_then(|it| it.split_once(": "));
+        let message = pull.map_or(self.text.as_str(), |(_image, response)| response);
+
         // Exits only differ in their numbers, which the comparison ignores.
-        self.source != SymptomSource::Exit && covers(text, &self.text)
+        self.source != SymptomSource::Exit && covers(text, message)
     }
 }
 

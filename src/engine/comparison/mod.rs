@@ -60,6 +60,7 @@ impl<'a> DataBaseline<'a> {
     ) -> Option<Self> {
         // Non-destructive plans without a Lease only touch local files or mqctl's own objects.
         let changes_release = plan.ops().next().is_some()
+            && !plan.only_reads_data
             && (plan.lease_request().is_some() || plan.impact() == Impact::Destructive);
         let announced = Announced(plan.steps.iter().flat_map(|step| &step.losses).collect());
         if !(changes_release || saved.is_some()) || announced.has(&Loss::Everything) {

@@ -237,7 +237,7 @@ impl<'a> ReleaseLease<'a> {
     fn remove(&self) {
         if self.held.get().is_some_and(|lease| !lease.release(&self.context.tools)) {
             output::print_warning(text![
-                format!("could not delete the Lease `{}`; run ", self.name),
+                format!("could not delete the Lease `{}`; run: ", self.name),
                 mqctl!["abandon", self.profile()]
             ]);
         }

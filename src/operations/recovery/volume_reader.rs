@@ -25,6 +25,7 @@ use crate::live::state::{BrokerPod, ClusterState};
 use crate::profile::Release;
 use crate::system::process::StdinPart;
 use crate::system::{clock, units, yaml};
+use crate::text::text;
 use crate::ui::output;
 
 /// How long to wait for the helper pods. They usually take three seconds, but if a volume's node is
@@ -131,6 +132,7 @@ fn plan(
 
     Plan {
         summary: format!("Read the data on {} using {object}", pods.join(", ")),
+        only_reads_data: true,
         ..Plan::new(command, release, state, steps)
     }
 }
@@ -317,9 +319,10 @@ fn delete_helper_pods(context: &Context, target: &Target, helpers: &[String]) ->
     let deletion = helper_pod::delete(target, helpers);
     let command = deletion.command();
     if !context.tools.run(command)?.success() {
-        output::print_warning(format!(
-            "some helper pods may be left over; delete them with: {command}"
-        ));
+        output::print_warning(text![
+            "some helper pods may be left over; delete them with: ",
+            command
+        ]);
     }
     Ok(())
 }

@@ -18,7 +18,7 @@ use super::clock::Stopwatch;
 use super::secret::SecretStore;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
-use crate::text::{flags, printable};
+use crate::text::{Command, Text, flags, printable};
 use crate::ui::output;
 use crate::ui::spinner::Spinner;
 
@@ -199,6 +199,12 @@ impl fmt::Display for CommandSpec {
             write!(f, " {}", shell_words::quote(arg))?;
         }
         Ok(())
+    }
+}
+
+impl From<&CommandSpec> for Text {
+    fn from(spec: &CommandSpec) -> Self {
+        Command::new([spec.program.name()]).args(&spec.args).into()
     }
 }
 

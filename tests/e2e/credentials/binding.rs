@@ -12,6 +12,7 @@ use crate::harness::namespace::Namespace;
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
+use crate::hints;
 use crate::lifecycle::killed::INSTALL;
 
 const PAGE: &str = include_str!("../../../docs/users.md");
@@ -64,7 +65,7 @@ pub(crate) fn example_users(namespace: &str) -> Value {
 
 fn follow_hint(world: &World, args: &[&str], reason: &str) {
     let refusal = world.mqctl(args).expect(78).assert_stderr(&[reason, "nothing was changed"]);
-    let hint = refusal.stderr.lines().rev().find_map(|line| line.strip_prefix("hint: "));
+    let hint = hints::pasteable(&refusal.stderr).last();
     World::run(world.command("sh").args(["-c", hint.expect("a hint")])).expect(0);
 }
 

@@ -8,6 +8,7 @@ use crate::harness::environment::{Helm, KHEPRI, image};
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
+use crate::hints;
 
 const PASSWORD: &str = "password-of-the-clerk";
 
@@ -45,10 +46,8 @@ fn hooks_are_named(world: &mut World) {
     world.set_field("/values/annotations", json!({"changed": "yes"}));
     let expected = [&line("pre-upgrade"), "a Helm hook did not complete: Job/tidy (pre-upgrade)"];
     let upgrade = world.mqctl(&["upgrade", NAME, "--yes"]).assert_stderr(&expected);
-    let hint = upgrade
-        .stderr
-        .lines()
-        .find_map(|line| line.strip_prefix("hint: kubectl "))
+    let hint = hints::pasteable(&upgrade.stderr)
+        .find_map(|hint| hint.strip_prefix("kubectl "))
         .expect("a hint");
     let description = World::run(world.command("kubectl").args(hint.split(' '))).expect(0).stdout;
     assert!(description.contains("helm.sh/hook"), "{description}");

@@ -14,6 +14,7 @@ use crate::harness::runner::Test;
 use crate::harness::running::RunResult;
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
+use crate::hints;
 
 const QUEUE: &str = "kept";
 
@@ -146,7 +147,7 @@ fn diagnoses_a_deployment(world: &mut World) {
     // The refusals suggest kubectl commands.
     for command in ["stop mq --yes", "start mq --yes"] {
         let refusal = mqctl(world, command).expect(78).stderr;
-        let hint = refusal.lines().rev().find_map(|line| line.strip_prefix("hint: "));
+        let hint = hints::pasteable(&refusal).last();
         World::run(&mut shell(world, hint.expect("a hint"))).expect(0);
     }
 

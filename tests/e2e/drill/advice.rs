@@ -5,6 +5,7 @@ use serde_json::{Map, Value};
 use super::ledger::Loss;
 use crate::harness::running::RunResult;
 use crate::harness::world::{NAME, World};
+use crate::hints;
 
 /// Give up on a command that still fails after this many hints.
 const MOST_HINTS: usize = 3;
@@ -141,11 +142,8 @@ impl Advised {
     }
 }
 
-/// A hint's command may be on the line after its lead-in.
 fn first_hint(stderr: &str) -> Option<Step<'_>> {
-    let mut lines = stderr.lines();
-    let hint = lines.find_map(|line| line.strip_prefix("hint: "))?;
-    Some(Step::parse(if hint.ends_with(':') { lines.next()?.trim() } else { hint }))
+    hints::pasteable(stderr).next().map(Step::parse)
 }
 
 /// The first choice among the fixes that `doctor` prints for a finding.

@@ -9,6 +9,7 @@ use crate::harness::family::Family;
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
+use crate::hints;
 
 const BILLING_PASSWORD: &str = "e2e0BillingPassword";
 
@@ -61,8 +62,7 @@ fn rotate_and_update_the_copy(world: &World) {
         .assert_stderr(&["Secret `apps`"]);
 
     let verified = world.mqctl(&["credentials", "show", NAME]).expect(78);
-    let hint =
-        verified.stderr.lines().find_map(|line| line.strip_prefix("hint: ")).expect("a hint");
+    let hint = hints::pasteable(&verified.stderr).next().expect("a hint");
     world.link_mqctl();
     World::run(world.command("sh").args(["-c", hint])).expect(0);
     world.mqctl(&["credentials", "show", NAME]).expect(0);

@@ -9,6 +9,7 @@ use crate::harness::outage::{BOOT, ready};
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
+use crate::hints;
 
 const UPGRADE: [&str; 3] = ["upgrade", NAME, "--yes"];
 
@@ -52,7 +53,7 @@ fn missing_secret(world: &mut World) {
 #[track_caller]
 fn follow_refusal(world: &World, words: &str) {
     let refused = world.mqctl(&UPGRADE).expect(78).assert_stderr(&[words]);
-    let mut hints = refused.stderr.lines().filter_map(|line| line.strip_prefix("hint: "));
+    let mut hints = hints::pasteable(&refused.stderr);
     let command = hints.find(|hint| hint.starts_with("kubectl ")).expect("a command");
     World::run(&mut shell(world, command)).expect(0);
 }

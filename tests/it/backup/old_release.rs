@@ -72,8 +72,7 @@ fn refuses_if_the_old_volumes_cannot_be_kept() {
     let run = world.run(&RESTORE).assert_exit(77);
     run.assert_unchanged();
 
-    let hint = run.stderr.lines().find_map(|line| line.strip_prefix("hint: mqctl ")).unwrap();
-    let purge: Vec<&str> = hint.split_whitespace().take_while(|word| *word != "#").collect();
+    let purge: Vec<&str> = run.hint_with("--purge").split(' ').skip(1).collect();
     world.run(&[&purge[..], &["--confirm", "prodmq"]].concat()).assert_exit(0);
     assert!(outline(&world, &RESTORE).contains("Restore prodmq-0's data"));
 }

@@ -39,7 +39,8 @@ fn before_rehearsal() -> World {
 
     fs::create_dir_all(world.path(&format!("work/backups/rabbitmq/prodmq/{ID}"))).unwrap();
     for (path, mut bytes) in with_sound_archives().files_below("work/backups") {
-        if let Ok(mut manifest) = serde_json::from_slice::<Value>(&bytes) {
+        if path.ends_with("/manifest.json") {
+            let mut manifest: Value = serde_json::from_slice(&bytes).unwrap();
             manifest["profile"] = format!("{PROFILE}{PRODUCTION}").into();
             manifest["copies"][0]["links"] = json!([{"plugin": "shovel", "name": "from-eu"}]);
             bytes = manifest.to_string().into();
@@ -150,8 +151,7 @@ fn the_leftovers_of_a_deleted_release_do_not_turn_the_isolation_off() {
     let refusal = rehearse(&world, &[ID]).assert_exit(78);
     refusal.assert_unchanged();
 
-    let hint = refusal.stderr.lines().find_map(|line| line.strip_prefix("hint: mqctl ")).unwrap();
-    let purge: Vec<&str> = hint.split_whitespace().take_while(|word| *word != "#").collect();
+    let purge: Vec<&str> = refusal.hint_with("--purge").split(' ').skip(1).collect();
     world.run(&[&purge[..], &["--confirm", "prodmq"]].concat()).assert_exit(0);
 
     let plan = rehearse(&world, &[ID, "--dry-run"]).assert_exit(0).stdout;

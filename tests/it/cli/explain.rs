@@ -188,7 +188,7 @@ fn prints_pages_as_json() {
 fn suggests_a_similar_code() {
     let run = World::new().run(&["explain", "CRED-MISMACH"]).assert_exit(64);
     run.assert_unchanged();
-    assert!(run.stderr.contains("hint: mqctl explain CRED-MISMATCH "), "{run}");
+    assert_eq!(run.hint(), "mqctl explain CRED-MISMATCH");
 }
 
 #[test]

@@ -93,7 +93,7 @@ fn a_hint_quotes_the_path_of_a_file() {
 
     let check = ["check", "--offline", "--profile", "a;touch PWN;b/prodmq.yaml"];
     let refused = world.run(&check).assert_exit(65);
-    let hint = refused.stderr.lines().find_map(|line| line.strip_prefix("hint: ")).unwrap();
+    let hint = refused.hint();
     assert!(world.shell(&format!("PATH=/bin; {hint}"), &[]).status().unwrap().success(), "{hint}");
     assert!(!world.path("work/PWN").exists());
     world.run(&check).assert_exit(0);

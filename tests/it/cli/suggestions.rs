@@ -24,7 +24,9 @@ fn synonyms_lead_to_the_right_command() {
     ] {
         for args in [&["-n", "shop", word, "prodmq", "--yes"][..], &["help", word]] {
             let run = world.run(args).assert_exit(64);
-            assert!(run.stderr.contains(&format!("hint: mqctl {command} ")), "{run}");
+            let start = format!("mqctl {command}");
+            let rest = run.hint_with(&start).strip_prefix(&start).unwrap();
+            assert!(rest.is_empty() || rest.starts_with(' '), "{run}");
             assert!(run.calls.is_empty() && !run.stderr.contains("similar"), "{run}");
         }
     }
@@ -63,10 +65,7 @@ fn destructive_commands_need_the_name() {
     for command in ["delete", "stop", "abandon", "credentials rotate"] {
         let args: Vec<&str> = command.split(' ').chain(["--confirm", "prodmq"]).collect();
         let run = world.run(&args).assert_exit(64);
-        assert!(
-            run.calls.is_empty() && run.stderr.contains(&format!("hint: mqctl {command} prodmq ")),
-            "{run}"
-        );
+        assert!(run.calls.is_empty() && run.hint() == format!("mqctl {command} prodmq"), "{run}");
     }
     world.run(&["expose", "--remove", "--yes"]).assert_exit(64);
 }

@@ -56,12 +56,7 @@ fn verify_forgets_the_copies_by_its_hint() {
     world.run(&ROTATE).assert_exit(0);
 
     let run = world.run(&SHOW).assert_exit(78);
-    let hint = run
-        .stderr
-        .lines()
-        .find(|line| line.contains("annotate"))
-        .unwrap()
-        .trim_start_matches("hint: ");
+    let hint = run.hint_with("annotate");
     assert!(world.shell(hint, &[]).output().unwrap().status.success());
     world.run(&SHOW).assert_exit(0);
 }

@@ -35,7 +35,7 @@ fn creates_no_file_through_a_link() {
         "{refused}"
     );
 
-    let hint = refused.stderr.lines().find_map(|line| line.strip_prefix("hint: ")).unwrap();
+    let hint = refused.hint();
     assert!(world.shell(&format!("PATH=/bin; {hint}"), &[]).status().unwrap().success());
     world.run(&INSTALL).assert_exit(0);
     assert!(!world.path("work/docs/notes.txt").exists() && !world.path(SECRETS_FILE).is_symlink());

@@ -78,10 +78,10 @@ fn names_a_source_that_mqctl_cannot_write() {
         .run_with(("MQ_PASSWORD", PASSWORD), &["credentials", "adopt", "prodmq", "--yes"])
         .assert_exit(78);
     assert!(
-        run.stderr
-            .contains("hint: or remove `credentials.password` from the profile, then run: mqctl"),
+        run.stderr.contains("hint: or remove `credentials.password` from the profile, then run:\n"),
         "{run}"
     );
+    assert_eq!(run.hint_with("mqctl "), "mqctl credentials adopt prodmq --new-password");
     for (password, verb) in [("new-password", "rotate"), (BY_HAND, "adopt")] {
         let world = changed_by_hand();
         world.profile("prodmq", &source);

@@ -32,8 +32,7 @@ fn assert_refused(world: &World, args: &[&str]) -> Transcript {
 /// Runs the command at the end of the first hint, and confirms its plan.
 #[track_caller]
 fn follow_hint(world: &World, refused: &Transcript) {
-    let (_, hint) = refused.stderr.split_once("hint: ").unwrap();
-    let command = hint.lines().find(|line| !line.ends_with(':')).unwrap().trim();
+    let command = refused.hint();
     let script = format!("mqctl() {{ \"$0\" \"$@\" --yes; }}; PATH=$PATH:/bin; {command}");
     world.transcribe(&[command], &mut world.shell(&script, &[])).assert_exit(0);
 }

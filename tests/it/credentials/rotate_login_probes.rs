@@ -99,11 +99,10 @@ fn adopt_refuses_a_new_password_too() {
 #[test]
 fn changes_the_password_during_a_downtime() {
     let world = running("stable", "6.18.2", "");
-    let refusal = world.run(&ROTATE).assert_exit(78).stderr;
-    let hint = refusal.lines().find_map(|line| line.strip_prefix("hint: ")).unwrap();
+    let refusal = world.run(&ROTATE).assert_exit(78);
 
     let mut last = String::new();
-    for command in hint.split("   #").next().unwrap().split(" && ") {
+    for command in refusal.hint().split(" && ") {
         let args: Vec<&str> = command.split(' ').skip(1).chain(["--yes"]).collect();
         last = world.run(&args).assert_exit(0).stderr;
     }

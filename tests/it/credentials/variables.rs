@@ -20,8 +20,8 @@ fn on_laptop(world: World) -> World {
 #[test]
 fn reads_and_deploys_with_the_secret_in_the_cluster() {
     let world = on_laptop(probed(World::installed()));
-    for command in ["status", "doctor", "plan", "install"] {
-        let run = world.run(&[command, "prodmq", "-vv"]).assert_exit(0);
+    for command in [&["status"][..], &["doctor"], &["plan"], &["install", "--yes"]] {
+        let run = world.run(&[command, &["prodmq", "-vv"]].concat()).assert_exit(0);
         assert_eq!(run.stderr.matches(NOTICE).count(), 1, "{run}");
         assert!(!run.output().contains(PASSWORD), "{run}");
     }

@@ -106,7 +106,7 @@ fn raises_the_open_file_limit_no_further_than_the_hard_limit() {
     for (limits, step) in [("1024 20000", "20000"), ("20000 20000", "mqctl clients list rmq")] {
         let mut scenario =
             with_error("Ranch acceptor reducing accept rate: out of file descriptors");
-        let section = format!("@@ vms\n999999 7\n\n@@ open-files\n{limits} 7\n\n@@ end");
+        let section = format!("@@ open-files\n{limits} 1\n\n@@ end");
         scenario.probes[0] = scenario.probes[0].replace("@@ end", &section);
 
         let finding = first_finding(&scenario);

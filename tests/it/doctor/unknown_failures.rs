@@ -62,12 +62,14 @@ fn shows_a_failing_broker_while_another_process_holds_the_lock() {
     for restarts in [0, 3] {
         let mut scenario = crashed("BOOT FAILED\n===========\nError during startup: {error,novel}");
         scenario.lease = objects::foreign_lease(3600);
+        scenario.lease["metadata"]["name"] = json!("rmq-mqctl");
         let created = at(&scenario, -20);
         scenario.pod(2)["metadata"]["creationTimestamp"] = json!(created);
         scenario.pod(2)["status"]["containerStatuses"][0]["restartCount"] = json!(restarts);
 
         let page = scenario.page();
         assert!(page.contains("LOCKED") && page.contains("novel"), "{page}");
+        assert!(page.contains("× NOT-READY") && !page.contains("in progress"), "{page}");
     }
 }
 
@@ -95,6 +97,7 @@ fn mentions_an_error_of_a_running_broker_only_if_it_repeats() {
 
         let page = scenario.page();
         assert_eq!(page.contains("the flux is off"), times == 3, "{page}");
+        assert_eq!(page.contains("checks passed"), times < 3, "{page}");
         assert_eq!(scenario.codes(), []);
     }
 }
@@ -109,6 +112,19 @@ fn failing(log: &str) -> World {
     world.write("cluster/probe.prodmq-2", "");
     world.write("cluster/log.prodmq-2", &logged("prodmq-2", log));
     world
+}
+
+#[test]
+fn a_container_that_exits_before_the_probe_is_not_a_failed_read() {
+    let world = failing("no luck");
+    change(&world, "pod.prodmq-2", |pod| {
+        pod["status"]["containerStatuses"][0]["state"] = json!({"running": {}});
+    });
+    let error = "error: unable to upgrade connection: container not found (\"rabbitmq\")";
+    world.respond("kubectl * exec *prodmq-2 *", 1, "", error);
+
+    let run = world.run(&["doctor"]).assert_exit(4);
+    assert!(!run.stdout.contains("container not found"), "{run}");
 }
 
 #[test]

@@ -125,9 +125,9 @@ fn the_hint_runs_as_printed() {
     let world = changing(&quiet(&[queue("orders", 200)]), &quiet(&[]));
     let run = world.run(&RESTART).assert_exit(3);
 
-    let hint = run.stderr.lines().find_map(|line| line.strip_prefix("hint: mqctl ")).unwrap();
+    let hint = run.hint_with(" doctor ");
     let words = shell_words::split(hint).unwrap();
-    let doctor = world.run(&words.iter().map(String::as_str).collect::<Vec<_>>());
+    let doctor = world.run(&words[1..].iter().map(String::as_str).collect::<Vec<_>>());
     assert!(doctor.stdout.contains("test / rabbitmq / prodmq"), "{doctor}");
 }
 

@@ -446,7 +446,7 @@ fn suggests_abandon_in_the_same_context_if_the_lease_stays() {
     let world = World::with_secrets();
     world.respond("kubectl * delete --raw *", 1, "", "Error from server (Forbidden): denied");
     let run = world.run(&[&INSTALL[..], &["--context", "test"]].concat()).assert_exit(0);
-    let warning =
-        "could not delete the Lease `prodmq-mqctl`; run mqctl --context test abandon prodmq";
+    let warning = "could not delete the Lease `prodmq-mqctl`; run:\n         \
+         mqctl --context test abandon prodmq\n";
     assert!(run.stderr.contains(warning), "{run}");
 }

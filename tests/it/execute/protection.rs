@@ -1,6 +1,5 @@
 //! `protected: true` applies to every profile for the release.
 
-use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
 
 const PURGE: [&str; 5] = ["delete", "copy", "--purge", "--confirm", "prodmq"];
@@ -14,11 +13,6 @@ fn with_unprotected_copy() -> World {
 
     world.profile("copy", &format!("{PROFILE}release: prodmq\n"));
     world
-}
-
-fn kubectl_hint(run: &Transcript) -> &str {
-    let hint = run.stderr.lines().find_map(|line| line.trim().strip_prefix("kubectl "));
-    hint.unwrap_or_else(|| panic!("{run}"))
 }
 
 #[test]
@@ -47,7 +41,7 @@ fn the_hint_lifts_the_protection() {
     let world = with_unprotected_copy();
     let refused = world.run(&["delete", "copy", "--purge", "--yes"]).assert_exit(64);
 
-    let lifted = world.shell(&format!("kubectl {}", kubectl_hint(&refused)), &[]).output().unwrap();
+    let lifted = world.shell(refused.hint(), &[]).output().unwrap();
     assert!(lifted.status.success(), "{lifted:?}");
     world.run(&PURGE).assert_exit(0);
 }

@@ -7,6 +7,7 @@ use serde_json::Value;
 use stand_in::Call;
 
 use crate::harness::objects::PODS;
+use crate::hints;
 
 /// One run's command line and output, plus the processes it started and the files it wrote.
 pub struct Transcript {
@@ -33,6 +34,19 @@ pub fn sort_reads(mut calls: Vec<Call>) -> Vec<Call> {
 }
 
 impl Transcript {
+    /// Returns the first hint's command or setting, as printed.
+    #[track_caller]
+    pub fn hint(&self) -> &str {
+        self.hint_with("")
+    }
+
+    /// Like `hint`, for the first one that contains these words.
+    #[track_caller]
+    pub fn hint_with(&self, words: &str) -> &str {
+        let hint = hints::pasteable(&self.stderr).find(|hint| hint.contains(words));
+        hint.unwrap_or_else(|| panic!("no such hint: {words}\n{self}"))
+    }
+
     pub fn changes(&self) -> Vec<&Call> {
         self.calls.iter().filter(|call| !call.is_read()).collect()
     }

@@ -271,7 +271,7 @@ fn the_next_installation_cannot_start_only_some_of_the_brokers() {
     let refused = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
     refused.assert_unchanged();
 
-    let line = refused.stderr.lines().find_map(|line| line.strip_prefix("hint: ")).unwrap();
+    let line = refused.hint();
     world.profile("prodmq", &format!("format: 1\nnamespace: rabbitmq\n{line}\n"));
     world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     let secret =

@@ -148,14 +148,12 @@ fn the_last_resort_for_one_broker_is_to_replace_it() {
     let run = world.run(&AUTO).assert_exit(78);
     assert!(!run.stderr.contains("mqctl rebuild"), "{run}");
 
-    let hint = run.stderr.rsplit_once("hint: mqctl ").map(|(_, hint)| hint);
-    let (command, cost) = hint.and_then(|hint| hint.split_once('#')).expect("a hint");
-    assert_eq!(
-        cost.lines().next().unwrap(),
-        " last resort: loses the classic queues on prodmq-1 and their messages"
-    );
+    let command = run.hint_with("--strategy replace");
+    let cost = "# last resort: loses the classic queues on prodmq-1 and their messages";
+    assert!(run.stderr.contains(&format!("{command}\n      {cost}\n")), "{run}");
 
-    let replace = world.run(&command.split_whitespace().collect::<Vec<_>>()).assert_exit(64);
+    let replace =
+        world.run(&command.split_whitespace().skip(1).collect::<Vec<_>>()).assert_exit(64);
     assert!(replace.stderr.contains("classic queue"), "{replace}");
     assert!(replace.stderr.contains("--confirm prodmq"), "{replace}");
 }

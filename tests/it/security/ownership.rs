@@ -61,8 +61,8 @@ fn the_hint_hands_an_object_over() {
     add(&world, "Role", "prodmq-backup", &json!({}));
 
     let refused = world.run(&UPGRADE).assert_exit(78);
-    let hint = refused.stderr.lines().find(|line| line.contains(" label ")).unwrap();
-    world.transcribe(&[], &mut world.shell(hint.trim_start_matches("hint: "), &[])).assert_exit(0);
+    let hint = refused.hint_with(" label ");
+    world.transcribe(&[], &mut world.shell(hint, &[])).assert_exit(0);
     world.run(&UPGRADE).assert_exit(0);
 }
 

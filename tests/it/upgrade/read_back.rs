@@ -41,8 +41,7 @@ fn assert_fails_with(world: &World, code: i32, difference: &str) -> Transcript {
 
 /// Returns the words of the first hint.
 fn hint(run: &Transcript) -> Vec<String> {
-    shell_words::split(run.stderr.lines().find_map(|line| line.strip_prefix("hint: ")).unwrap())
-        .unwrap()
+    shell_words::split(run.hint()).unwrap()
 }
 
 #[track_caller]
@@ -97,7 +96,7 @@ fn fails_if_the_image_contains_another_version() {
         "the brokers are running RabbitMQ 4.3.1, but the profile specifies 4.3.8",
     );
 
-    let line = run.stderr.lines().find_map(|line| line.strip_prefix("hint: ")).unwrap();
+    let line = run.hint();
     world.profile("prodmq", &format!("{PROFILE}{line}\n"));
     world.run(&UPGRADE).assert_exit(0);
 }

@@ -89,7 +89,7 @@ fn assess<'a>(
             // Bitnami's first boot logs nothing, so we can't wait for peer discovery to complain.
             let finds_peers =
                 key.starts_with("cluster_formation.") && has_cluster_dns(broker) == Some(false);
-            let has_failed = failed_host(broker).is_some_and(|(failed, _)| failed == host);
+            let has_failed = failed_host(broker).is_some_and(|failed| failed == host);
             (format!("{host}, which is set in `{}`", one_line(key)), finds_peers || has_failed)
         }
     };
@@ -133,17 +133,17 @@ fn is_in_use(broker: &BrokerSnapshot, lookup: &Lookup) -> bool {
 
 /// Between two crashes there's no container to look in, so the broker's own attempt has to do.
 fn only_in_log(broker: &BrokerSnapshot) -> Option<Unresolved<'_>> {
-    let (host, error) = failed_host(broker)?;
+    let host = failed_host(broker)?;
     if broker.probe.lookups.iter().any(|lookup| lookup.host == host) {
         return None;
     }
 
-    let description = format!("{host}, according to its log: {}", one_line(error));
+    let description = format!("{host}, according to its log");
     Some(Unresolved { broker, description, source: None, severity: Severity::Error })
 }
 
-/// The host that Erlang's HTTP client couldn't resolve during a boot, and its error.
-fn failed_host(broker: &BrokerSnapshot) -> Option<(&str, &str)> {
+/// The host that Erlang's HTTP client couldn't resolve during a boot.
+fn failed_host(broker: &BrokerSnapshot) -> Option<&str> {
     static NXDOMAIN: LazyLock<Regex> = LazyLock::new(|| {
         pattern(
             r#"\{to_address,[ \n]*\{\\?"(?<host>[0-9A-Za-z._-]+)\\?"[^"]{0,200}?\[inet\], *nxdomain\}"#,
@@ -157,7 +157,7 @@ fn failed_host(broker: &BrokerSnapshot) -> Option<(&str, &str)> {
         .into_iter()
         .take_while(|log| !log.contains("Server startup complete"));
     let error = failed_boots.flat_map(|log| NXDOMAIN.captures_iter(log)).next()?;
-    Some((error.name("host")?.as_str(), error.get(0)?.as_str()))
+    Some(error.name("host")?.as_str())
 }
 
 fn has_cluster_dns(broker: &BrokerSnapshot) -> Option<bool> {

@@ -6,7 +6,7 @@ use crate::kube::annotations::PROTECTED;
 use crate::kube::kubectl;
 use crate::live::state::ClusterState;
 use crate::profile::Release;
-use crate::text::Text;
+use crate::text::{Text, text};
 
 /// The step that records the protection. It must run after the Secret exists.
 pub(crate) fn record(release: &Release, state: &ClusterState) -> Option<Step> {
@@ -31,11 +31,7 @@ pub(crate) fn warning(release: &Release, state: &ClusterState) -> Option<Text> {
     }
 
     let lift = kubectl::remove_annotation(&release.target, &release.names.secret, PROTECTED);
-    let warning = format!(
-        "`{}` is protected, even though this profile doesn't say so; to lift the protection, \
-         run: {}",
-        release.name(),
-        lift.command()
-    );
-    Some(warning.into())
+    let warning =
+        format!("`{}` is protected, even though this profile doesn't say so", release.name());
+    Some(text![warning, "; to lift the protection, run: ", lift.command()])
 }

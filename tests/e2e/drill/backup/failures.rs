@@ -13,6 +13,7 @@ use crate::harness::environment::{KHEPRI, MNESIA};
 use crate::harness::findings::until_first;
 use crate::harness::kills::{STEP, kill_after};
 use crate::harness::world::{NAME, World};
+use crate::hints;
 
 pub(super) fn ids(world: &World) -> Vec<String> {
     let list = world.mqctl(&["backup", "list", NAME, "-o", "json"]).expect(0).json();
@@ -69,7 +70,7 @@ fn refuses_what_exceeds_a_quota(world: &mut World) {
     world.namespace.limit("persistentvolumeclaims=2");
     world.set_field("/storage/size", json!("900Mi"));
     let refused = world.mqctl(&["upgrade", NAME, "--yes"]).expect(78);
-    let hint = refused.stderr.lines().find_map(|line| line.strip_prefix("hint: "));
+    let hint = hints::pasteable(&refused.stderr).next();
     World::run(&mut shell(world, hint.expect("a hint"))).expect(0);
 
     world.set_field("/storage/size", json!("1Gi"));

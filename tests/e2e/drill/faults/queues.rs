@@ -7,6 +7,7 @@ use crate::drill::release::Release;
 use crate::harness::outage::call_of_run;
 use crate::harness::outage::{BOOT, eval};
 use crate::harness::world::NAME;
+use crate::hints;
 
 pub(super) fn rows() -> Vec<Fault> {
     vec![
@@ -93,8 +94,7 @@ fn last_resort(release: &mut Release) {
     let refusal = "Failed for `quorum`: the queue has no leader with a majority";
     let ran = release.world.mqctl(&["recover", NAME, "--yes"]).expect(3).assert_stderr(&[refusal]);
 
-    let hint =
-        ran.stderr.lines().rev().find_map(|line| line.strip_prefix("hint: ")).expect("a hint");
+    let hint = hints::pasteable(&ran.stderr).last().expect("a hint");
     assert!(release.advised.execute(&mut release.world, hint), "{}", release.transcript());
 }
 
