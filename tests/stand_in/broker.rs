@@ -25,6 +25,9 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
                 .map_or_else(|| Reply::failure("no probe"), Reply::success),
         );
     }
+    if call.stdin.contains("RABBITMQ_LOG_BASE") {
+        return Some(Reply::success(cluster.text(&format!("log-file.{pod}")).unwrap_or_default()));
+    }
     if call.has("force_standalone_khepri_boot") || call.stdin.ends_with("kill -TERM 1") {
         cluster.start_all_brokers();
     }

@@ -42,6 +42,9 @@ pub(crate) fn run_recovery(
         credentials::check_against_cluster(local, &outage.release.profile, &mut outage.state)?
             .secrets;
 
+    // A reinstall will use the profile as written, even if this recovery keeps another version.
+    let profile = outage.release.profile.clone();
+
     // The Helm release matters only if the recovery uses the chart's value for a force boot.
     let uses_chart_value = selected.force_boot_method == ForceBootMethod::Chart
         || outage.recovery_in_progress().is_some_and(|note| note.by_chart);
@@ -55,7 +58,7 @@ pub(crate) fn run_recovery(
     let timeout = context.timeout_or(outage.release.profile.timeouts.boot);
     let mut plan = outage.plan(selected, command, &outgoing, timeout)?;
     if selected.strategy != Strategy::Replace {
-        profile_line::add_to(&mut plan, context, &outage.release.profile)?;
+        profile_line::add_to(&mut plan, context, &profile)?;
     }
     plan.begin_with(volume_reader::delete_leftovers(&plan.target, &outage.state));
     require_permissions_for(plan.ops(), &outage.state, &outage.release.target)?;

@@ -126,7 +126,11 @@ fn status_and_doctor_fit() {
 #[test]
 fn plans_fit_and_end_with_the_next_command() {
     assert_snapshot!("first-plan", at_three_widths(&World::with_secrets(), &["plan", "prodmq"]));
-    assert_snapshot!("change", at_three_widths(&new_image(), &["install", "prodmq", "--dry-run"]));
+
+    let change =
+        at_three_widths(&new_image(), &["install", "prodmq", "--dry-run", "--backup-dir", "b"]);
+    let time = regex::Regex::new("[0-9-]{10}T[0-9-]{8}Z").unwrap();
+    assert_snapshot!("change", time.replace_all(&change, "TIME"));
 }
 
 #[test]

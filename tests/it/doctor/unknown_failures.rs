@@ -238,3 +238,18 @@ fn offers_no_way_back_that_loses_credentials_or_moves_the_data() {
         assert!(!page.contains(" rollback prodmq"), "{page}");
     }
 }
+
+#[test]
+fn reads_the_log_file_if_the_console_only_has_the_banner() {
+    let mut scenario = recorded("healthy-khepri");
+    boots(&mut scenario, 2, 20);
+    scenario.logs[2] = "  Logs: /var/log/rabbitmq/rabbit@rmq-2.log".into();
+
+    let world = scenario.world();
+    world.write("cluster/log-file.rmq-2", "Failed to reach amqp://app:Sesame4711@peer\n");
+    let run = world.run(&["doctor", "rmq"]).assert_exit(4);
+    assert!(
+        run.stdout.contains("log file: Failed to reach") && !run.stdout.contains("Sesame"),
+        "{run}"
+    );
+}

@@ -30,6 +30,7 @@ fn names_the_queues_before_a_restart() {
     let run = with_delays(probed(World::installed())).run(&["restart", "prodmq", "--yes"]);
     let run = run.assert_exit(0);
     assert_snapshot!(run.stderr.lines().find(|line| line.starts_with("warning")).unwrap(), @r"warning: delayed and dead-lettered messages can be lost if they expire or are rejected while a broker stops or starts. These queues dead-letter at most once: `delay` (600 messages), `retry\nerror: forged` in virtual host `shop`, and 12 more. To prevent that, see:");
+    assert!(run.stderr.contains("see:\n         mqctl explain "), "{run}");
 }
 
 #[test]

@@ -25,7 +25,7 @@ pub(crate) fn publish(change: &ReleaseChange<'_>) -> Option<Op> {
 
     // Without a preview, an earlier step may uninstall the release and its Service.
     let name = names.headless_service();
-    if change.preview().is_some() && state.stateful_set.is_some() {
+    if change.preview().is_some() && state.release.is_present() {
         return state.hides_not_ready_pods.then(|| publish_not_ready_addresses(target, name));
     }
 
