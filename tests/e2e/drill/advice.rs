@@ -157,7 +157,10 @@ pub(crate) struct PrintedFix {
 pub(crate) fn printed_fix(finding: &Value, doctor: impl Fn() -> RunResult) -> PrintedFix {
     let code = finding["code"].as_str().expect("a code");
     let steps = finding["steps"].as_array().expect("steps");
-    let commands: Vec<&str> = steps.iter().filter_map(|step| step["command"].as_str()).collect();
+
+    // The two runs may select the release with different flags, so compare single words.
+    let commands = steps.iter().filter_map(|step| step["command"].as_str());
+    let words: Vec<&str> = commands.flat_map(str::split_whitespace).collect();
 
     // Findings about traffic depend on a short sample, so a single run can miss them.
     let text = (0..3).find_map(|_| {
@@ -167,7 +170,7 @@ pub(crate) fn printed_fix(finding: &Value, doctor: impl Fn() -> RunResult) -> Pr
             .filter(|block| block.contains(&format!(" {code}  ")))
             .filter_map(|block| Some(&block[block.find("      fix:   ")?..]));
         let closest =
-            fixes.min_by_key(|fix| commands.iter().filter(|it| !fix.contains(**it)).count())?;
+            fixes.min_by_key(|fix| words.iter().filter(|it| !fix.contains(**it)).count())?;
 
         // Reading the log repairs nothing, so the user moves on to the alternative.
         let mut choices = closest.split("      or:    ");

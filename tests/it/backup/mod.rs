@@ -251,7 +251,7 @@ fn a_move_of_volumes_shows_the_change_of_the_profile() {
       Messages   Transient messages will be lost: 120 messages in `thumbs`
 
     warning: as each broker moves, its classic queues will be unavailable for about 1m 0s, and transient messages will be lost
-    warning: the old volumes are kept until you delete them: 
+    warning: the old volumes are kept until you delete them:
              kubectl --context test --namespace rabbitmq delete pvc --selector=mqctl/old-volume-of=prodmq
 
     Use -v to see all 11 steps.

@@ -219,7 +219,7 @@ fn refuses_to_start_empty_beside_the_volumes_of_another_chart() {
     world.profile("prodmq", &format!("{PROFILE}chart: operator\n"));
     assert_snapshot!(refused(&world, "install"), @"
     error: the brokers would start empty: their data is in `data-prodmq-0`, but this chart uses different volumes; nothing was changed
-    hint: restore `chart` and `values` in the profile, then run 
+    hint: restore `chart` and `values` in the profile, then run
           mqctl install prodmq
     hint: after that, use `mqctl migrate prodmq` to move the data, or `mqctl delete prodmq --purge` to delete it
     see: mqctl explain VOLUMES

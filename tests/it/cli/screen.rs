@@ -128,7 +128,7 @@ fn plans_fit_and_end_with_the_next_command() {
     assert_snapshot!("first-plan", at_three_widths(&World::with_secrets(), &["plan", "prodmq"]));
 
     let change =
-        at_three_widths(&new_image(), &["install", "prodmq", "--dry-run", "--backup-dir", "b"]);
+        at_three_widths(&new_image(), &["install", "prodmq", "--dry-run", "--backup-dir", "/tmp"]);
     let time = regex::Regex::new("[0-9-]{10}T[0-9-]{8}Z").unwrap();
     assert_snapshot!("change", time.replace_all(&change, "TIME"));
 }

@@ -111,7 +111,7 @@ fn install_suggests_adopt_for_missing_credentials() {
     assert_snapshot!(refused(&forgotten(PASSWORD), &["install", "prodmq", "--yes"]), @"
     $ mqctl install prodmq --yes   [exit 78]
     error: could not find the Erlang cookie and password for the existing volumes of `prodmq` (data-prodmq-0, data-prodmq-1, data-prodmq-2); nothing was changed
-    hint: read them from the brokers: 
+    hint: read them from the brokers:
           mqctl credentials adopt prodmq
     hint: or restore profiles/prodmq.secrets.yaml (keys erlangCookie, password; chmod 600)
     see: mqctl explain CRED-UNKNOWN
@@ -125,9 +125,9 @@ fn install_suggests_adopt_for_missing_credentials() {
     assert_snapshot!(refused(&one_is_lost, &["install", "prodmq", "--yes"]), @"
     $ mqctl install prodmq --yes   [exit 78]
     error: could not find the Erlang cookie for the existing volumes of `prodmq` (data-prodmq-0, data-prodmq-1, data-prodmq-2); nothing was changed
-    hint: keep the data and set a new Erlang cookie: 
+    hint: keep the data and set a new Erlang cookie:
           mqctl credentials adopt prodmq
-          then 
+          then
           mqctl install prodmq
     hint: or restore profiles/prodmq.secrets.yaml (keys erlangCookie, password; chmod 600)
     see: mqctl explain CRED-UNKNOWN
@@ -183,9 +183,9 @@ fn replaces_a_secret_that_differs_from_the_brokers() {
                                     cookie      password
       prodmq.secrets.yaml           e79a…46     0cbf…e2
       Secret in the cluster         deb8…55     5b6c…9c     <- differs
-    hint: use the cluster's credentials: 
+    hint: use the cluster's credentials:
           mqctl credentials adopt prodmq
-    hint: or change the cluster to match: 
+    hint: or change the cluster to match:
           mqctl credentials rotate prodmq --cookie
     see: mqctl explain CRED-MISMATCH
     ");
@@ -268,7 +268,7 @@ fn rejects_adoption_without_evidence() {
     assert_snapshot!(refused(&divided, &ADOPT), @"
     $ mqctl credentials adopt prodmq --yes   [exit 78]
     error: the brokers use different Erlang cookies: `prodmq-0` has e79a…46, `prodmq-1` has abab…ab; nothing was changed
-    hint: restart the broker that has the wrong cookie: 
+    hint: restart the broker that has the wrong cookie:
           kubectl --context test --namespace rabbitmq delete pod prodmq-1
     see: mqctl explain CRED-MISMATCH
     ");

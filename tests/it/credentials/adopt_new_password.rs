@@ -33,7 +33,7 @@ fn sets_a_new_password_in_running_brokers() {
     assert_snapshot!(refused(&world, &ADOPT), @"
     $ mqctl credentials adopt prodmq --yes   [exit 78]
     error: the brokers of `prodmq` rejected every known password for `user`; nothing was changed
-    hint: set a new password and keep the data: 
+    hint: set a new password and keep the data:
           mqctl credentials adopt prodmq --new-password
     hint: or write the old password to prodmq.secrets.yaml (key `password`, mode 0600)
     see: mqctl explain CRED-UNKNOWN
@@ -92,9 +92,9 @@ fn reinstalls_on_existing_volumes_with_new_secrets() {
     assert_snapshot!(refused(&world, &INSTALL), @"
     $ mqctl install prodmq --yes   [exit 78]
     error: could not find the Erlang cookie and password for the existing volumes of `prodmq` (data-prodmq-0, data-prodmq-1, data-prodmq-2); nothing was changed
-    hint: keep the data and set a new Erlang cookie and password: 
+    hint: keep the data and set a new Erlang cookie and password:
           mqctl credentials adopt prodmq --new-password
-          then 
+          then
           mqctl install prodmq
     hint: or restore profiles/prodmq.secrets.yaml (keys erlangCookie, password; chmod 600)
     see: mqctl explain CRED-UNKNOWN
@@ -102,9 +102,9 @@ fn reinstalls_on_existing_volumes_with_new_secrets() {
     assert_snapshot!(refused(&world, &ADOPT), @"
     $ mqctl credentials adopt prodmq --yes   [exit 78]
     error: could not find the password for `user` on `prodmq`; nothing was changed
-    hint: set a new password and keep the data: 
+    hint: set a new password and keep the data:
           mqctl credentials adopt prodmq --new-password
-          then 
+          then
           mqctl install prodmq
     hint: or write the old password to prodmq.secrets.yaml (key `password`, mode 0600)
     see: mqctl explain CRED-UNKNOWN
@@ -202,9 +202,9 @@ fn rejects_a_new_password_if_a_broker_has_the_cookie() {
     assert_snapshot!(refused(&crashed, &ANEW), @"
     $ mqctl credentials adopt prodmq --new-password --yes   [exit 78]
     error: could not find the Erlang cookie: `prodmq-1` has it but is not running; nothing was changed
-    hint: stop all brokers and keep the volumes: 
+    hint: stop all brokers and keep the volumes:
           mqctl delete prodmq
-    hint: then run the same command again, followed by 
+    hint: then run the same command again, followed by
           mqctl install prodmq
     see: mqctl explain CRED-UNKNOWN
     ");

@@ -41,9 +41,9 @@ fn rejects_a_password_that_the_brokers_do_not_accept() {
       broker prodmq-0               e79a…46     refused     <- differs
       broker prodmq-1               e79a…46     refused     <- differs
       broker prodmq-2               e79a…46     refused     <- differs
-    hint: set a new password: 
+    hint: set a new password:
           mqctl credentials rotate prodmq
-    hint: or write the brokers' password to prodmq.secrets.yaml (key password), then: 
+    hint: or write the brokers' password to prodmq.secrets.yaml (key password), then:
           mqctl credentials adopt prodmq
     see: mqctl explain CRED-MISMATCH
     ");
@@ -72,9 +72,9 @@ fn names_a_source_that_mqctl_cannot_write() {
       broker prodmq-0               e79a…46     refused     <- differs
       broker prodmq-1               e79a…46     refused     <- differs
       broker prodmq-2               e79a…46     refused     <- differs
-    hint: write a new password to $MQ_PASSWORD, then: 
+    hint: write a new password to $MQ_PASSWORD, then:
           mqctl credentials rotate prodmq
-    hint: or write the brokers' password to $MQ_PASSWORD, then: 
+    hint: or write the brokers' password to $MQ_PASSWORD, then:
           mqctl credentials adopt prodmq
     see: mqctl explain CRED-MISMATCH
     ");
@@ -110,9 +110,9 @@ fn restarts_a_broker_with_another_cookie() {
       broker prodmq-0               e79a…46     accepted
       broker prodmq-1               abab…ab     accepted    <- differs
       broker prodmq-2               e79a…46     accepted
-    hint: restart the mismatched broker: 
+    hint: restart the mismatched broker:
           kubectl --context test --namespace rabbitmq delete pod prodmq-1
-    hint: change the cookie on all brokers: 
+    hint: change the cookie on all brokers:
           mqctl credentials rotate prodmq --cookie
     see: mqctl explain CRED-MISMATCH
     ");
@@ -132,7 +132,7 @@ fn changes_cookie_and_password_with_one_command() {
       broker prodmq-0               deb8…55     refused     <- differs
       broker prodmq-1               deb8…55     refused     <- differs
       broker prodmq-2               deb8…55     refused     <- differs
-    hint: adopt the cookie and set a new password: 
+    hint: adopt the cookie and set a new password:
           mqctl credentials adopt prodmq --new-password
     see: mqctl explain CRED-MISMATCH
     ");

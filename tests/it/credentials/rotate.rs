@@ -115,9 +115,9 @@ fn rejects_a_rotation_if_a_broker_has_another_password() {
       broker prodmq-0               e79a…46     accepted
       broker prodmq-1               e79a…46     refused     <- differs
       broker prodmq-2               e79a…46     accepted
-    hint: set a new password: 
+    hint: set a new password:
           mqctl credentials rotate prodmq
-    hint: or write the brokers' password to prodmq.secrets.yaml (key password), then: 
+    hint: or write the brokers' password to prodmq.secrets.yaml (key password), then:
           mqctl credentials adopt prodmq
     see: mqctl explain CRED-MISMATCH
     ");

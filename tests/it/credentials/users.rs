@@ -164,7 +164,7 @@ fn rejects_a_user_of_another_owner() {
     assert_snapshot!(refused(&world.run(&UPGRADE), 78), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
     error: `users`: user `orders` already exists, and mqctl did not create it; nothing was changed
-    hint: choose a different name, or allow mqctl to change and delete this user: 
+    hint: choose a different name, or allow mqctl to change and delete this user:
           kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- rabbitmqctl set_user_tags orders mqctl:rabbitmq/prodmq monitoring
     ");
 

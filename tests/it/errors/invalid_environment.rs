@@ -125,7 +125,7 @@ fn rejects_old_versions_of_helm_and_kubectl() {
     assert_snapshot!(refused(&world.run(&INSTALL), 69), @"
     $ mqctl install prodmq --yes   [exit 69]
     error: `helm list`: unknown flag: --superseded
-    hint: mqctl requires at least Helm 3.8 and kubectl 1.22; check with: 
+    hint: mqctl requires at least Helm 3.8 and kubectl 1.22; check with:
           mqctl version
     ");
     let world = World::with_secrets();

@@ -47,7 +47,7 @@ fn rejects_helm_2() {
     assert_snapshot!(refused(&world.run(&INSTALL), 69), @"
     $ mqctl install prodmq --yes   [exit 69]
     error: `helm` is Helm 2, but mqctl requires Helm 3.8 or later
-    hint: install Helm 3 or 4, then convert the release: 
+    hint: install Helm 3 or 4, then convert the release:
           helm 2to3 convert RELEASE
     ");
 }
@@ -224,7 +224,7 @@ fn rejects_a_release_name_used_by_another_chart() {
     $ mqctl install prodmq --yes   [exit 78]
     error: release `prodmq` already exists with chart `rabbitmq-16.0.16`; nothing was changed
     hint: set a different `release` in the profile
-    hint: or import it: 
+    hint: or import it:
           mqctl init NAME --from-release prodmq --namespace rabbitmq --chart PATH
     see: mqctl explain RELEASE-TAKEN
     ");

@@ -85,7 +85,7 @@ fn rejects_another_cluster_with_the_same_context_name() {
     error: kube context `admin@kubernetes` points to a different cluster than when mqctl last changed `prodmq`; nothing was changed
       then: https://staging:6443 (authority 2c7bddafa6f8)
       now:  https://production:6443 (authority 2c7bddafa6f8)
-    hint: if the new cluster is the right one, run 
+    hint: if the new cluster is the right one, run
           rm ~/home/.local/state/mqctl/.clusters/NOTE
     see: mqctl explain CONTEXT
     ");

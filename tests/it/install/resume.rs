@@ -155,7 +155,7 @@ fn generates_no_new_secrets_for_existing_volumes() {
     assert_snapshot!(run.output(), @"
     $ mqctl install prodmq --yes   [exit 78]
     error: could not find the Erlang cookie and password for the existing volumes of `prodmq` (data-prodmq-0, data-prodmq-1, data-prodmq-2); nothing was changed
-    hint: read them from the brokers: 
+    hint: read them from the brokers:
           mqctl credentials adopt prodmq
     hint: or restore profiles/prodmq.secrets.yaml (keys erlangCookie, password; chmod 600)
     see: mqctl explain CRED-UNKNOWN
@@ -186,9 +186,9 @@ fn rejects_contradicting_secrets() {
                                     cookie      password
       prodmq.secrets.yaml           deb8…55     0cbf…e2
       Secret in the cluster         e79a…46     0cbf…e2     <- differs
-    hint: use the cluster's credentials: 
+    hint: use the cluster's credentials:
           mqctl credentials adopt prodmq
-    hint: or change the cluster to match: 
+    hint: or change the cluster to match:
           mqctl credentials rotate prodmq --cookie
     see: mqctl explain CRED-MISMATCH
     ");
@@ -199,9 +199,9 @@ fn rejects_contradicting_secrets() {
                                     cookie      password
       prodmq.secrets.yaml           deb8…55     5b6c…9c
       Secret in the cluster         e79a…46     0cbf…e2     <- differs
-    hint: use the cluster's credentials: 
+    hint: use the cluster's credentials:
           mqctl credentials adopt prodmq
-    hint: or change the cluster to match: 
+    hint: or change the cluster to match:
           mqctl credentials rotate prodmq --cookie
     see: mqctl explain CRED-MISMATCH
     ");

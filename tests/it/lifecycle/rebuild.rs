@@ -80,7 +80,7 @@ fn rebuild_names_the_lost_messages_and_needs_the_release_name() {
       +  Install the Helm release    1 StatefulSet, 2 Services, 4 other objects
       +  Import the backup           1 virtual host, 1 queue
 
-    warning: this can't be undone without a backup, so create one first: 
+    warning: this can't be undone without a backup, so create one first:
              mqctl backup create prodmq --repository backups
     warning: RabbitMQ doesn't export queues that aren't running, so redeclare them and their bindings after an import: queue `/ stuck`
     1,219 messages will be lost, plus an unknown number in 2 queues

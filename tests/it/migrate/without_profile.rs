@@ -145,7 +145,7 @@ fn converts_queues_within_the_builtin_chart() {
     to_be_left(&world);
     assert_snapshot!(world.run(&MOVE).assert_exit(64).stderr, @"
     error: `prodmq` already uses this chart: builtin 1.1.0; nothing was changed
-    hint: to change its settings, edit the profile and run: 
+    hint: to change its settings, edit the profile and run:
           mqctl upgrade prodmq
     hint: mqctl migrate prodmq --chart builtin --as prodmq-next
           # to move to a second release

@@ -80,7 +80,7 @@ fn reports_all_problems() {
     stderr |   4:17  `storage.size`   expected a size such as 8Gi, found `8 GB`
     stderr | hint: chmod 600 profiles/prodmq.secrets.yaml
     stderr | hint: git rm --cached profiles/prodmq.secrets.yaml && echo '*.secrets.yaml' >> .gitignore
-    stderr |       # then 
+    stderr |       # then
     stderr |       mqctl credentials rotate
     stderr |       since the old secrets remain in the Git history
     1. reads git -c 'core.fsmonitor=false' -C profiles ls-files -- prodmq.secrets.yaml
