@@ -236,7 +236,7 @@ pub(crate) fn old_celery(world: &World) {
     assert!(page.contains("4.0.5 → 4.2.9 → 4.3.8") && page.contains(".celery.pidbox"), "{page}");
     assert_eq!((world.namespace.pods(), world.releases()), before);
 
-    // Commands for later steps aren't at the start of a line.
+    // Commands for later steps are on their own lines, below a condition.
     for command in page.lines().filter_map(|line| line.trim().strip_prefix("fix: kubectl ")) {
         World::run(&mut shell(world, &format!("kubectl {command}"))).expect(0);
     }

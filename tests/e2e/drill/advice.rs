@@ -146,6 +146,13 @@ fn first_hint(stderr: &str) -> Option<Step<'_>> {
     hints::pasteable(stderr).next().map(Step::parse)
 }
 
+/// Returns the command that a warning prints on the line after `lead_in`.
+#[track_caller]
+pub(super) fn command_below<'a>(output: &'a str, lead_in: &str) -> &'a str {
+    let command = output.lines().skip_while(|line| !line.ends_with(lead_in)).nth(1);
+    command.unwrap_or_else(|| panic!("no command below `{lead_in}` in:\n{output}")).trim_start()
+}
+
 /// The first choice among the fixes that `doctor` prints for a finding.
 pub(crate) struct PrintedFix {
     text: String,

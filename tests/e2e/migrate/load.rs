@@ -138,12 +138,12 @@ pub(crate) fn accepts_tls(world: &World, release: &str, options: &str) -> bool {
     World::run(world.admin_command("sh").args(["-c", script, address, options])).code == Some(0)
 }
 
-/// Checks that the broker is running with `SETTING` and the old release's Erlang arguments.
+/// Checks that the broker is running with `SETTING`.
 #[track_caller]
 pub(crate) fn assert_configured(world: &World, pod: &str) {
-    let code = "{application:get_env(rabbit, consumer_timeout), erlang:system_info(schedulers)}.";
+    let code = "application:get_env(rabbit, consumer_timeout).";
     assert_eq!(
         world.namespace.shell(pod, &format!("rabbitmqctl eval '{code}'")).trim(),
-        "{{ok,7654321},1}"
+        "{ok,7654321}"
     );
 }

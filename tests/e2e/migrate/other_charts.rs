@@ -155,12 +155,8 @@ fn follow_the_steps(world: &mut World) {
     let (delete, install) = (after("1  mqctl "), after("3  mqctl "));
     let fields = ["chart: ", "values: "]
         .map(|head| serde_yaml::from_str::<Value>(&after(head)).expect("YAML"));
-    let command = |line: &str| {
-        line.split_once('#').expect("a comment").0.split_whitespace().map(str::to_owned).collect()
-    };
     for (line, then) in [(delete, Some(fields)), (install, None)] {
-        let words: Vec<String> = command(&line);
-        let words: Vec<&str> = words.iter().map(String::as_str).chain(["--yes"]).collect();
+        let words: Vec<&str> = line.split_whitespace().chain(["--yes"]).collect();
         world.mqctl(&words).expect(0);
         if let Some([chart, values]) = then {
             world.set_field("/chart", chart);

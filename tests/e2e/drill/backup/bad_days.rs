@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{CREATE, RESTORE};
-use crate::drill::advice::shell;
+use crate::drill::advice::{command_below, shell};
 use crate::drill::ledger::Loss;
 use crate::drill::release::Release;
 use crate::harness::findings::{DOCTOR, problems};
@@ -56,9 +56,7 @@ pub(super) fn secret_of_schedule(release: &mut Release) {
 
     for variable in ["AWS_ACCESS_KEY_ID=key", "RESTIC_PASSWORD=password"] {
         std::fs::write(world.work().join("restic.env"), variable).unwrap();
-        let plan = plan();
-        let command = plan.lines().find_map(|line| line.split_once("then run: "));
-        World::run(&mut shell(world, command.expect("a warning").1)).expect(0);
+        World::run(&mut shell(world, command_below(&plan(), "then run:"))).expect(0);
     }
 
     assert!(!plan().contains("restic.env"));

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::drill::advice::shell;
+use crate::drill::advice::{command_below, shell};
 use crate::drill::ledger::Loss;
 use crate::drill::release::Release;
 use crate::harness::kills::kill_after;
@@ -62,8 +62,8 @@ fn move_to(release: &mut Release, storage: &Value, kills: &[&str]) {
         assert_eq!(old.expect("the old volume stays")["status"]["phase"], "Bound");
         assert_eq!(claims.len(), 2 * world.brokers().len());
 
-        let delete = upgrade.stderr.lines().find_map(|line| line.split_once("delete them: "));
-        World::run(&mut shell(world, delete.expect("a hint").1)).expect(0);
+        let delete = command_below(&upgrade.stderr, "delete them:");
+        World::run(&mut shell(world, delete)).expect(0);
         for claim in world.namespace.list("pvc") {
             assert_eq!(claim["spec"]["resources"]["requests"]["storage"], storage["size"]);
             let class = storage.get("class").unwrap_or(&before["spec"]["storageClassName"]);
