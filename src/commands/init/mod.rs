@@ -147,8 +147,11 @@ pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
     }
     context.stop_if_interrupted()?;
 
-    let (chart, mut answers) =
-        NewChart::choose(args.chart.as_deref(), given.clone(), &path, context)?;
+    let mut answers = given.clone();
+    if let Some(repository) = &args.image_repository {
+        answers = answers.with(InitField::Repository, repository);
+    }
+    let (chart, mut answers) = NewChart::choose(args.chart.as_deref(), answers, &path, context)?;
     if context.can_prompt() {
         answers = questions::ask_settings(answers, &chart, &mut options, context)?;
     }
@@ -232,11 +235,14 @@ fn profile_path(args: &InitArgs, context: &Context) -> Result<PathBuf> {
 
 fn answers_from_flags(args: &InitArgs, context: &Context, path: &Path) -> Result<InitAnswers> {
     let replicas = args.replicas.map(|count| count.to_string());
+    // Until the chart has been read, the answers are checked against the built-in one.
+    let repository = args.image_repository.clone().filter(|_| args.chart.is_none());
+
     let mut answers = InitAnswers::default();
     for (field, value) in [
         (InitField::Namespace, &context.globals.namespace),
         (InitField::Context, &context.globals.context),
-        (InitField::Repository, &args.image_repository),
+        (InitField::Repository, &repository),
         (InitField::Tag, &args.image_tag),
         (InitField::Replicas, &replicas),
         (InitField::Class, &args.storage_class),

@@ -104,3 +104,14 @@ fn refuses_a_missing_or_unknown_chart() {
     error: `--chart`: expected builtin, operator, REPO/CHART, oci://HOST/CHART, or a path such as ./charts/rabbitmq, found `bitnami`; did you mean `bitnami/rabbitmq`?; nothing was changed
     ");
 }
+
+#[test]
+fn checks_the_image_against_the_chosen_chart() {
+    let image = ["--image-repository", "mirror.example/bitnami/rabbitmq"];
+    let world = world();
+    world.run(&[&INIT[..], &["builtin"], &image].concat()).assert_exit(64);
+
+    let stable = format!("{CHARTS}/stable-like");
+    world.run(&[&INIT[..], &[&stable], &image].concat()).assert_exit(0);
+    assert!(settings(&world).contains(image[1]));
+}
