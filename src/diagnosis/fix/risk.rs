@@ -92,6 +92,11 @@ fn add_risks(snapshot: &Snapshot, fix: &mut Fix, risk: &mut Risk) {
         let mut general: Vec<&str> =
             changes.filter_map(|(command, _)| general_risk(snapshot, command, risk)).collect();
         general.dedup();
+
+        let is_manual = fix.actions.iter().any(|action| matches!(action, Action::Manual(_)));
+        if is_manual && general.is_empty() && risk.is_empty() {
+            general.push("depends on the change that you make");
+        }
         risk.losses.extend(general.into_iter().map(str::to_owned));
     }
 }

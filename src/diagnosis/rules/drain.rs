@@ -23,21 +23,20 @@ pub(super) fn blocked_eviction(snapshot: &Snapshot, broker: &BrokerSnapshot) -> 
         snapshot.evictions.iter().find(|eviction| eviction.pod == broker.name())?;
     let title = |cause: String| format!("node {node} can't be drained: {cause}");
 
-    let budget =
-        match budgets.as_slice() {
-            [] => return None,
-            [budget] => budget,
-            _ => {
-                let names: Vec<&str> = budgets.iter().map(DisruptionBudget::name).collect();
-                let cause = format!("Kubernetes won't evict {pod} while several budgets select it");
-                let delete = snapshot.kubectl(&["delete", "poddisruptionbudget", "NAME"]);
-                let finding = Finding::warning(ErrorCode::PdbDrain, title(cause))
+    let budget = match budgets.as_slice() {
+        [] => return None,
+        [budget] => budget,
+        _ => {
+            let names: Vec<&str> = budgets.iter().map(DisruptionBudget::name).collect();
+            let cause = format!("Kubernetes won't evict {pod} while several budgets select it");
+            let delete = snapshot.kubectl(&["delete", "poddisruptionbudget", "NAME"]);
+            let finding = Finding::warning(ErrorCode::PdbDrain, title(cause))
                 .evidence(format!("PodDisruptionBudgets: {}", names.join(", ")))
                 .fix(Fix::in_place(delete).placeholder("NAME", "all but one of them"))
-.risk("any other pods that those budgets select lose their protection from eviction");
-                return Some(finding);
-            }
-        };
+                .risk("other pods under those budgets lose their protection from eviction");
+            return Some(finding);
+        }
+    };
 
     // Different rules govern the eviction of unready pods.
     let status = budget.status;

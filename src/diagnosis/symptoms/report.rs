@@ -33,7 +33,8 @@ pub(crate) fn symptoms_of(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Vec<S
         .collect();
 
     // Kubernetes' own probes may show why mqctl got no response from a ready pod.
-    if broker.pod.exists() && broker.probe.answer.is_none() {
+    let has_tried = snapshot.failed_reads.iter().any(|it| it.missing_permission().is_none());
+    if has_tried && broker.pod.exists() && broker.probe.answer.is_none() {
         symptoms.extend(observed.warnings());
     }
     symptoms
