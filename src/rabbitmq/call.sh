@@ -67,6 +67,11 @@ print_answer() { # NUMBER
 
   # Only the first line, because the rest may quote the expression.
   reason=$(printf '%s\n' "$output" | grep -v -e '^$' -e '^mqctl-' -e '^Error:$' -e 'support is deprecated' | head -n 1 | cut -c 1-300)
+
+  # erl_call quotes it on the first line if the broker dies during the call. `16#` starts each piece of encoded input.
+  case $reason in
+    *Lifeline* | *'16#'*) reason='the call ended without a response; the broker may have stopped' ;;
+  esac
   printf 'Error: %s\n' "${reason#Error: }" >&2
   return 69
 }

@@ -136,7 +136,7 @@ const SYNONYMS: &[Synonyms] = &[
         effect: "validates a profile",
     },
     Synonyms {
-        words: "render template",
+        words: "render template values",
         command: "inspect NAME -v",
         effect: "shows a profile's settings and objects",
     },
@@ -160,7 +160,8 @@ pub(crate) fn hints(word: &str) -> Vec<Text> {
 /// Returns a better error for an unknown command if it is a synonym.
 pub(crate) fn suggest(error: &clap::Error) -> Option<clap::Error> {
     let word = error.get(ContextKind::InvalidSubcommand)?.to_string();
-    let hints = hints(&word);
+    let is_get_values = word == "get" && std::env::args_os().any(|argument| argument == "values");
+    let hints = hints(if is_get_values { "values" } else { &word });
     // `mqctl credentials get` does not mean `mqctl list`.
     let follows_a_command = std::env::args_os()
         .take_while(|argument| *argument != *word)
@@ -176,7 +177,7 @@ pub(crate) fn suggest(error: &clap::Error) -> Option<clap::Error> {
     Some(clap::Error::raw(ErrorKind::InvalidSubcommand, message))
 }
 
-/// Returns a better error for a flag that comes from a Helm command line.
+/// Returns a better error for a flag or chart that comes from a Helm command line.
 pub(crate) fn suggest_for_flag(error: &clap::Error) -> Option<clap::Error> {
     // Elsewhere, `-f` is more likely to mean `--force` or `--follow`.
     let command = std::env::args_os()
@@ -186,6 +187,18 @@ pub(crate) fn suggest_for_flag(error: &clap::Error) -> Option<clap::Error> {
     }
 
     let flag = error.get(ContextKind::InvalidArg)?.to_string();
+
+    // Don't repeat the argument, because a chart's URL may contain a password.
+    if !flag.starts_with('-') && flag.contains('/') {
+        let init =
+            mqctl!["init", "NAME", "--chart", "CHART"].offline().comment("for a new profile");
+        let message = format!(
+            "unexpected argument after NAME\n\
+             hint: the chart goes under `chart:` in profiles/NAME.yaml\nhint: {init}\n"
+        );
+        return Some(clap::Error::raw(ErrorKind::UnknownArgument, message));
+    }
+
     let (advice, topic) = match flag.as_str() {
         "--set" | "--set-string" | "--set-file" | "--set-json" | "--set-literal" | "--values"
         | "-f" | "--reuse-values" | "--reset-values" => {

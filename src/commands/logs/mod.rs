@@ -93,8 +93,16 @@ pub(crate) fn run(args: &LogsArgs, context: &Context) -> Result<ExitCode> {
         tail: args.tail,
     });
     let reader = LogReader::new(context, queries.collect());
-    print_lines(&reader, args.follow, &filter)
+    let has_lines = print_lines(&reader, args.follow, &filter)
         .map_err(|error| explain_missing_pods(context, &release, error))?;
+
+    if !has_lines && args.tail != Some(0) && !context.interrupted() {
+        output::print_status("No log lines found.");
+        if !args.previous {
+            let previous = mqctl!["logs", release.profile.name, "--previous"];
+            output::print_hint(previous.comment("if a broker just restarted"));
+        }
+    }
 
     Ok(if context.interrupted() { ExitCode::Interrupted } else { ExitCode::Success })
 }
@@ -130,8 +138,9 @@ fn explain_missing_pods(
         .into()
 }
 
-/// Stops without an error if the pipe is closed, as with `| head`.
-fn print_lines(reader: &LogReader<'_>, follow: bool, filter: &LogFilter) -> Result<()> {
+/// Returns whether any log had a line, before filtering. Stops without an error if the pipe is
+/// closed, as with `| head`.
+fn print_lines(reader: &LogReader<'_>, follow: bool, filter: &LogFilter) -> Result<bool> {
     let mut logs: BTreeMap<String, PodLog> = BTreeMap::new();
     let result = reader.for_each_line(follow, |pod, line| {
         let lines = logs.entry(pod.to_owned()).or_default().next(pod, line, filter);
@@ -142,7 +151,7 @@ fn print_lines(reader: &LogReader<'_>, follow: bool, filter: &LogFilter) -> Resu
     for line in logs.iter_mut().flat_map(|(pod, log)| log.finish(pod, filter)) {
         output::print_verbatim(&line);
     }
-    result
+    result.map(|()| !logs.is_empty())
 }
 
 /// Returns the pods selected with `--broker`, or all of them by default.

@@ -400,6 +400,8 @@ fn rejects_contradicting_arguments() {
     let world = World::new();
     for (args, words) in [
         (&["install", "prodmq", "--force"][..], "unexpected argument '--force' found"),
+        (&["install", "prodmq", "bitnami/rabbitmq"], "unexpected argument after NAME"),
+        (&["get", "values"], "mqctl inspect NAME -v"),
         (&["install", "prodmq", "--set", "a=b"], "under `values:` in profiles/NAME.yaml"),
         (&["upgrade", "prodmq", "--values", "values.yaml"], "hint: mqctl help profile"),
         (&["init", "prodmq", "--password=secret"], "`--password`\nhint: export RABBITMQ_PASSWORD"),

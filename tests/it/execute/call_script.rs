@@ -118,6 +118,15 @@ fn never_repeats_a_call_and_never_waits_twice() {
     assert_eq!(call(ANSWERS, &[("CONNECTS", "124")]), timed_out);
 }
 
+/// The expression may contain encoded secrets.
+#[test]
+fn never_quotes_the_expression() {
+    let error = "Error: the call ended without a response; the broker may have stopped\n";
+    for quote in ["erl_call: evaluating input failed: Lifeline = 175, Call =", "<<16#1f8b:16>>"] {
+        assert_eq!(call(&format!("echo '{quote}' >&2; exit 1"), &[]), (69, error.to_owned()));
+    }
+}
+
 #[test]
 fn decodes_the_reason_of_a_failure() {
     assert_eq!(call("echo mqctl-failure Y2Fmw6k=", &[]), (70, "Error: café\n".to_owned()));

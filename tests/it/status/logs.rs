@@ -86,6 +86,15 @@ fn flags_filter_the_lines() {
 }
 
 #[test]
+fn an_empty_log_points_to_the_previous_one() {
+    let world = World::installed();
+    world.respond("kubectl * logs *", 0, "", "");
+
+    let run = world.run(&["logs", "prodmq", "--tail", "100"]).assert_exit(0);
+    assert!(run.stdout.is_empty() && run.stderr.contains("logs prodmq --previous"), "{run}");
+}
+
+#[test]
 fn masks_secrets_in_logs() {
     let world = talking();
     // The password is known locally, but the cookie exists only in the cluster.
