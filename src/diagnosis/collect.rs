@@ -13,7 +13,7 @@ use super::evidence::read_brokers::{
 };
 use super::evidence::{long_log, unread};
 use super::health::silent_nodes;
-use super::last_change::LastChange;
+use super::last_change::{LastChange, ManualEdits};
 use super::rules::{self, logged, missing_objects};
 use super::snapshot::{Snapshot, SnapshotInput};
 use super::{symptoms, user_logins};
@@ -158,6 +158,9 @@ fn investigate_trouble(
     let is_impaired = !snapshot.problems.is_empty() && snapshot.running().next().is_some();
     if is_impaired || snapshot.in_trouble().next().is_some() {
         snapshot.last_change = LastChange::fetch(&context.tools, release, snapshot, &redact);
+    }
+    if snapshot.in_trouble().next().is_some() {
+        snapshot.manual_edits = ManualEdits::fetch(&context.tools, release, snapshot, &redact);
     }
 }
 

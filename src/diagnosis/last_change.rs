@@ -17,6 +17,7 @@ use crate::kube::objects::stateful_set::{StatefulSet, StatefulSetSpec};
 use crate::kube::objects::{self, Metadata, SecretObject};
 use crate::kube::target::Origin;
 use crate::kube::tools::Tools;
+use crate::live::config_edits::{self, ConfigEdits};
 use crate::live::data_location::Separation;
 use crate::live::state::PodState;
 use crate::live::state::pod::image_parts;
@@ -83,7 +84,7 @@ impl LastChange {
             (Some(helm), Some(rollout)) if rollout.time > helm.time.plus(HELM_DELAY) => rollout,
             (helm, rollout) => helm.or(rollout)?,
         };
-        change.mask_fields(|value| redact(value) != value);
+        mask_fields(&mut change.fields, |value| redact(value) != value);
         for value in change.values_mut() {
             *value = mask_configuration(value);
         }
@@ -94,17 +95,6 @@ impl LastChange {
             broker.is_in_trouble(snapshot) || created < Some(change.time)
         });
         Some(change)
-    }
-
-    /// If one of a field's values is a secret, the other one is too.
-    fn mask_fields(&mut self, is_secret: impl Fn(&str) -> bool) {
-        for FieldChange { from, to, .. } in &mut self.fields {
-            if from.iter().chain(&*to).any(|value| is_secret(value)) {
-                for value in from.iter_mut().chain(to) {
-                    MASK.clone_into(value);
-                }
-            }
-        }
     }
 
     pub(crate) fn values_mut(&mut self) -> impl Iterator<Item = &mut String> {
@@ -118,22 +108,86 @@ impl LastChange {
     }
 
     pub(super) fn lines(&self) -> Vec<String> {
-        let mut lines = Vec::new();
-        for FieldChange { path, from, to } in self.fields.iter().take(MAX_FIELDS) {
-            let difference = match (from.as_deref().map(readable), to.as_deref().map(readable)) {
-                (Some(from), Some(to)) => format!("{from} → {to}"),
-                (Some(from), None) => format!("- {from}"),
-                (None, to) => format!("+ {}", to.unwrap_or_default()),
-            };
-            lines.push(format!("{}   {difference}", readable(path)));
-        }
-
-        if self.fields.len() > MAX_FIELDS {
-            let more = self.fields.len() - MAX_FIELDS;
-            lines.push(format!("and {more} more (use `-o json` to see them all)"));
-        }
-        lines
+        describe(&self.fields, " (use `-o json` to see them all)")
     }
+}
+
+/// How the brokers' ConfigMaps differ from the current Helm revision.
+pub(crate) struct ManualEdits {
+    fields: Vec<FieldChange>,
+    /// Reapplying the revision wouldn't downgrade any data, or remove brokers or volumes.
+    pub(crate) is_reversible: bool,
+}
+
+impl ManualEdits {
+    pub(super) fn fetch(
+        tools: &Tools,
+        release: &Release,
+        snapshot: &Snapshot,
+        redact: &dyn Fn(&str) -> String,
+    ) -> Option<Self> {
+        // The manifest holds secrets, so it must stay out of a bundle.
+        let fetch = || config_edits::fetch(tools, &snapshot.target, &snapshot.cluster);
+        let ConfigEdits { mut fields, deployed, .. } = tools.local.unrecorded(fetch)?;
+
+        let secrets: Vec<_> = deployed.iter().flat_map(secret_lines).collect();
+        mask_fields(&mut fields, |value| redact(value) != value || is_among(&secrets, value));
+
+        // With a profile, the way back is `mqctl upgrade`, which has its own checks.
+        let is_reversible = snapshot.profile.discovered.is_none()
+            || workload_in(&with_stateful_sets(&deployed), &snapshot.names.stateful_set)
+                .is_some_and(|spec| can_return_to(release, snapshot, &spec));
+
+        let mut edits = Self { fields, is_reversible };
+        for value in edits.values_mut() {
+            *value = mask_configuration(value);
+        }
+        Some(edits)
+    }
+
+    pub(crate) fn values_mut(&mut self) -> impl Iterator<Item = &mut String> {
+        self.fields.iter_mut().flat_map(|field| field.from.iter_mut().chain(&mut field.to))
+    }
+
+    pub(super) fn lines(&self) -> Vec<String> {
+        describe(&self.fields, "")
+    }
+}
+
+/// If one of a field's values is a secret, the other one is too.
+fn mask_fields(fields: &mut [FieldChange], is_secret: impl Fn(&str) -> bool) {
+    for FieldChange { from, to, .. } in fields {
+        if from.iter().chain(&*to).any(|value| is_secret(value)) {
+            for value in from.iter_mut().chain(to) {
+                MASK.clone_into(value);
+            }
+        }
+    }
+}
+
+/// A value's name doesn't always give it away, but the chart knows what to put in a Secret.
+fn is_among(secrets: &[String], value: &str) -> bool {
+    let is_part = |whole: &str, part: &str| part.len() > "false".len() && whole.contains(part);
+    let bare = value.trim().trim_matches('"');
+    secrets.iter().any(|it| it == bare || is_part(it, bare) || is_part(bare, it))
+}
+
+fn describe(fields: &[FieldChange], overflow_hint: &str) -> Vec<String> {
+    let mut lines = Vec::new();
+    for FieldChange { path, from, to } in fields.iter().take(MAX_FIELDS) {
+        let difference = match (from.as_deref().map(readable), to.as_deref().map(readable)) {
+            (Some(from), Some(to)) => format!("{from} → {to}"),
+            (Some(from), None) => format!("- {from}"),
+            (None, to) => format!("+ {}", to.unwrap_or_default()),
+        };
+        lines.push(format!("{}   {difference}", readable(path)));
+    }
+
+    if fields.len() > MAX_FIELDS {
+        let more = fields.len() - MAX_FIELDS;
+        lines.push(format!("and {more} more{overflow_hint}"));
+    }
+    lines
 }
 
 /// Given when each revision was made, picks the one that the trouble followed.
@@ -209,13 +263,8 @@ fn in_helm(tools: &Tools, release: &Release, snapshot: &Snapshot) -> Option<Last
         is_reversible,
     };
 
-    // A value's name doesn't always give it away, but the chart knows what to put in a Secret.
     let secrets = [old_secrets, new_secrets].concat();
-    let is_part = |whole: &str, part: &str| part.len() > "false".len() && whole.contains(part);
-    change.mask_fields(|value| {
-        let bare = value.trim().trim_matches('"');
-        secrets.iter().any(|it| it == bare || is_part(it, bare) || is_part(bare, it))
-    });
+    mask_fields(&mut change.fields, |value| is_among(&secrets, value));
     Some(change)
 }
 

@@ -12,7 +12,7 @@ use super::evidence::saved_readings::SavedReadings;
 use super::evidence::{BrokerEvidence, Evidence};
 use super::finding::Finding;
 use super::health::{ExpectedHealth, Health};
-use super::last_change::LastChange;
+use super::last_change::{LastChange, ManualEdits};
 use super::probe_failure::{self, ProbeFailure, ProbeKind};
 use super::rules::logged;
 use super::strategy::{self, StrategyOption};
@@ -88,6 +88,7 @@ pub struct Snapshot {
     pub refused_users: BTreeMap<String, String>,
     /// Only read if the release is in trouble.
     pub(crate) last_change: Option<LastChange>,
+    pub(crate) manual_edits: Option<ManualEdits>,
     /// The review of each Helm revision that a fix proposes to apply.
     pub rollback_reviews: BTreeMap<u32, Result<(), String>>,
     /// What keeps the release from being healthy.
@@ -196,6 +197,7 @@ impl Snapshot {
             storage_classes: Vec::new(),
             refused_users: BTreeMap::new(),
             last_change: None,
+            manual_edits: None,
             rollback_reviews: BTreeMap::new(),
             correction: None,
             password_fix: password_fix(profile, &cluster, local),

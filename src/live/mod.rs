@@ -6,6 +6,7 @@ pub(crate) use observed::MAX_BROKERS;
 use observed::require_plausible_size;
 
 pub mod applications;
+pub(crate) mod config_edits;
 pub mod credentials;
 pub(crate) mod data_location;
 pub mod discovery;

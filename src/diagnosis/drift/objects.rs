@@ -31,6 +31,7 @@ pub(super) fn differences(input: &DriftInput<'_>) -> Vec<Difference> {
 
     let mut differences: Vec<Difference> = single.into_iter().flatten().collect();
     differences.extend(services(input));
+    differences.extend(input.state.edited_config_maps.iter().map(|name| config_map(input, name)));
     differences.extend(capacities(input));
     differences.extend(exposure::addresses(input));
     differences
@@ -434,6 +435,15 @@ fn secret(input: &DriftInput<'_>) -> Option<Difference> {
         return None;
     }
     Some(missing_object(input, DriftKind::Secret, "Secret", &input.release.names.secret))
+}
+
+fn config_map(input: &DriftInput<'_>, name: &str) -> Difference {
+    Difference::new(
+        DriftKind::Field,
+        format!("ConfigMap/{name}"),
+        format!("ConfigMap {name} was changed outside Helm"),
+        Remedy::helm_upgrade(input.profile()),
+    )
 }
 
 fn missing_object(input: &DriftInput<'_>, kind: DriftKind, object: &str, name: &str) -> Difference {

@@ -3,7 +3,7 @@
 //! only propose a rollback: `collect` reviews it, and it's withheld unless the review passed.
 
 use super::action::{Action, Alternative, Impact};
-use super::{Fix, Owner, Risk, by_hand, git, helm, is_scaled_up, objects, replace_pods};
+use super::{Fix, Owner, Risk, by_hand, git, helm, is_scaled_up, objects, reapply, replace_pods};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::last_change::ChangeHistory;
 use crate::diagnosis::snapshot::Snapshot;
@@ -52,7 +52,8 @@ pub(crate) fn offer_way_back(snapshot: &Snapshot, finding: &mut Finding) {
     let is_undoable = finding.is_error()
         && UNDOABLE.contains(&finding.code)
         && snapshot.in_trouble().next().is_some();
-    let (true, Some(undo)) = (is_undoable, undo_last_change(snapshot)) else { return };
+    let undo = undo_edits(snapshot, finding.code).or_else(|| undo_last_change(snapshot));
+    let (true, Some(undo)) = (is_undoable, undo) else { return };
 
     // A fix for a known cause comes first, unless it takes manual work and the way back doesn't.
     let own = std::mem::take(&mut finding.fix);
@@ -67,6 +68,18 @@ pub(crate) fn offer_way_back(snapshot: &Snapshot, finding: &mut Finding) {
     } else {
         own.or(undo)
     };
+}
+
+fn undo_edits(snapshot: &Snapshot, code: ErrorCode) -> Option<Fix> {
+    // A ConfigMap's contents only matter once a container runs.
+    let is_relevant = matches!(code, ErrorCode::NotReady | ErrorCode::ProbeKill);
+    if !is_relevant || !snapshot.manual_edits.as_ref()?.is_reversible {
+        return None;
+    }
+
+    // `mqctl upgrade` replaces failing pods itself.
+    let replace = snapshot.profile.unmanaged().and_then(|_| replace_pods(snapshot, false));
+    Some(reapply(snapshot).then(replace).note("reverts the edits, which may be the cause"))
 }
 
 fn undo_last_change(snapshot: &Snapshot) -> Option<Fix> {

@@ -78,8 +78,10 @@ pub(crate) fn place(
         *term = readable(term);
     }
 
-    if let Some(change) = &snapshot.last_change {
-        let (title, lines) = (change.title(snapshot.now), change.lines());
+    let change = snapshot.last_change.iter().map(|it| (it.title(snapshot.now), it.lines()));
+    let edits =
+        snapshot.manual_edits.iter().map(|it| ("changed outside Helm:".to_owned(), it.lines()));
+    for (title, lines) in change.chain(edits) {
         match groups.iter_mut().find(|group| group.finding.is_error()) {
             Some(FindingGroup { finding, .. }) => {
                 finding.evidence.push(title);

@@ -147,6 +147,9 @@ pub struct ClusterState {
     /// The state of the profile's `users`. From `users::fetch`, for `install`, `upgrade`, `plan`
     /// and `rebuild`.
     pub users: Option<UserState>,
+    /// The built-in chart's ConfigMaps that differ from Helm's manifest. Only `install`, `upgrade`
+    /// and `plan` look for them, and only if a broker isn't ready.
+    pub edited_config_maps: Vec<String>,
     /// A release record that Helm cannot use. Only `doctor` looks for it.
     pub unusable_record: Option<UnusableRecord>,
     /// The chart of a Helm release without a profile. Only `doctor` reads it.

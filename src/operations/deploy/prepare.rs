@@ -28,7 +28,6 @@ use crate::engine::{Impact, Plan, lease};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::stateful_set::StatefulSet;
-use crate::live::Live;
 use crate::live::credentials::{self, ResolvedCredentials, users};
 use crate::live::observe::permissions::{
     EXPOSE_PERMISSIONS, REBUILD_PERMISSIONS, RECREATE_PERMISSIONS, STOP_PERMISSIONS,
@@ -37,6 +36,7 @@ use crate::live::observe::permissions::{
 use crate::live::observe::{StateQuery, require_can_change, require_permissions_for};
 use crate::live::preview::{chart_match, require_accepted};
 use crate::live::state::{BrokerSet, Existence, helm_records};
+use crate::live::{Live, config_edits};
 use crate::operations::backup::{move_volumes, schedule};
 use crate::operations::credentials::bindings::Bindings;
 use crate::operations::credentials::certificate;
@@ -153,6 +153,14 @@ pub(crate) fn prepare_for(
     let release = &state.with_installed_version(release);
     let profile = &release.profile;
     state.users = users::fetch(&context.tools, release, &state)?;
+
+    // Other charts are always previewed, but ours is skipped if its values haven't changed.
+    if profile.uses_embedded_chart()
+        && state.is_outage()
+        && let Some(edits) = config_edits::fetch(&context.tools, &release.target, &state)
+    {
+        state.edited_config_maps = edits.names;
+    }
 
     if state.journal.operation_kind() == Some(OperationKind::MoveVolumes) {
         return Ok(PreparedPlan::prerequisite(move_volumes::settle(context, release)?, local));

@@ -375,3 +375,44 @@ fn compares_external_charts_by_profile_fields() {
     world.object("statefulset.prodmq", &set);
     assert!(!told(&world).contains("image"), "the registry is the chart's");
 }
+
+/// The last broker keeps crashing, and the live ConfigMap has this list of plugins.
+fn crashing_with_plugins(plugins: &str) -> World {
+    let world = with_set(|set| {
+        set["spec"]["template"]["spec"]["volumes"] =
+            json!([{"name": "config", "configMap": {"name": "prodmq-config"}}]);
+    });
+    let status = json!({"containerStatuses": [{
+        "name": "rabbitmq", "restartCount": 3, "state": {"terminated": {"exitCode": 1}},
+    }]});
+    world.object("pod.prodmq-2", &objects::pod("prodmq-2", &status));
+    world.write("cluster/probe.prodmq-2", "");
+
+    let mut config = objects::named("ConfigMap", "prodmq-config");
+    config["data"] = json!({"enabled_plugins": "[rabbitmq_shovel].\n"});
+    let manifest = format!("---\n{config}\n");
+    world.write("cluster/manifest", &manifest);
+    world.object("next", &json!({"manifest": manifest}));
+
+    config["metadata"]["annotations"] = json!({"meta.helm.sh/release-name": "prodmq"});
+    config["data"] = json!({"enabled_plugins": plugins, "added": "by hand"});
+    world.object("configmap.prodmq-config", &config);
+    world
+}
+
+#[test]
+fn doctor_shows_an_edited_config_map() {
+    let run = crashing_with_plugins("[oops\ndefault_pass = Canary1\n").run(&["doctor", "prodmq"]);
+    for words in ["ConfigMap/prodmq-config data.enabled_plugins", "mqctl upgrade"] {
+        assert!(run.stdout.contains(words), "{words}: {run}");
+    }
+    assert!(!run.stdout.contains("Canary"), "{run}");
+}
+
+#[test]
+fn an_edited_config_map_is_drift() {
+    for (plugins, is_edited) in [("[oops", true), ("[rabbitmq_shovel].", false)] {
+        let run = crashing_with_plugins(plugins).run(&["plan", "prodmq"]);
+        assert_eq!(run.output().contains("prodmq-config was changed"), is_edited, "{run}");
+    }
+}

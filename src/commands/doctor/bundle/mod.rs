@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::page::{CodeFilter, Diagnosis};
 use crate::context::Context;
 use crate::diagnosis::collect::{DoctorInput, examine};
-use crate::diagnosis::last_change::LastChange;
+use crate::diagnosis::last_change::{LastChange, ManualEdits};
 use crate::diagnosis::snapshot::Snapshot;
 use crate::diagnosis::symptoms;
 use crate::diagnosis::unknown::unknown;
@@ -157,7 +157,8 @@ fn create(context: &Context, input: &DoctorInput<'_>) -> Result<NewBundle> {
 
     mask_quoted_text(&mut snapshot, &mut redactor);
     // A bundle hides more than `doctor` does, such as the values of unfamiliar variables.
-    for value in snapshot.last_change.iter_mut().flat_map(LastChange::values_mut) {
+    let edited = snapshot.manual_edits.iter_mut().flat_map(ManualEdits::values_mut);
+    for value in snapshot.last_change.iter_mut().flat_map(LastChange::values_mut).chain(edited) {
         if !files.mention(value) {
             MASK.clone_into(value);
         }
