@@ -86,7 +86,10 @@ impl Layout {
     fn fact(self, head: &Text, body: &Text) -> Vec<String> {
         let mut head = self.paint(head);
         let mut parts = body.command_lines();
-        if parts.len() == 1 {
+
+        // A command inside a comment has to stay commented out.
+        let is_comment = format!("{head}{body}").trim_start().starts_with('#');
+        if parts.len() == 1 || is_comment {
             return self.line(&head, &self.paint(body));
         }
 

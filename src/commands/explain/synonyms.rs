@@ -190,8 +190,7 @@ pub(crate) fn suggest_for_flag(error: &clap::Error) -> Option<clap::Error> {
 
     // Don't repeat the argument, because a chart's URL may contain a password.
     if !flag.starts_with('-') && flag.contains('/') {
-        let init =
-            mqctl!["init", "NAME", "--chart", "CHART"].offline().comment("for a new profile");
+        let init = mqctl!["init", "NAME", "--chart", "CHART"].offline();
         let message = format!(
             "unexpected argument after NAME\n\
              hint: the chart goes under `chart:` in profiles/NAME.yaml\nhint: {init}\n"

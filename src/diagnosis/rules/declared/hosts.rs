@@ -106,7 +106,7 @@ fn assess<'a>(
 
 /// Describes a broker's hostname, if Kubernetes has had time to publish it.
 fn node_name(snapshot: &Snapshot, broker: &BrokerSnapshot, lookup: &Lookup) -> Option<String> {
-    if dns::explains_node_names(snapshot) || broker.running_for(snapshot) <= DNS_DELAY {
+    if dns::explains_node_names(snapshot) || !is_due_in_dns(snapshot, broker) {
         return None;
     }
     if lookup.source == HostSource::OwnName {
@@ -116,8 +116,14 @@ fn node_name(snapshot: &Snapshot, broker: &BrokerSnapshot, lookup: &Lookup) -> O
     let peer = snapshot.brokers.iter().find(|peer| peer.name() == pod_of(&lookup.host))?;
     let address = peer.pod.object.status.ip.as_deref()?;
     let is_published = peer.pod.state == PodState::Ready || !dns::hides_waiting_pods(snapshot);
-    (is_published && peer.running_for(snapshot) > DNS_DELAY)
+    (is_published && is_due_in_dns(snapshot, peer))
         .then(|| format!("{}, whose pod IP is {address}", peer.name()))
+}
+
+/// A pod keeps its address when its container restarts, however short each attempt is.
+fn is_due_in_dns(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
+    broker.running_for(snapshot) > DNS_DELAY
+        || (broker.pod.restarts > 0 && broker.pod_age(snapshot) > Some(DNS_DELAY))
 }
 
 /// Whether a broker that has booted still depends on this name. It's done with peer discovery.

@@ -14,7 +14,7 @@ pub(super) fn rows() -> Vec<Fault> {
             repair: Some(|release| {
                 change_all_pods(release, &json!({"dnsPolicy": "ClusterFirst", "dnsConfig": null}));
             }),
-            evidence: &[" cannot resolve mq-", ", whose pod IP is "],
+            evidence: &[" cannot resolve mq-", "cluster DNS isn't working in the pod"],
             ..Fault::new("the name server is down, Khepri", ON_KHEPRI, no_name_server, "DNS")
         },
         Fault {
