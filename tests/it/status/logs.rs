@@ -88,7 +88,9 @@ fn flags_filter_the_lines() {
 #[test]
 fn an_empty_log_points_to_the_previous_one() {
     let world = World::installed();
-    world.respond("kubectl * logs *", 0, "", "");
+    for pod in PODS {
+        says(&world, pod, 1, 10, &[]);
+    }
 
     let run = world.run(&["logs", "prodmq", "--tail", "100"]).assert_exit(0);
     assert!(run.stdout.is_empty() && run.stderr.contains("logs prodmq --previous"), "{run}");
