@@ -24,8 +24,8 @@ pub(crate) struct ConfigEdits {
 /// Compares the ConfigMaps that the pods use with Helm's manifest. Returns `None` if there are no
 /// edits or they can't be read, since nothing is concluded from their absence.
 pub(crate) fn fetch(tools: &Tools, target: &Target, state: &ClusterState) -> Option<ConfigEdits> {
-    let uses = state.pod_spec()?.config_map_uses();
-    let used: BTreeSet<_> = uses.iter().map(|it| format!("configmap/{}", it.secret)).collect();
+    let mounts = state.pod_spec()?.config_map_uses();
+    let used: BTreeSet<_> = mounts.iter().map(|it| format!("configmap/{}", it.secret)).collect();
 
     // A failed or pending revision may never have reached the objects.
     if used.is_empty() || !state.release.get().is_some_and(HelmRelease::deployed) {

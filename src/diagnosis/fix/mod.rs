@@ -1,6 +1,6 @@
 //! Turns the changes that resolve a finding into commands that suit how the release is managed.
 //!
-//! A rule says what has to change, as a list of [`Change`]s. The [`Owner`] determines what the user
+//! A rule says what has to change, as a list of `Change`s. The `Owner` determines what the user
 //! gets: a `profile` edit, a `helm` command, a patch for the `objects`, or a description of what to
 //! change in Git. The result is a [`Fix`]. `rollback` and `risk` judge it by its actions, and
 //! only `render` turns it into text.
