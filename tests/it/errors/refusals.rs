@@ -366,7 +366,8 @@ fn protected_profile_requires_a_terminal() {
     Use -v to see all 8 steps.
 
     error: `prodmq` is protected: to run this plan, type its name in a terminal; nothing was changed
-    hint: to lift the protection, remove any `protected: true` from the profile, then run: kubectl --context test --namespace rabbitmq annotate secret prodmq-mqctl-credentials mqctl/protected-
+    hint: to lift the protection, remove any `protected: true` from the profile, then run:
+          kubectl --context test --namespace rabbitmq annotate secret prodmq-mqctl-credentials mqctl/protected-
     see: mqctl explain CONSENT
     ");
 }
