@@ -210,8 +210,8 @@ fn code<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ErrorCode, D::Erro
 fn risk<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Risk, D::Error> {
     let risk = String::deserialize(deserializer)?;
     Ok(match risk.split_once("; ") {
-        Some(("none", caution)) => Risk::of_actions().caution(caution),
-        None if risk == "none" => Risk::of_actions(),
+        Some(("none", caution)) => Risk::none().caution(caution),
+        None if risk == "none" => Risk::none(),
         _ => Risk::loss(risk),
     })
 }

@@ -21,12 +21,19 @@ use crate::text::{Command, mqctl};
 pub struct Risk {
     losses: Vec<String>,
     cautions: Vec<String>,
+    /// Until the actions have been weighed, an empty list of losses doesn't mean that there are none.
+    is_assessed: bool,
 }
 
 impl Risk {
     /// Only what [`assess`] derives from the actions.
     pub(crate) fn of_actions() -> Self {
-        Self { losses: Vec::new(), cautions: Vec::new() }
+        Self::losses([])
+    }
+
+    /// For a fix that's harmless in itself. [`assess`] may still find losses in a given release.
+    pub(crate) fn none() -> Self {
+        Self { is_assessed: true, ..Self::of_actions() }
     }
 
     pub(crate) fn loss(loss: impl Into<String>) -> Self {
@@ -34,7 +41,7 @@ impl Risk {
     }
 
     pub(crate) fn losses(losses: impl IntoIterator<Item = String>) -> Self {
-        Self { losses: Vec::from_iter(losses), cautions: Vec::new() }
+        Self { losses: Vec::from_iter(losses), cautions: Vec::new(), is_assessed: false }
     }
 
     pub(crate) fn caution(mut self, caution: impl Into<String>) -> Self {
@@ -50,7 +57,8 @@ impl Risk {
 impl fmt::Display for Risk {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let losses = self.losses.join("; ");
-        formatter.write_str(if losses.is_empty() { "none" } else { &losses })?;
+        let otherwise = if self.is_assessed { "none" } else { "not assessed" };
+        formatter.write_str(if losses.is_empty() { otherwise } else { &losses })?;
         self.cautions.iter().try_for_each(|caution| write!(formatter, "; {caution}"))
     }
 }
@@ -83,6 +91,7 @@ fn add_risks(snapshot: &Snapshot, fix: &mut Fix, risk: &mut Risk) {
     }
     losses.extend(fix.commands().filter_map(|(_, impact)| beyond_pods(impact)));
     risk.losses.splice(..0, losses);
+    risk.is_assessed = true;
 
     // A rule that names no loss hasn't shown that its commands are harmless.
     if risk.losses.is_empty() {

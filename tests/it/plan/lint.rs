@@ -325,7 +325,7 @@ fn prints_risks_of_bitnami_as_json() {
         "fix": "values: {podManagementPolicy: Parallel}",
         "forecast": true,
         "message": "the brokers won't start after a full shutdown: prodmq-0 will wait for the others, which Kubernetes only creates once prodmq-0 is ready (`mqctl recover` starts them without losing messages)",
-        "risk": "none",
+        "risk": "not assessed",
         "severity": "warning",
         "steps": [
           {
@@ -346,7 +346,7 @@ fn prints_risks_of_bitnami_as_json() {
         "fix": "values: {livenessProbe: {initialDelaySeconds: 600}}",
         "forecast": true,
         "message": "the livenessProbe kills a starting broker after 270 s, but the broker may wait up to 300 s for its peers",
-        "risk": "none",
+        "risk": "not assessed",
         "severity": "warning",
         "steps": [
           {
@@ -369,7 +369,7 @@ fn prints_risks_of_bitnami_as_json() {
         "fix": "values: {pdb: {create: true, minAvailable: \"\", maxUnavailable: 1}}",
         "forecast": true,
         "message": "without a PodDisruptionBudget, draining nodes may stop all brokers at once",
-        "risk": "none",
+        "risk": "not assessed",
         "severity": "warning",
         "steps": [
           {
@@ -394,7 +394,7 @@ fn prints_risks_of_bitnami_as_json() {
         "fix": "values: {resources: {limits: {memory: 1Gi}}}",
         "forecast": true,
         "message": "a memory limit of 384Mi is too low: brokers will be killed under load and lose unconfirmed messages",
-        "risk": "none",
+        "risk": "not assessed",
         "severity": "warning",
         "steps": [
           {
