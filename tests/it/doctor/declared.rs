@@ -126,6 +126,20 @@ fn finds_broken_dns_at_any_moment_of_a_crash_loop() {
     }
 }
 
+#[test]
+fn a_restart_does_not_excuse_an_unresolved_name() {
+    for restarts in [0, 3] {
+        let mut scenario = recorded("healthy-khepri");
+        boots(&mut scenario, 2, 5);
+        scenario.pod(2)["metadata"]["creationTimestamp"] = json!("2020-01-01T00:00:00Z");
+        scenario.pod(2)["status"]["containerStatuses"][0]["restartCount"] = json!(restarts);
+        scenario.probes[2] = "@@ names\nrmq-2.rmq-headless own 2\n@@ end\n".into();
+
+        let page = scenario.page();
+        assert_eq!(page.contains("rmq-2 cannot resolve"), restarts > 0, "{page}");
+    }
+}
+
 /// Bitnami's image discards the log of its first boot.
 #[test]
 fn explains_a_silent_boot_from_the_state_of_the_pod() {
