@@ -77,6 +77,10 @@ fn wrong_cookie(pods: &[&str]) -> Finding {
 
 /// When a cookie can't be read, infers a mismatch from a rejected connection in a broker's log.
 fn rejected_peer(snapshot: &Snapshot) -> Option<Finding> {
+    if snapshot.all_brokers_running() {
+        return None;
+    }
+
     for broker in &snapshot.brokers {
         for line in broker.log.lines().rev() {
             let Some(wrong) = broker_with_wrong_cookie(snapshot, broker, line) else { continue };
