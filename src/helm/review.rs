@@ -1,16 +1,16 @@
 //! Reviews what a Helm operation would run, grant and delete, both for plans and for advice.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
 use super::hooks::{self, Hook, Operation, RevisionHooks};
-use super::manifest_diff::object_name;
+use super::manifest_diff::{masked_removal, object_name};
 use super::privileges::{self, Privilege, PrivilegeKind};
 use super::record::ReleaseRecord;
-use crate::kube::objects;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
+use crate::kube::{kubectl, objects};
 use crate::system::{parallel, yaml};
 use crate::text::printable::one_line;
 
@@ -96,8 +96,8 @@ impl Review {
 /// forged one could look different to another parser. The replies contain secrets.
 ///
 /// # Errors
-/// Returns a warning for the user if the rollback can't be reviewed, or does more than someone who
-/// can edit the namespace could do alone.
+/// Returns a warning for the user if the rollback can't be reviewed, would lose a secret, or does
+/// more than someone who can edit the namespace could do alone.
 pub(crate) fn check_rollback(tools: &Tools, target: &Target, revision: u64) -> Result<(), String> {
     let fetch = |revision| RevisionHooks::parse(&tools.run(&hooks::status(target, revision)).ok()?);
     let (Some(last), Some(record)) = parallel::both(|| fetch(None), || fetch(Some(revision)))
@@ -118,6 +118,7 @@ pub(crate) fn check_rollback(tools: &Tools, target: &Target, revision: u64) -> R
         review.deletions.iter().map(|it| format!("it deletes {}, which {}", it.object, it.detail)),
     );
     concerns.extend(unusual_grants(&yaml::parse_documents(&record.manifest)));
+    concerns.extend(concern_about_secrets(tools, target, &last.manifest, &record.manifest));
     if concerns.is_empty() {
         return Ok(());
     }
@@ -126,6 +127,46 @@ pub(crate) fn check_rollback(tools: &Tools, target: &Target, revision: u64) -> R
 
 pub(crate) fn warn_against_rollback(revision: u64, reason: &str) -> String {
     format!("don't roll back to revision {revision} without checking it: {}", one_line(reason))
+}
+
+/// Returns a reason not to let Helm go from one manifest to the other: someone changed a Secret
+/// directly, so it may hold the only copy of a password or an Erlang cookie.
+pub(crate) fn concern_about_secrets(
+    tools: &Tools,
+    target: &Target,
+    last: &str,
+    next: &str,
+) -> Option<String> {
+    let [last, next] = [last, next].map(secrets_in);
+    let names: BTreeSet<&String> = last.keys().chain(next.keys()).collect();
+
+    let mut overwritten = Vec::new();
+    for name in names {
+        // Unlike `read`, this stays out of bundles.
+        let query =
+            kubectl::list_all(target, "secrets").with_fields(&format!("metadata.name={name}"));
+        let Ok(found) = tools.read_large::<Value>(&query) else {
+            return Some(format!("mqctl couldn't read Secret/{}", one_line(name)));
+        };
+
+        for live in found.iter().filter(|it| objects::name(it) == name) {
+            let keys = masked_removal::overwritten_edits(live, last.get(name), next.get(name));
+            overwritten.extend(keys.iter().map(|key| format!("`{key}` in Secret/{name}")));
+        }
+    }
+
+    let keys = one_line(&overwritten.join(", "));
+    (!keys.is_empty()).then(|| format!("Helm may overwrite the manual change to {keys}"))
+}
+
+/// A manifest's Secrets by name. Manifests can be large, so only likely documents are parsed.
+fn secrets_in(manifest: &str) -> BTreeMap<String, Value> {
+    let likely = manifest.split("\n---").filter(|text| text.contains("Secret"));
+    likely
+        .flat_map(yaml::parse_documents)
+        .filter(|object| objects::kind(object) == "Secret")
+        .map(|secret| (objects::name(&secret).to_owned(), secret))
+        .collect()
 }
 
 /// Returns a reason not to suggest `helm upgrade --reuse-values`, which applies the record's values
@@ -182,7 +223,10 @@ fn unusual_grants(all: &[Value]) -> Vec<String> {
                 .as_array()
                 .is_some_and(|list| list.iter().all(|it| allowed.iter().any(|word| it == word)))
         };
-        has_only("resources", &["events"]) || has_only("verbs", &["get", "list", "watch"])
+        let reads_peers =
+            has_only("resources", &["endpoints", "endpointslices", "pods", "services"])
+                && has_only("verbs", &["get", "list", "watch"]);
+        reads_peers || has_only("resources", &["events"])
     };
     let is_usual_role = |object: &Value| {
         objects::kind(object) == "Role"

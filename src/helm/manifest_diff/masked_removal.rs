@@ -38,6 +38,30 @@ pub(super) fn in_changed_object(before: &Value, after: &Value) -> Vec<String> {
     paths.iter().map(|path| format!("{} {path}", object_name(before))).collect()
 }
 
+/// Returns the keys of a live Secret that hold something that neither Helm revision has a copy of,
+/// and that Helm would overwrite or delete on its way from `last` to `next`.
+pub(crate) fn overwritten_edits(
+    live: &Value,
+    last: Option<&Value>,
+    next: Option<&Value>,
+) -> Vec<String> {
+    let recorded: Vec<_> = last.into_iter().chain(next).flat_map(files).collect();
+
+    let mut keys = Vec::new();
+    for (key, text) in files(live) {
+        let copies: Vec<_> = recorded.iter().filter(|(other, _)| *other == key).collect();
+        let has_copy =
+            |line: &str| copies.iter().any(|(_, copy)| copy.lines().any(|it| it == line));
+
+        // Helm leaves added keys alone, unless it deletes the whole Secret.
+        let is_kept = copies.is_empty() && next.is_some();
+        if !is_kept && !text.lines().all(|it| has_copy(it) || secret_part(&key, it).is_empty()) {
+            keys.push(key);
+        }
+    }
+    keys
+}
+
 /// Some charts keep all of rabbitmq.conf in a Secret, but its ordinary settings are as safe to
 /// remove there as in a ConfigMap. In any other file, every line may be a secret.
 fn secret_part(key: &str, text: &str) -> String {

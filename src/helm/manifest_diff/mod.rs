@@ -12,7 +12,7 @@ use crate::kube::objects::{self, kind};
 use crate::system::secret::in_values::{MASK, masked};
 use crate::system::yaml;
 
-mod masked_removal;
+pub(super) mod masked_removal;
 #[cfg(test)]
 mod tests;
 

@@ -13,6 +13,7 @@ use crate::helm::review;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::objects::{self};
 use crate::kube::target::Target;
+use crate::kube::tools::Tools;
 use crate::live::state::pod::image_parts;
 use crate::profile::discovered::ConfText;
 use crate::rabbitmq::versions::Series;
@@ -30,7 +31,7 @@ pub struct ChartSource {
     pub(crate) is_public: bool,
     /// An upgrade would replace the password or the Erlang cookie with a random one.
     pub(crate) regenerates_secrets: bool,
-    /// Why an upgrade shouldn't reuse the stored values, which anyone in the namespace can forge.
+    /// Why an upgrade shouldn't reuse the stored values, which may be forged or out of date.
     pub(crate) reuse_concern: Option<String>,
     /// The broker count in Helm's manifest.
     pub(crate) replicas: Option<u64>,
@@ -49,7 +50,7 @@ pub struct ChartSource {
 impl ChartSource {
     /// `records` must be sorted by revision. Returns `None` if the last one doesn't include the
     /// brokers.
-    pub(crate) fn read(records: &[ReleaseRecord], target: &Target) -> Option<Self> {
+    pub(crate) fn read(tools: &Tools, records: &[ReleaseRecord], target: &Target) -> Option<Self> {
         let (record, earlier) = records.split_last()?;
         let workload = RenderedWorkload::find(record, target)?;
         let release = record.reveal();
@@ -75,6 +76,11 @@ impl ChartSource {
 
         // After a failed upgrade, Helm starts from the revision that's still deployed.
         let mut reusable = earlier.iter().filter(|it| it.status() == "deployed").chain([record]);
+        let reuse_concern = reusable.find_map(|it| {
+            review::concern_about_reuse(it, target).or_else(|| {
+                review::concern_about_secrets(tools, target, it.manifest(), it.manifest())
+            })
+        });
 
         let mut source = Self {
             title: record.listed().chart,
@@ -83,7 +89,7 @@ impl ChartSource {
                 && family.is_some_and(|family| family.is_publisher_of(chart_yaml)),
             applies_server_side: release["apply_method"] == "ssa",
             regenerates_secrets,
-            reuse_concern: reusable.find_map(|it| review::concern_about_reuse(it, target)),
+            reuse_concern,
             replicas: workload.storage[0].as_u64(),
             changed_values: paths_where(&values, |value| !chart::is_empty(value)),
             turned_off: paths_where(&values, |value| *value == false),

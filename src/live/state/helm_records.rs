@@ -141,7 +141,7 @@ fn read(tools: &Tools, release: &Release) -> Result<HelmRecords, Reason> {
     }
 
     let has_profile = target.origin == Origin::Profile;
-    let chart = if has_profile { None } else { ChartSource::read(&records, target) };
+    let chart = if has_profile { None } else { ChartSource::read(tools, &records, target) };
     Ok(HelmRecords { release, unusable, renamed_from, chart })
 }
 

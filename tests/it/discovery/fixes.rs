@@ -57,7 +57,10 @@ fn from_helm(template: &str, label: &str, chart: &Value, values: &Value) -> Worl
         rendered = set.clone();
     });
 
-    let manifest = format!("---\n# Source: {template}\n{rendered}\n");
+    let login = login_secret(&json!({"password": STANDARD.encode("original")}));
+    let manifest = format!("---\n# Source: {template}\n{rendered}\n---\n{login}\n");
+    world.write("cluster/status", &json!({"version": 1, "manifest": manifest}).to_string());
+
     let record = json!({
         "name": "prodmq", "info": {"status": "deployed"},
         "chart": chart, "config": values, "manifest": manifest,
@@ -71,6 +74,10 @@ fn from_helm(template: &str, label: &str, chart: &Value, values: &Value) -> Worl
     world.respond("kubectl * get secrets --selector owner=helm*", 0, &list, "");
     std::os::unix::fs::symlink(world.path("bin/kubectl"), world.path("bin/helm")).unwrap();
     world
+}
+
+fn login_secret(data: &Value) -> Value {
+    json!({"kind": "Secret", "metadata": {"name": "login"}, "data": data})
 }
 
 fn bitnami_defaults() -> Value {
@@ -319,7 +326,13 @@ fn advises_a_rollback_only_after_reviewing_the_record() {
     assert!(page.contains(" rollback prodmq 1\n") && !page.contains("risk:  none"), "{page}");
 
     let hook = json!({"hooks": [{"kind": "Job", "name": "forged", "events": ["pre-rollback"]}]});
+    let rule = json!({"resources": ["secrets"], "verbs": ["get"]});
+    let reader = json!({"kind": "Role", "metadata": {"name": "forged"}, "rules": [rule]});
     for (status, reason) in [
+        (
+            json!({"version": 1, "manifest": reader.to_string()}).to_string(),
+            "Role/forged may grant more",
+        ),
         (with_object("ClusterRole"), "ClusterRole/forged is cluster-wide"),
         (with_object("RoleBinding"), "RoleBinding/forged may grant more"),
         (hook.to_string(), "it runs the hook Job/forged"),
@@ -327,5 +340,27 @@ fn advises_a_rollback_only_after_reviewing_the_record() {
     ] {
         let page = advice(&status);
         assert!(page.contains(reason) && !page.contains(" rollback prodmq"), "{page}");
+    }
+}
+
+#[test]
+fn helm_is_avoided_if_it_would_overwrite_an_edited_secret() {
+    // Helm doesn't touch a key that it never wrote.
+    for (edited_key, is_safe) in [("password", false), ("added", true)] {
+        let mut data = json!({"password": STANDARD.encode("original")});
+        data[edited_key] = json!(STANDARD.encode("Canary0123456789"));
+
+        let world = from_chart_named("shop");
+        let list = json!({"kind": "List", "items": [login_secret(&data)]}).to_string();
+        world.respond("kubectl * get secrets *metadata.name=login*", 0, &list, "");
+
+        let fix = memory_fix(&world);
+        assert_eq!(fix.contains("--reuse-values"), is_safe, "{fix}");
+
+        world.remove("cluster/service.prodmq-headless");
+        let page = world.run(&["doctor", "--only", "DNS"]).stdout;
+        assert_eq!(page.contains(" rollback prodmq"), is_safe, "{page}");
+        assert_eq!(page.contains("`password` in Secret/login"), !is_safe, "{page}");
+        assert!(!page.contains("Canary"), "{page}");
     }
 }
