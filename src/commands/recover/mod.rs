@@ -158,6 +158,9 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
 
     // Without a strategy, mqctl shows the evidence even if the user cannot confirm helper pods.
     outage.read_volumes(context, "recover", args.strategy.is_none())?;
+    if matches!(args.strategy, None | Some(StrategyChoice::Auto)) {
+        selection::require_recoverable(&outage)?;
+    }
 
     let mut options = outage.strategies(requested_pod);
     let shows_menu = context.interactivity == Interactivity::Interactive

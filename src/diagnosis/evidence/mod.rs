@@ -146,6 +146,8 @@ pub struct BrokerEvidence {
     /// The container crashed and is waiting to restart.
     pub crashes: bool,
     pub damage: Option<Damage>,
+    /// The errors that ended the last failed start, according to the log.
+    pub boot_errors: Vec<String>,
     /// The boot phase from the broker's log. `None` unless the pod is booting.
     pub phase: Option<BootPhase>,
     /// When the current container started, if it has not served clients yet. Its start may have
@@ -207,7 +209,7 @@ impl BrokerEvidence {
     }
 
     /// The cluster members according to this broker.
-    fn listed_members(&self) -> &[String] {
+    pub(crate) fn listed_members(&self) -> &[String] {
         let Some(reading) = &self.reading else { return &[] };
         match reading.khepri_members() {
             [] => &reading.members,

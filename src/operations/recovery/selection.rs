@@ -4,12 +4,14 @@ use anyhow::Result;
 
 use super::outage::Outage;
 use super::start_first::ForceBootMethod;
+use crate::diagnosis::evidence::{BrokerEvidence, Conclusion};
 use crate::diagnosis::strategy::table::{last_resort, rebuild_hint};
 use crate::diagnosis::strategy::{
     Strategy, StrategyDetails, StrategyOption, evaluate_all, recommended,
 };
 use crate::error::{ErrorKind, Failure};
 use crate::live::journal::recovery::RecoveryInProgress;
+use crate::rabbitmq::BootPhase;
 use crate::text::{Text, mqctl};
 
 pub(crate) struct SelectedStrategy {
@@ -97,6 +99,51 @@ pub(crate) fn select_if_allowed(
     }
     failure.hints.extend(last_resort(name, &outage.readings.evidence));
     Err(failure.into())
+}
+
+/// Refuses to recommend anything if the brokers that are down would only crash again. This rules
+/// out all strategies at once, so that a lossy one can't become the next best choice.
+pub(crate) fn require_recoverable(outage: &Outage) -> Result<(), Failure> {
+    let evidence = &outage.readings.evidence;
+    let has_other_work = resumable(outage).is_some()
+        || outage.state.pods_held_back
+        || evidence.conclusion == Conclusion::Mixed
+        || evidence.without_metadata().next().is_some();
+    if has_other_work {
+        return Ok(());
+    }
+
+    let has_pod = |name: &str| outage.state.pods.iter().any(|pod| pod.name == name);
+    let down = evidence.nodes.iter().filter(|node| !node.runs && has_pod(&node.pod));
+    let causes: Option<Vec<String>> =
+        down.map(|node| unrecoverable_crash(node, evidence.nodes.len())).collect();
+    let Some(cause) = causes.into_iter().flatten().next() else { return Ok(()) };
+
+    let message = format!("no recovery strategy applies: {cause}");
+    let doctor = mqctl!["doctor", outage.release.profile.name];
+    Err(Failure::before_changes(ErrorKind::Mismatch, message)
+        .hint(doctor.comment("explains why it won't start")))
+}
+
+/// Describes a crash that neither the start order nor a repair can fix.
+fn unrecoverable_crash(node: &BrokerEvidence, brokers: usize) -> Option<String> {
+    let crashes = node.crashes || node.phase == Some(BootPhase::BootFailed);
+    if !crashes || node.damage.is_some() || node.has_upgrade_lock() {
+        return None;
+    }
+
+    let pod = &node.pod;
+    let failed_with = |text: &str| node.boot_errors.iter().any(|error| error.contains(text));
+    if failed_with("failed_to_prepare_configuration") {
+        return Some(format!("{pod} has an invalid configuration"));
+    }
+
+    // After a scale-down, the only broker may still be waiting for its former peers.
+    let has_no_peers = brokers == 1
+        && node.reading.is_some()
+        && node.listed_members().len() <= 1
+        && !failed_with("timeout_waiting_for");
+    has_no_peers.then(|| format!("{pod} keeps crashing, and it has no peers to wait for"))
 }
 
 /// Ends a dry run that can't recommend anything because it skipped a volume. The real run reads

@@ -8,7 +8,7 @@ use std::process::Command;
 use serde_json::json;
 
 use crate::harness::objects::{self, PODS};
-use crate::harness::world::World;
+use crate::harness::world::{PROFILE, World};
 use crate::recover::evidence::{RECOVER, RUNS, probe};
 use crate::recover::queues::recorded;
 use crate::recover::resume::nothing_is_left;
@@ -35,6 +35,54 @@ fn fail_second_broker(world: &World) {
     let crashed = fs::read_to_string(world.path("cluster/pod.prodmq-1")).unwrap();
     world.write("cluster/pod.prodmq-2", &crashed.replace("prodmq-1", "prodmq-2"));
     world.write("cluster/probe.prodmq-2", &probe("prodmq-2", &PODS, &[], ""));
+}
+
+fn failing_with(error: &str) -> World {
+    let world = one_fails();
+    let log =
+        format!("2026-11-22 08:57:48.000000+00:00 [error] <0.1.0> Error during startup: {error}");
+    world.write("cluster/log.prodmq-1", &crate::recover::evidence::logged("prodmq-1", &log));
+    world
+}
+
+#[track_caller]
+fn assert_only_suggests_doctor(world: &World) {
+    let run = world.run(&AUTO).assert_exit(78);
+    assert!(run.stderr.contains("no recovery strategy applies"), "{run}");
+    assert!(run.stderr.contains("hint: mqctl doctor prodmq"), "{run}");
+    assert_eq!(run.stderr.matches("hint:").count(), 1, "{run}");
+    assert!(!run.stderr.contains("Recovery strategies"), "{run}");
+}
+
+#[test]
+fn no_strategy_applies_to_an_invalid_configuration() {
+    assert_only_suggests_doctor(&failing_with("{error,failed_to_prepare_configuration}"));
+}
+
+#[test]
+fn no_strategy_applies_to_a_crashing_broker_without_peers() {
+    let world = one_fails();
+    let mut set = stateful_set("Parallel", true);
+    set["spec"]["replicas"] = json!(1);
+    world.object("statefulset.prodmq", &set);
+    world.profile("prodmq", &format!("{PROFILE}replicas: 1\n"));
+
+    let crashed = fs::read_to_string(world.path("cluster/pod.prodmq-1")).unwrap();
+    let volume = alone(&probe("prodmq-1", &["prodmq-1"], &[], ""));
+    world.write("cluster/pod.prodmq-0", &crashed.replace("prodmq-1", "prodmq-0"));
+    world.write("cluster/probe.prodmq-0", &volume.replace("prodmq-1", "prodmq-0"));
+    world.remove("cluster/log.prodmq-0");
+    for pod in &PODS[1..] {
+        world.remove(&format!("cluster/pod.{pod}"));
+        world.remove(&format!("cluster/persistentvolumeclaim.data-{pod}"));
+    }
+
+    assert_only_suggests_doctor(&world);
+}
+
+#[test]
+fn recovers_a_broker_that_timed_out_waiting_for_tables() {
+    failing_with("{error,{timeout_waiting_for_tables,[rabbit_user]}}").run(&AUTO).assert_exit(0);
 }
 
 fn locked() -> World {

@@ -28,6 +28,7 @@ fn node(reading: BrokerReading) -> BrokerEvidence {
         runs: false,
         is_separate_broker: false,
         crashes: false,
+        boot_errors: Vec::new(),
         damage: None,
         phase: None,
         started: None,
