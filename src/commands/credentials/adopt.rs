@@ -23,8 +23,8 @@ use crate::profile::Release;
 /// finds.
 ///
 /// The credentials are saved to mqctl's Secret and to NAME.secrets.yaml, which is backed up first.
-/// If the profile reads a secret from somewhere else, such as a variable or command, mqctl prints
-/// the expected fingerprint so you can update it yourself.
+/// If the profile reads a secret from somewhere else, such as a variable or command, mqctl asks you
+/// to update it there.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   mqctl credentials adopt prodmq --dry-run          show the plan only

@@ -15,7 +15,7 @@ use crate::live::credentials::{self, require_terminal};
 use crate::live::observe::StateQuery;
 use crate::operations::credentials::certificate::Certificates;
 use crate::profile::{Profile, Release};
-use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
+use crate::system::secret::{Fingerprint, SecretKind, SecretStore};
 use crate::text::{mqctl, text};
 use crate::ui::document::Document;
 use crate::ui::output;
@@ -23,20 +23,20 @@ use crate::ui::page::{Page, Table};
 
 /// Check that the credentials match, or print them
 ///
-/// Compares fingerprints of the Erlang cookie and password in the profile and the cluster's Secret,
-/// and checks them against each running broker. If the profile sets `tls`, the certificate and its
-/// CA are shown too. --reveal prints the secrets and skips the comparison.
+/// Compares the Erlang cookie and password in the profile and the cluster's Secret, and checks them
+/// against each running broker. If the profile sets `tls`, the certificate and its CA are shown
+/// too. --reveal prints the secrets and skips the comparison.
 ///
 /// Exits with 78 if the credentials don't match, or 69 if a broker doesn't respond.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  mqctl credentials show prodmq              compare the fingerprints
+  mqctl credentials show prodmq              compare the credentials
   mqctl credentials show prodmq --reveal     print the secrets")]
 pub struct CredentialsShowArgs {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Print the secrets instead of fingerprints, if stdout is a terminal
+    /// Print the secrets instead of comparing them, if stdout is a terminal
     #[arg(long)]
     pub reveal: bool,
     /// Print the secrets even if stdout is not a terminal
@@ -91,11 +91,14 @@ struct ShownSecrets<'a> {
 #[serde(untagged)]
 enum ShownSecret<'a> {
     Known {
+        /// `hidden` for a password or a short cookie.
         fingerprint: String,
         /// Only with `--reveal`.
         #[serde(skip_serializing_if = "Option::is_none")]
         value: Option<&'a str>,
     },
+    /// Whether the password matches the profile's, or null if the profile has none.
+    Compared { matches: Option<bool> },
     /// A broker stores only a hash, so it can only accept or reject a password.
     Tested { accepted: bool },
 }
@@ -108,12 +111,14 @@ struct CredentialSource<'a> {
     secrets: ShownSecrets<'a>,
 }
 
-impl<'a> From<&'a CredentialView> for CredentialSource<'a> {
-    fn from(view: &'a CredentialView) -> Self {
+impl<'a> CredentialSource<'a> {
+    fn new(view: &'a CredentialView, profile: &CredentialView) -> Self {
         let known = |it: &Fingerprint| ShownSecret::Known { fingerprint: it.long(), value: None };
         let password = match &view.password {
             PasswordView::Unknown => None,
-            PasswordView::Is(fingerprint) => Some(known(fingerprint)),
+            PasswordView::Is(_) => {
+                Some(ShownSecret::Compared { matches: view.password.same_as(&profile.password) })
+            }
             PasswordView::Accepted => Some(ShownSecret::Tested { accepted: true }),
             PasswordView::Refused => Some(ShownSecret::Tested { accepted: false }),
         };
@@ -196,11 +201,13 @@ impl CredentialsReport<'_> {
     }
 
     fn row(&self, title: &str, secrets: Option<&SecretStore>) -> [String; 3] {
-        let [cookie, password] = cookie_and_password(secrets).map(|secret| match secret {
-            None => "-".to_owned(),
-            Some(secret) if self.reveal => secret.reveal().to_owned(),
-            Some(secret) => secret.fingerprint().short(),
-        });
+        let [cookie, password] =
+            SecretKind::BOTH.map(|kind| match secrets.and_then(|it| it.get(kind)) {
+                None => "-".to_owned(),
+                Some(secret) if self.reveal => secret.reveal().to_owned(),
+                Some(_) if kind == SecretKind::Password => "set".to_owned(),
+                Some(secret) => secret.fingerprint().short(),
+            });
         [title.to_owned(), cookie, password]
     }
 
@@ -212,24 +219,20 @@ impl CredentialsReport<'_> {
             cluster: cluster.ok().map(|secret| self.secrets(secret.as_ref())),
             error: cluster.err().map(|error| format!("{error:#}")),
             agree: self.comparison.map(|comparison| comparison.agree),
-            sources: self
-                .comparison
-                .map(|it| it.views.iter().map(CredentialSource::from).collect()),
+            sources: self.comparison.map(|it| {
+                it.views.iter().map(|view| CredentialSource::new(view, &it.views[0])).collect()
+            }),
             tls: self.certificates.as_ref(),
         }
     }
 
     fn secrets<'a>(&self, secrets: Option<&'a SecretStore>) -> ShownSecrets<'a> {
-        let [erlang_cookie, password] = cookie_and_password(secrets).map(|secret| {
-            secret.map(|secret| ShownSecret::Known {
-                fingerprint: secret.fingerprint().long(),
+        let [erlang_cookie, password] = SecretKind::BOTH.map(|kind| {
+            secrets?.get(kind).map(|secret| ShownSecret::Known {
+                fingerprint: secret.fingerprint().long_for(kind),
                 value: self.reveal.then(|| secret.reveal()),
             })
         });
         ShownSecrets { erlang_cookie, password }
     }
-}
-
-fn cookie_and_password(secrets: Option<&SecretStore>) -> [Option<&Secret>; 2] {
-    SecretKind::BOTH.map(|kind| secrets?.get(kind))
 }

@@ -203,7 +203,7 @@ impl Inspection<'_> {
         let source = if let Some(source) = source {
             source.to_string()
         } else if let Some(secret) = self.stored_secrets.get(kind) {
-            value = secret.fingerprint().long().into();
+            value = secret.fingerprint().long_for(kind).into();
             let file = secrets_file::secrets_file_path(&profile.path, &profile.name);
             file.file_name().unwrap_or_default().to_string_lossy().into_owned()
         } else {

@@ -18,8 +18,8 @@ pub(crate) mod page;
 
 /// Show a profile's settings and objects, without a cluster
 ///
-/// Shows the main settings, where each one comes from, and any known risks. Secrets appear as
-/// fingerprints. With -v, it shows every field and how it reaches the chart, the chart defaults
+/// Shows the main settings, where each one comes from, and any known risks. Secrets are never
+/// printed. With -v, it shows every field and how it reaches the chart, the chart defaults
 /// that mqctl overrides, the objects an install would create, and a fix for each risk.
 ///
 /// Exits with 65 if the profile is invalid or the chart rejects its values.

@@ -1,7 +1,5 @@
 //! Compares secret fingerprints across the profile, mqctl's Secret and the brokers.
 
-use std::fmt;
-
 use super::{CredentialOrigin, ResolvedCredentials};
 use crate::profile::Profile;
 use crate::rabbitmq::BrokerStatus;
@@ -26,13 +24,26 @@ pub enum PasswordView {
     Refused,
 }
 
-impl fmt::Display for PasswordView {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl PasswordView {
+    /// Whether the passwords are equal, if both are known.
+    pub(crate) fn same_as(&self, other: &Self) -> Option<bool> {
+        match (self, other) {
+            (Self::Is(own), Self::Is(other)) => Some(own == other),
+            _ => None,
+        }
+    }
+
+    /// Never shows the fingerprint, which would let anyone guess a weak password offline.
+    fn word(&self, first: Option<&Self>) -> &'static str {
         match self {
-            Self::Unknown => formatter.pad("-"),
-            Self::Is(fingerprint) => formatter.pad(&fingerprint.short()),
-            Self::Accepted => formatter.pad("accepted"),
-            Self::Refused => formatter.pad("refused"),
+            Self::Unknown => "-",
+            Self::Is(_) => match first.and_then(|first| self.same_as(first)) {
+                Some(true) => "same",
+                Some(false) => "differs",
+                None => "set",
+            },
+            Self::Accepted => "accepted",
+            Self::Refused => "refused",
         }
     }
 }
@@ -126,11 +137,12 @@ pub fn mismatches(views: &[CredentialView]) -> Vec<SecretKind> {
 /// so that it can be embedded in error messages.
 pub fn table(views: &[CredentialView]) -> String {
     let mut lines = vec![format!("  {:<28}  {:<10}  password", "", "cookie")];
-    for view in views {
+    for (index, view) in views.iter().enumerate() {
+        let password = view.password.word((index > 0).then_some(&views[0].password));
         let cookie = view.cookie.as_ref().map_or_else(|| "-".to_owned(), Fingerprint::short);
         let differs = SecretKind::BOTH.into_iter().any(|kind| views[0].differs(view, kind));
         let mark = if differs { "<- differs" } else { "" };
-        let line = format!("  {:<28}  {cookie:<10}  {:<10}  {mark}", view.who, view.password);
+        let line = format!("  {:<28}  {cookie:<10}  {password:<10}  {mark}", view.who);
         lines.push(line.trim_end().to_owned());
     }
     lines.join("\n")

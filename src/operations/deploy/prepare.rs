@@ -352,7 +352,7 @@ pub(crate) fn read_local_credentials(
     for name in local.short() {
         output::print_warning(format!(
             "the {name} is shorter than {MIN_SECRET_LENGTH} characters, so it could be \
-             guessed, for example from its fingerprint or a masked log"
+             guessed, for example from a masked log"
         ));
     }
     Ok(local)

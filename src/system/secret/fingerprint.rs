@@ -1,5 +1,6 @@
 //! Fingerprints show whether two secrets are equal, without revealing them.
 
+use super::SecretKind;
 use crate::system::digest;
 
 const DIGITS: usize = 12;
@@ -37,6 +38,12 @@ impl Fingerprint {
     /// Returns the form for JSON, such as `sha256:3f9c0d5e22a1`, or `hidden` for a short secret.
     pub fn long(&self) -> String {
         if self.is_hidden { "hidden".to_owned() } else { format!("sha256:{}", self.digits) }
+    }
+
+    /// Like [`Self::long`], but only for a cookie. People choose and reuse passwords, so a hash in
+    /// a CI log would let anyone guess them offline.
+    pub(crate) fn long_for(&self, kind: SecretKind) -> String {
+        if kind == SecretKind::ErlangCookie { self.long() } else { "hidden".to_owned() }
     }
 
     /// Returns the digits, even for a short secret. They may be stored in a Secret, but must never

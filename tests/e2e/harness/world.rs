@@ -318,7 +318,7 @@ impl World {
             .collect()
     }
 
-    /// Returns the credentials from the profile and the Secret, with their fingerprints.
+    /// Returns the credentials from the profile and the Secret.
     #[track_caller]
     pub(crate) fn credentials(&self) -> Credentials {
         let shown = self
@@ -404,10 +404,6 @@ impl Credentials {
         for key in ["erlangCookie", "password"] {
             assert!(
                 self.profile[key]["value"].as_str().is_some_and(|text| text.len() == 32),
-                "{self:?}"
-            );
-            assert!(
-                self.profile[key]["fingerprint"].as_str().is_some_and(|print| print.len() == 19),
                 "{self:?}"
             );
         }

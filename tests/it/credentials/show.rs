@@ -1,6 +1,7 @@
 //! `mqctl credentials show` prints fingerprints, and secrets only on request.
 
 use insta::assert_snapshot;
+use sha2::{Digest as _, Sha256};
 
 use crate::harness::objects::{COOKIE, PASSWORD};
 use crate::harness::world::World;
@@ -157,4 +158,19 @@ fn shows_the_secrets_file_without_a_cluster() {
           # checks whether the API server responds
     see: mqctl explain UNREACHABLE
     ");
+}
+
+#[test]
+fn never_prints_a_hash_of_the_password() {
+    let hash = format!("{:x}", Sha256::digest(PASSWORD));
+    let short = format!("{}…", &hash[..4]);
+    let world = World::installed();
+
+    for command in [&SHOW[..], &["inspect", "prodmq", "-v"]] {
+        for output in ["text", "json"] {
+            let run = world.run(&[command, &["-o", output]].concat()).assert_exit(0);
+            let text = run.output();
+            assert!(!text.contains(&hash[..12]) && !text.contains(&short), "{run}");
+        }
+    }
 }

@@ -153,10 +153,7 @@ fn prints_the_profile_as_json() {
     assert_eq!(field("namespace")["from"], json!({"kind": "profile", "line": 2}));
     assert_eq!(field("replicas")["from"], json!({"kind": "default"}));
     assert_eq!(field("replicas")["passedAs"], json!({"kind": "value", "path": "replicas"}));
-    assert!(
-        field("credentials.password")["value"].as_str().unwrap().starts_with("sha256:"),
-        "{page:#}"
-    );
+    assert_eq!(field("credentials.password")["value"], "hidden");
     assert_eq!(page["values"]["storage"]["size"], "8Gi");
     assert_eq!(
         page["objects"][0],

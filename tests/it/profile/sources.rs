@@ -282,6 +282,8 @@ fn warns_about_short_secrets_and_hides_their_fingerprint() {
     world.secrets_file(COOKIE, "error");
     let run = world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0);
     assert!(run.stderr.contains("warning: the password is shorter than 8 characters"), "{run}");
+
+    world.secrets_file("short", "error");
     let run = world.run(&["credentials", "show", "prodmq", "-o", "json"]).assert_exit(0);
-    assert_eq!(run.json()["profile"]["password"]["fingerprint"], "hidden", "{run}");
+    assert_eq!(run.json()["profile"]["erlangCookie"]["fingerprint"], "hidden", "{run}");
 }

@@ -32,9 +32,8 @@ pub struct Adoption {
     pub write_to_secret: Vec<SecretKind>,
     /// The fingerprints of the secrets that are replaced in mqctl's Secret.
     pub superseded: Vec<(SecretKind, Fingerprint)>,
-    /// Sources in the profile that don't hold the correct secret and that mqctl can't write to,
-    /// along with that secret's fingerprint.
-    pub external_sources: Vec<(SecretKind, String, Fingerprint)>,
+    /// Sources in the profile that don't hold the correct secret and that mqctl can't write to.
+    pub external_sources: Vec<(SecretKind, String)>,
     pub new_password_source: NewSecretSource,
     /// Whether a booted broker checked the passwords. Such a broker can also set a new one.
     pub booted: bool,
@@ -90,9 +89,9 @@ pub(crate) fn decide(
 
     let adoption = compare(input, &checked, cookie, password, source);
     if adoption.changes_nothing()
-        && let Some((kind, source, right)) = adoption.external_sources.first()
+        && let Some((kind, source)) = adoption.external_sources.first()
     {
-        return Err(input.wrong_source(*kind, source, right));
+        return Err(input.wrong_source(*kind, source));
     }
     Ok((adoption, take_secrets(&mut checked, cookie, password)))
 }
@@ -196,8 +195,8 @@ fn compare(
         let local = secret_from(checked, &Holder::Local, kind).map(Secret::fingerprint);
         match (right, input.local.origin(kind)) {
             (Some(right), _) if local.as_ref() == Some(&right) => {}
-            (Some(right), CredentialOrigin::Profile(source)) => {
-                adoption.external_sources.push((kind, source.clone(), right));
+            (Some(_), CredentialOrigin::Profile(source)) => {
+                adoption.external_sources.push((kind, source.clone()));
             }
             (right, _) => {
                 adoption.replaces_in_file |= local.is_some();
@@ -340,11 +339,9 @@ impl DecisionInput<'_> {
             .hint(format!("or write the old password to {file} (key `password`, mode 0600)"))
     }
 
-    fn wrong_source(&self, kind: SecretKind, source: &str, right: &Fingerprint) -> Failure {
-        let message = format!(
-            "the {kind} from {source} is wrong, and mqctl cannot change it there (expected {})",
-            right.long()
-        );
+    fn wrong_source(&self, kind: SecretKind, source: &str) -> Failure {
+        let message =
+            format!("the {kind} from {source} is wrong, and mqctl cannot change it there");
         let show = mqctl!["credentials", "show", self.profile.name, "--reveal"];
         Failure::before_changes(ErrorKind::Mismatch, message)
             .hint(show.comment("prints the correct one from the Secret"))

@@ -149,26 +149,21 @@ fn next_steps(input: &AdoptionInput<'_>) -> Vec<Text> {
     vec!["Adopted the credentials.".into(), text!["Next: ", next]]
 }
 
-/// Warns about replaced secrets (by fingerprint), manual steps, and anything that couldn't be
-/// verified.
+/// Warns about replaced secrets, manual steps, and anything that couldn't be verified.
 fn warnings(input: &AdoptionInput<'_>, has_steps: bool) -> Vec<Text> {
     let adoption = input.adoption;
     let name = &input.release.profile.name;
     let mut warnings: Vec<Text> = Vec::new();
 
-    for (kind, fingerprint) in &adoption.superseded {
+    for (kind, _) in &adoption.superseded {
         if *adoption.chosen(*kind) != ChosenSecret::New {
-            let fingerprint = fingerprint.long();
-            warnings.push(format!("this replaces the {kind} {fingerprint} in the Secret").into());
+            warnings.push(format!("this replaces the {kind} in the Secret").into());
         }
     }
 
-    for (kind, source, fingerprint) in &adoption.external_sources {
-        let fingerprint = fingerprint.long();
+    for (kind, source) in &adoption.external_sources {
         warnings.push(text![
-            format!(
-                "mqctl cannot write to {source}, so store the {kind} {fingerprint} there yourself"
-            ),
+            format!("mqctl cannot write to {source}, so store the {kind} there yourself"),
             " (",
             mqctl!["credentials", "show", name, "--reveal"],
             ")"
