@@ -27,4 +27,6 @@ pub struct PlanNotes {
     pub compatibility: Option<Compatibility>,
     /// The messages that the plan destroys. They are printed last, right before the prompt.
     pub lost_messages: Option<LostMessages>,
+    /// The steps take no time, so a line for each result would only repeat the plan.
+    pub hides_progress: bool,
 }

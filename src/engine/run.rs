@@ -82,10 +82,11 @@ pub(super) fn complete_step(run: &mut Execution<'_>, step: &Step) -> Result<()> 
     }
 
     let seconds = begun.elapsed().as_secs_f64();
+    let repeats_plan = run.plan.notes.hides_progress && run.done_message.is_none();
     let title = run.done_message.take().unwrap_or_else(|| step.result());
     // Bookkeeping stays out of sight, as it does in the plan. A passed check is worth a line.
     let is_bookkeeping = step.is_internal && step.impact > Impact::ReadOnly;
-    if !is_bookkeeping || run.context.globals.verbose > 0 {
+    if !(is_bookkeeping || repeats_plan) || run.context.globals.verbose > 0 {
         run.progress.finish_step(&title, seconds);
     }
     run.report.done.push(CompletedStep { title, seconds: (seconds * 10.0).round() / 10.0 });

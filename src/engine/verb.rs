@@ -76,6 +76,8 @@ impl Verb {
     pub(crate) const WAIT_FOR: Self = Self::new('~', "Wait for", "Waiting for", "Waited for");
     pub(crate) const WAKE: Self = Self::new('~', "Wake", "Waking", "Woke");
     pub(crate) const WRITE: Self = Self::new('~', "Write", "Writing", "Wrote");
+    /// Creates a file or adds to it, without replacing anything.
+    pub(crate) const WRITE_NEW: Self = Self { sign: '+', ..Self::WRITE };
 
     const fn new(
         sign: char,

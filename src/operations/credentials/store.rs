@@ -37,7 +37,7 @@ pub(crate) fn write_secrets_file(
     };
 
     let name = credentials.file_name();
-    let step = Step::changes(Verb::WRITE, name, format!("{origin}, mode 0600"))
+    let step = Step::changes(Verb::WRITE_NEW, name, format!("{origin}, mode 0600"))
         .action(LocalChange::WriteSecretsFile { file: credentials.file.clone(), generate, write });
     Some(step)
 }

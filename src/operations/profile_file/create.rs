@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 
 use super::about;
-use crate::engine::{LocalChange, Plan, Step, Verb};
+use crate::engine::{LocalChange, Plan, PlanNotes, Step, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::live::credentials::ResolvedCredentials;
@@ -61,8 +61,9 @@ pub fn init(input: &InitInput<'_>) -> Result<Plan> {
         warnings: warnings(input),
         no_change_message: format!("nothing to write: {} is up to date", profile.path.display())
             .into(),
-        next_steps: vec![written_line(profile, "install")],
+        next_steps: vec!["The profile is ready.".into(), written_line(profile, "install")],
         lease: None,
+        notes: PlanNotes { hides_progress: true, ..PlanNotes::default() },
         ..Plan::new("init", input.release, input.state, steps)
     })
 }
@@ -118,7 +119,7 @@ fn already_exists(files: &ProfileFiles<'_>) -> Failure {
 pub(crate) fn write_rule(files: &ProfileFiles<'_>) -> Option<Step> {
     let text = files.ignore.clone()?;
     let path = ignore_file(&files.draft.profile.path);
-    Some(write_file(Verb::WRITE, path, text, "keeps *.secrets.yaml out of Git"))
+    Some(write_file(Verb::WRITE_NEW, path, text, "keeps *.secrets.yaml out of Git"))
 }
 
 /// The path of the `.gitignore` next to the profile.

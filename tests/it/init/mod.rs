@@ -101,6 +101,15 @@ fn creates_a_profile_from_flags() {
 }
 
 #[test]
+fn lists_each_new_item_once() {
+    let run = world().run(&["init", "prodmq", "--yes"]).assert_exit(0);
+    for item in ["prodmq.yaml", ".gitignore", "prodmq.secrets.yaml", "namespace rabbitmq"] {
+        let lines: Vec<&str> = run.stderr.lines().filter(|line| line.contains(item)).collect();
+        assert!(lines.len() == 1 && lines[0].starts_with("  +  "), "{item}: {run}");
+    }
+}
+
+#[test]
 fn install_accepts_the_new_profile() {
     let world = world();
     world.run(&["init", "prodmq", "--yes"]).assert_exit(0);

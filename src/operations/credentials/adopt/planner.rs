@@ -86,7 +86,8 @@ fn write_file(input: &AdoptionInput<'_>) -> Option<Step> {
         detail += &format!("; backup: {}", copy.to_string_lossy());
     }
     let object = secrets_file::title(input.file, &input.release.profile.path);
-    let mut step = Step::changes(Verb::WRITE, object, detail);
+    let verb = if input.adoption.replaces_in_file { Verb::WRITE } else { Verb::WRITE_NEW };
+    let mut step = Step::changes(verb, object, detail);
 
     let file = input.file.to_owned();
     if input.adoption.cookie == ChosenSecret::New {
