@@ -40,7 +40,7 @@ impl LastBackup {
         Self::WithMessages { note, age_seconds }
     }
 
-    pub(super) fn text(&self, profile: &Profile) -> Text {
+    pub(super) fn text(&self, profile: &Profile, are_brokers_up: bool) -> Text {
         match self {
             Self::WithMessages { note, age_seconds } => {
                 let messages = count(note.messages, "message");
@@ -50,6 +50,7 @@ impl LastBackup {
             Self::Definitions(Some(backup)) => {
                 text![format_age(backup.age_seconds), " ago (definitions only)"]
             }
+            Self::Definitions(None) if !are_brokers_up => "none".into(),
             Self::Definitions(None) => {
                 let mut create = mqctl!["backup", "create", profile.name];
                 if profile.backup.repository.is_none() {

@@ -206,7 +206,11 @@ impl StatusReport<'_> {
             ));
         }
         facts.push(fact("credentials", self.credentials()));
-        facts.push(fact("last backup", self.last_backup.text(&self.release.profile)));
+        let are_brokers_up = self.running().count() >= self.answers.len().max(1);
+        facts.push(fact(
+            "last backup",
+            self.last_backup.text(&self.release.profile, are_brokers_up),
+        ));
         facts.extend(self.stop_facts());
         facts.extend(self.exposure_facts());
 

@@ -229,6 +229,12 @@ fn silent(status: &serde_json::Value) -> World {
 }
 
 #[test]
+fn suggests_no_backup_while_the_brokers_are_down() {
+    let run = silent(&objects::without_image()).run(&["status", "prodmq"]).assert_exit(4);
+    assert!(run.stdout.contains("last backup   none\n"), "{run}");
+}
+
+#[test]
 fn shows_a_dash_for_unknown_numbers() {
     let world = silent(&objects::running(false));
     assert_snapshot!(world.run(&["status", "prodmq"]).assert_exit(4).output(), @"
