@@ -22,6 +22,7 @@ use crate::system::units::count;
 use crate::text::{Style, Text, text};
 use crate::ui::document::Document;
 use crate::ui::page::{Page, Table};
+use crate::ui::prompt::Interactivity;
 
 /// A longer step title doesn't push the details of the other steps to the right.
 const MAX_TITLE_WIDTH: usize = 44;
@@ -29,6 +30,8 @@ const MAX_TITLE_WIDTH: usize = 44;
 /// How much of a plan to show. Every level includes everything that consent has to cover.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Detail {
+    /// Leaves room on the screen for the progress of a restart that is already confirmed.
+    Compact,
     Normal,
     /// `--diff` adds the changed fields of each object.
     Manifests,
@@ -90,7 +93,13 @@ impl Context {
     /// The page for a plan. If `is_for_review`, someone is going to read it before deciding, so
     /// it's worth asking a broker how many clients and messages are affected.
     pub(crate) fn plan_page(&self, plan: &Plan, is_for_review: bool) -> Page {
+        let is_compact = self.interactivity == Interactivity::Interactive
+            && self.globals.yes
+            && !self.globals.dry_run
+            && plan.impact() < Impact::Destructive
+            && plan.stops_running_broker();
         let detail = match (self.globals.verbose, self.globals.diff) {
+            (0, false) if is_compact => Detail::Compact,
             (0, false) => Detail::Normal,
             (0, true) => Detail::Manifests,
             _ => Detail::Steps,
@@ -128,10 +137,14 @@ impl Plan {
         sections.push(table(self.explanations(usage).map(|it| [it.about.into(), it.text.into()])));
         sections.extend(self.notes.compatibility.as_ref().map(Compatibility::page));
         sections.push(self.warnings_page(detail));
-        sections.extend(self.footer(detail).map(Page::from));
+        if detail > Detail::Compact {
+            sections.extend(self.footer(detail).map(Page::from));
+        }
 
         for section in sections.into_iter().filter(|section| !section.is_empty()) {
-            page.blank();
+            if detail > Detail::Compact {
+                page.blank();
+            }
             page.append(section);
         }
         page
@@ -146,7 +159,9 @@ impl Plan {
     /// A planner can mark a step as internal, but can't hide anything that needs consent that way.
     fn listed_steps(&self, detail: Detail) -> Vec<&Step> {
         let is_listed = |step: &&Step| {
-            !step.is_internal
+            let is_hidden =
+                step.is_internal || (detail == Detail::Compact && step.impact == Impact::ReadOnly);
+            !is_hidden
                 || step.impact == Impact::Destructive
                 || step.needs_release_name.is_some()
                 || !step.notes.is_empty()
@@ -179,7 +194,7 @@ impl Plan {
             let title = if remark.is_empty() { title } else { title.padded(title_width) };
             page.step(sign_of(step), title, remark);
 
-            let notes = if detail == Detail::Normal { &step.notes } else { step.all_notes() };
+            let notes = if detail <= Detail::Normal { &step.notes } else { step.all_notes() };
             let lines = notes.iter().cloned().chain(step.consent_lines());
             page.lines(lines.map(|line| text!["       ", line]));
         }

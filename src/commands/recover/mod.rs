@@ -246,7 +246,7 @@ fn show_evidence(context: &Context, outage: &Outage, options: &[StrategyOption])
     output::print_status(page);
 
     let save = outage.plan_to_save_readings();
-    if save.impact() == Impact::Additive {
+    if save.impact() == Impact::Additive && !context.globals.dry_run {
         context.run_secondary_plan(&save)?;
     }
     Ok(())

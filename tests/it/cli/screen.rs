@@ -6,7 +6,7 @@ use vt100::{Color, Parser};
 
 use super::prompts::{PATIENCE_MS, to_the_end};
 use crate::harness::objects::{self, COOKIE};
-use crate::harness::world::World;
+use crate::harness::world::{PROFILE, World};
 use crate::plan::layout::edited;
 use crate::recover::trap;
 use crate::upgrade::{DEPLOYED, changed};
@@ -84,6 +84,37 @@ fn new_image() -> World {
     world
 }
 
+/// A release with one broker, whose profile now asks for more memory.
+fn outdated_single_broker() -> World {
+    let world = World::new();
+    let mut set: serde_json::Value =
+        serde_json::from_str(&init::read(&world, "chart/statefulset.prodmq")).unwrap();
+    set["spec"]["replicas"] = 1.into();
+    set["status"]["readyReplicas"] = 1.into();
+    set["status"]["updatedReplicas"] = 1.into();
+    world.write("chart/statefulset.prodmq", &set.to_string());
+
+    let mut answer = objects::broker_status("prodmq-0");
+    for list in ["members", "up"] {
+        answer[list].as_array_mut().unwrap().truncate(1);
+    }
+    world.write("chart/answer.prodmq-0", &answer.to_string());
+    for pod in &objects::PODS[1..] {
+        world.remove(&format!("chart/pod.{pod}"));
+        world.remove(&format!("chart/persistentvolumeclaim.data-{pod}"));
+    }
+
+    let profile = format!("{PROFILE}replicas: 1\n");
+    world.profile("prodmq", &profile);
+    world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
+
+    let manifest = DEPLOYED.replace("replicas: 3", "replicas: 1");
+    world.write("cluster/manifest", &manifest);
+    world.object("next", &serde_json::json!({"manifest": manifest.replace("512Mi", "2Gi")}));
+    world.profile("prodmq", &format!("{profile}resources: {{limits: {{memory: 2Gi}}}}\n"));
+    world
+}
+
 #[test]
 fn the_main_screens_fit_in_80_by_24() {
     let new = init::world();
@@ -91,6 +122,8 @@ fn the_main_screens_fit_in_80_by_24() {
     expose::broker(&running);
     let healthy = doctor::probed(World::installed());
     let outdated = edited("", "resources: {limits: {memory: 2Gi}}\n");
+    let single = outdated_single_broker();
+    let down = trap();
 
     for (world, command) in [
         (&new, "--help"),
@@ -100,6 +133,8 @@ fn the_main_screens_fit_in_80_by_24() {
         (&new, "delete prodmq --yes"),
         // The progress lines may push the top of the plan off the screen, once it's confirmed.
         (&outdated, "upgrade prodmq --dry-run"),
+        (&single, "upgrade prodmq --yes"),
+        (&down, "recover prodmq --strategy auto --dry-run"),
         (&running, "expose prodmq --type NodePort --yes"),
         (&running, "status prodmq"),
         (&healthy, "doctor prodmq"),
