@@ -19,8 +19,8 @@ const DECISIVE_LINES: [(&str, &str); 11] = [
         "DAMAGED-DATA",
         r"wal_checksum|unknown_wal_file_format|\.dets|\.segment|\.rdq|schema\.DAT|erl_parse|feature_flags_list|corrupt_cluster_status|rabbit_queue_index",
     ),
+    ("DNS", "nxdomain|epmd error"),
     // Khepri waits in silence, so until it gives up, all there is to see is where the log ends.
-    ("DNS", "nxdomain|epmd error|coordination|leader|metadata store"),
     ("KHEPRI-LEADER", "coordination|leader|metadata store"),
     ("INCONSISTENT", "disagrees"),
     ("METADATA-LOST", "during startup"),
@@ -31,19 +31,37 @@ const DECISIVE_LINES: [(&str, &str); 11] = [
 
 /// Returns the broken promise, if any.
 pub(super) fn audit(world: &World, report: &Value) -> Option<String> {
-    let (_, line) =
-        DECISIVE_LINES.iter().find(|(code, _)| report["findings"][0]["code"] == *code)?;
+    let finding = &report["findings"][0];
+    let (code, line) = DECISIVE_LINES.iter().find(|(code, _)| finding["code"] == *code)?;
+
+    // Damaged messages are the only one of these faults that a broker can start with.
+    if finding["message"].as_str().expect("a message").contains(" cannot read messages in ") {
+        return None;
+    }
+
     let line = Regex::new(line).expect("a pattern");
     let is_shown = |report: &Value| {
         let brokers = report["nodes"].as_array().expect("brokers").iter();
-        let down: Vec<&Value> = brokers.filter(|broker| broker["running"] == false).collect();
-        down.is_empty() || down.iter().any(|broker| line.is_match(&broker["symptoms"].to_string()))
+        brokers.filter(|broker| broker["running"] == false).any(|broker| {
+            line.is_match(&broker["symptoms"].to_string())
+                || (*code == "DNS" && shows_failed_lookup(report, broker))
+        })
     };
 
     // A rule can find the cause on a volume before the broker has run into it.
+    let mut latest = Value::Null;
     let is_kept = is_shown(report)
         || polled(Duration::from_secs(90), Duration::from_secs(5), &mut || {
-            is_shown(&world.mqctl(&DOCTOR).json())
+            latest = world.mqctl(&DOCTOR).json();
+            is_shown(&latest)
         });
-    (!is_kept).then(|| format!("no symptom matches `{line}`: {}", report["nodes"]))
+    (!is_kept).then(|| format!("no broker is down with the symptom `{line}`: {}", latest["nodes"]))
+}
+
+/// Khepri doesn't log that it can't resolve its peers, so the decisive line is the result of a
+/// lookup in the pod. That doesn't depend on the catalog either.
+fn shows_failed_lookup(report: &Value, broker: &Value) -> bool {
+    let lookup = format!("{} cannot resolve ", broker["pod"].as_str().expect("a pod"));
+    let has_symptoms = !broker["symptoms"].as_array().expect("symptoms").is_empty();
+    has_symptoms && report["findings"][0]["evidence"].to_string().contains(&lookup)
 }
