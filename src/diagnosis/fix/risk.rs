@@ -59,7 +59,13 @@ impl fmt::Display for Risk {
         let losses = self.losses.join("; ");
         let otherwise = if self.is_assessed { "none" } else { "not assessed" };
         formatter.write_str(if losses.is_empty() { otherwise } else { &losses })?;
-        self.cautions.iter().try_for_each(|caution| write!(formatter, "; {caution}"))
+
+        for caution in &self.cautions {
+            // A "but" contrasts with "none", and makes no sense after a loss.
+            let plain = caution.strip_prefix("but ").filter(|_| !losses.is_empty());
+            write!(formatter, "; {}", plain.unwrap_or(caution))?;
+        }
+        Ok(())
     }
 }
 

@@ -263,8 +263,11 @@ pub(super) fn missing_statefulset_error(input: &RecoveryInput<'_>) -> Failure {
     let message =
         format!("{missing}; installing would start all brokers together, which is unsafe: {why}");
     let failure = Failure::before_changes(ErrorKind::Mismatch, message);
-    let install_and_recover =
-        text![mqctl!["install", name, "--timeout", "1m"], "; ", mqctl!["recover", name]];
+    let install_and_recover = text![
+        mqctl!["install", name, "--timeout", "1m"],
+        "; once that times out, run ",
+        mqctl!["recover", name]
+    ];
 
     if profile.chart == ChartRef::Builtin {
         let print_pods = Command::new(["printf", r"%s\n"]).args(&names.pods);
