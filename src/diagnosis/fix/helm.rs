@@ -86,6 +86,13 @@ pub(super) fn by_hand(
         .placeholder("FILE", "a file with the changed values")
 }
 
+/// An upgrade that the user has to put together. Old values would overwrite a credential that has
+/// changed since, and some charts generate new ones.
+pub(super) fn manual_upgrade(how: &str) -> Fix {
+    Fix::manual("make sure that your values keep the current password and Erlang cookie")
+        .then(Fix::manual(format!("upgrade the Helm release {how}")))
+}
+
 /// Builds a Helm command that applies the release, overriding any fields set with kubectl.
 pub(super) fn call(snapshot: &Snapshot, words: &[&str]) -> Command {
     let source = snapshot.cluster.chart_source.as_ref();

@@ -211,10 +211,8 @@ pub(super) fn reapply(snapshot: &Snapshot) -> Fix {
     if let Some(git) = git(snapshot) {
         Fix::manual(format!("sync {git}"))
     } else if is_scaled_up(snapshot) {
-        Fix::manual(
-            "set the current number of brokers in the values and upgrade the Helm release; \
-         otherwise Helm removes the brokers that were added by hand",
-        )
+        helm::manual_upgrade("with the current number of brokers in the values")
+            .note("otherwise Helm removes the brokers that were added by hand")
     } else if let Some(release) = snapshot.cluster.release.get()
         && let Ok(revision) = release.revision.parse()
     {

@@ -117,9 +117,7 @@ pub(super) fn revisions(fix: &Fix) -> impl Iterator<Item = u32> {
 pub(crate) fn withhold_unsafe(snapshot: &Snapshot, fix: &mut Fix) {
     let alternatives = std::mem::take(&mut fix.alternatives);
     if let Some(warning) = objection(snapshot, fix) {
-        *fix =
-            Fix::manual("upgrade the Helm release with a chart and values that you know are good")
-                .note(warning);
+        *fix = helm::manual_upgrade("with a chart and values that you know are good").note(warning);
     }
 
     for alternative in alternatives {

@@ -76,11 +76,11 @@ impl ChartSource {
 
         // After a failed upgrade, Helm starts from the revision that's still deployed.
         let mut reusable = earlier.iter().filter(|it| it.status() == "deployed").chain([record]);
-        let reuse_concern = reusable.find_map(|it| {
-            review::concern_about_reuse(it, target).or_else(|| {
-                review::concern_about_secrets(tools, target, it.manifest(), it.manifest())
-            })
-        });
+        let base = reusable.clone().rfind(|it| it.status() == "deployed").unwrap_or(record);
+        let reuse_concern =
+            reusable.find_map(|it| review::concern_about_reuse(it, target)).or_else(|| {
+                review::concern_about_secrets(tools, target, record.manifest(), base.manifest())
+            });
 
         let mut source = Self {
             title: record.listed().chart,

@@ -361,6 +361,7 @@ fn helm_is_avoided_if_it_would_overwrite_an_edited_secret() {
         let page = world.run(&["doctor", "--only", "DNS"]).stdout;
         assert_eq!(page.contains(" rollback prodmq"), is_safe, "{page}");
         assert_eq!(page.contains("`password` in Secret/login"), !is_safe, "{page}");
+        assert_eq!(page.contains("keep the current password"), !is_safe, "{page}");
         assert!(!page.contains("Canary"), "{page}");
     }
 }
