@@ -158,8 +158,11 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
 
     // Without a strategy, mqctl shows the evidence even if the user cannot confirm helper pods.
     outage.read_volumes(context, "recover", args.strategy.is_none())?;
-    if matches!(args.strategy, None | Some(StrategyChoice::Auto)) {
-        selection::require_recoverable(&outage)?;
+    if matches!(args.strategy, None | Some(StrategyChoice::Auto))
+        && let Err(refusal) = selection::require_recoverable(&outage)
+    {
+        save_new_evidence(context, &outage)?;
+        return Err(refusal.into());
     }
 
     let mut options = outage.strategies(requested_pod);
@@ -221,8 +224,7 @@ fn print_verdict(context: &Context, outage: &Outage) -> ExitCode {
     report.verdict().outcome(ExitCode::Failed)
 }
 
-/// Shows the evidence and the strategies. Saves the evidence right away, unless that would
-/// overwrite something.
+/// Shows the evidence and the strategies, and saves the evidence.
 fn show_evidence(context: &Context, outage: &Outage, options: &[StrategyOption]) -> Result<()> {
     if context.globals.dry_run {
         selection::require_evidence_for_dry_run(outage, options)?;
@@ -245,6 +247,11 @@ fn show_evidence(context: &Context, outage: &Outage, options: &[StrategyOption])
     }
     output::print_status(page);
 
+    save_new_evidence(context, outage)
+}
+
+/// The next start destroys some of the evidence, so save it now, unless that overwrites something.
+fn save_new_evidence(context: &Context, outage: &Outage) -> Result<()> {
     let save = outage.plan_to_save_readings();
     if save.impact() == Impact::Additive && !context.globals.dry_run {
         context.run_secondary_plan(&save)?;
