@@ -13,7 +13,7 @@ use crate::text::{Command, Text, mqctl};
 
 /// The format version. mqctl rejects newer versions, because its next write would drop anything it
 /// doesn't understand.
-const FORMAT: u64 = 1;
+const FORMAT: u64 = 2;
 const FORMAT_KEY: &str = "format";
 const CONTENT_KEY: &str = "journal.json";
 
@@ -109,7 +109,7 @@ fn parse(config_map: &Value) -> Result<Journal, Problem> {
 
     let data = |key: &str| config_map["data"][key].as_str().unwrap_or_default();
     match data(FORMAT_KEY).parse() {
-        Ok(FORMAT) => {}
+        Ok(1..=FORMAT) => {}
         Ok(newer) if newer > FORMAT => return Err(Problem::Newer(newer)),
         _ => return Err(Problem::Damaged(format!("`{FORMAT_KEY}` is not a format number"))),
     }
