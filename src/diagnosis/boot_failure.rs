@@ -1,7 +1,6 @@
 //! Searches a broker's current and previous logs for the reason it isn't running.
 
-use regex::Regex;
-
+use super::catalog::Name;
 use super::snapshot::BrokerSnapshot;
 use crate::rabbitmq::log::events;
 
@@ -13,7 +12,7 @@ pub(crate) fn last_reasons(broker: &BrokerSnapshot) -> Vec<String> {
 
 /// Returns the first matching event in the current or previous container log, or `None` if the
 /// broker is serving clients.
-pub(crate) fn stopped_broker_event(broker: &BrokerSnapshot, pattern: &Regex) -> Option<String> {
+pub(crate) fn stopped_broker_event(broker: &BrokerSnapshot, message: Name) -> Option<String> {
     if broker.runs() {
         return None;
     }
@@ -21,5 +20,5 @@ pub(crate) fn stopped_broker_event(broker: &BrokerSnapshot, pattern: &Regex) -> 
     [&broker.log, &broker.previous_log]
         .into_iter()
         .flat_map(|log| events::all(log))
-        .find(|event| pattern.is_match(event))
+        .find(|event| message.pattern().is_match(event))
 }

@@ -3,10 +3,12 @@
 //! A bundle records everything that goes through `context.tools` here.
 
 use std::mem::take;
+use std::sync::LazyLock;
 
 use anyhow::Result;
 use serde_json::Value;
 
+use super::catalog::MESSAGES;
 use super::evidence::probe_script::doctor_script;
 use super::evidence::read_brokers::{
     PodOutput, ProbeOutput, all_pods, probe_held_back_pod, run_in_parallel,
@@ -246,10 +248,13 @@ fn run_first_calls(
     let grace_period = silent_nodes::GRACE_PERIOD;
     let ((helm, objects), replies) = parallel::both(
         || {
-            parallel::both(
+            let reads = parallel::both(
                 || fetch_helm_release(context, release),
                 || context.tools.read(&query.get()),
-            )
+            );
+            // The brokers take longer to respond, which leaves time to parse the catalog.
+            LazyLock::force(&MESSAGES);
+            reads
         },
         || context.tools.run_all_watching(&calls, secrets, grace_period, &mut give_up),
     );

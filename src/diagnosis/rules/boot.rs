@@ -31,7 +31,7 @@ const ELECTION: i64 = 60;
 /// member.
 /// Source: RabbitMQ documentation, Clustering Guide, "Forgetting a Node".
 pub(super) fn inconsistent(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    let event = boot_failure::stopped_broker_event(broker, Name::Inconsistent.pattern())?;
+    let event = boot_failure::stopped_broker_event(broker, Name::Inconsistent)?;
     let groups = Name::Inconsistent.pattern().captures(&event)?;
     let peer = pod_of(&groups["thinks"]);
     let replaced = pod_of(&groups["with"]);

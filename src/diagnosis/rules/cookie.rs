@@ -120,14 +120,13 @@ fn broker_with_wrong_cookie<'a>(
 /// group changed.
 /// Source: docker-library/rabbitmq issues 318, 571.
 pub(super) fn unusable_file(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    let evidence = if let Some(event) =
-        boot_failure::stopped_broker_event(broker, Name::CookieUnusable.pattern())
-    {
-        format!("log: {event}")
-    } else {
-        let mode = broker.probe.cookie_mode.as_ref().filter(|mode| !mode.ends_with("00"))?;
-        format!("the cookie file has mode {mode}, but Erlang requires 400 or 600")
-    };
+    let evidence =
+        if let Some(event) = boot_failure::stopped_broker_event(broker, Name::CookieUnusable) {
+            format!("log: {event}")
+        } else {
+            let mode = broker.probe.cookie_mode.as_ref().filter(|mode| !mode.ends_with("00"))?;
+            format!("the cookie file has mode {mode}, but Erlang requires 400 or 600")
+        };
 
     let pod = broker.name();
     let title = if broker.runs() {

@@ -51,7 +51,7 @@ const PERMIT_CAUTION: &str =
 /// Cause: this version denies a feature that the cluster uses.
 /// Source: RabbitMQ documentation, Deprecated Features.
 pub(super) fn denied_at_start(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    let reasons = reasons_with(broker, Name::DeniedAtStart.pattern())?;
+    let reasons = reasons_with(broker, Name::DeniedAtStart)?;
     let features = captured_names(Name::DeniedAtStart.pattern(), &reasons);
     let title = format!(
         "{} cannot start: its version does not permit {}, which the cluster uses",

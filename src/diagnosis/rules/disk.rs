@@ -15,7 +15,7 @@ use crate::ui::output;
 /// Cause: its volume is full, and booting requires writing to it.
 /// Source: seen with RabbitMQ 4.0.5; RabbitMQ documentation, Disk Alarms.
 pub(super) fn full(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    let event = boot_failure::stopped_broker_event(broker, Name::VolumeFull.pattern())?;
+    let event = boot_failure::stopped_broker_event(broker, Name::VolumeFull)?;
 
     // Without a path, the error could be about any of the container's file systems.
     let fix = larger_volume(snapshot, broker);

@@ -74,7 +74,7 @@ pub(super) fn wrong_domain(snapshot: &Snapshot) -> Option<Finding> {
     // A wrong guess would rename brokers that have data, so the domain has to be known.
     let actual = cluster_domain(snapshot)?;
     let (event, assumed) = snapshot.brokers.iter().find_map(|broker| {
-        let event = boot_failure::stopped_broker_event(broker, Name::UnresolvedHost.pattern())?;
+        let event = boot_failure::stopped_broker_event(broker, Name::UnresolvedHost)?;
         let host = Name::UnresolvedHost.pattern().captures(&event)?.name("host")?.as_str();
         let assumed = host.split_once(".svc.")?.1.to_owned();
         (assumed != actual).then_some((event, assumed))

@@ -19,7 +19,7 @@ use crate::text::mqctl;
 /// lock file on the volume.
 /// Source: RabbitMQ 3.x, `rabbit_upgrade.erl`, `ensure_backup_taken`.
 pub(super) fn upgrade_lock(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    let reasons = reasons_with(broker, Name::UpgradeLock.pattern())?;
+    let reasons = reasons_with(broker, Name::UpgradeLock)?;
     if blank_volume::is_blank_member(snapshot, broker) {
         return None;
     }
@@ -49,7 +49,7 @@ pub(super) fn feature_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opti
 }
 
 fn missing_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    let reasons = reasons_with(broker, Name::FlagRequired.pattern())?;
+    let reasons = reasons_with(broker, Name::FlagRequired)?;
     let flags = captured_names(Name::FlagRequired.pattern(), &reasons);
     let noun = if flags.len() == 1 { "flag" } else { "flags" };
     let title = format!(
@@ -73,7 +73,7 @@ fn missing_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding>
 
 /// Reports nothing if the cluster also lost its metadata, because METADATA-LOST has the fix.
 fn unsupported_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    let reasons = reasons_with(broker, Name::FlagUnsupported.pattern())?;
+    let reasons = reasons_with(broker, Name::FlagUnsupported)?;
     let previous = running_tag(snapshot)?;
     if snapshot.evidence.damaged().next().is_some() {
         return None;
@@ -99,11 +99,12 @@ fn unsupported_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Find
 
 /// Returns the reasons why a stopped broker last failed to start, if any of them matches `cause`.
 /// Matching reasons come first.
-pub(super) fn reasons_with(broker: &BrokerSnapshot, cause: &Regex) -> Option<Vec<String>> {
+pub(super) fn reasons_with(broker: &BrokerSnapshot, cause: Name) -> Option<Vec<String>> {
     if broker.runs() {
         return None;
     }
 
+    let cause = cause.pattern();
     let mut reasons = boot_failure::last_reasons(broker);
     reasons.sort_by_key(|reason| !cause.is_match(reason));
     cause.is_match(reasons.first()?).then_some(reasons)
