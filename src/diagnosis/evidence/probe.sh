@@ -1,7 +1,7 @@
 # shellcheck shell=sh disable=SC2154
 # Prints what a broker knows about its own shutdown and its peers', as plain-text sections that
-# each start with `@@ NAME`. The script is read-only and runs in any sh. Files come first because
-# they don't need a VM. It never prints a secret; the Erlang cookie appears only as a hash.
+# each start with `@@ NAME`. The script is read-only and runs in any sh. It never prints a secret;
+# the Erlang cookie appears only as a hash.
 #
 # mqctl prepends these definitions:
 #   pod           the broker's pod
@@ -29,60 +29,73 @@ section() { printf '\n@@ %s\n' "$1"; }
 
 section id
 echo "pod=$pod node=$node now=$(date -u +%s)"
-# Even without the broker's directory, a volume isn't blank if it holds other data or is unreadable. Attempt a real read, because in some
-# shells `[ -r ]` always succeeds for root, even without capabilities.
-flags=$base/$node-feature_flags
-section elsewhere
-if [ -n "$node" ]; then
-  { ls "$dir/." && if [ -e "$flags" ]; then cat "$flags"; fi; } 2>&1 >/dev/null | head -n 1
-elif [ -d "$volume" ]; then
-  find "$volume/" -maxdepth 8 \( -name lost+found -o -name 'mqctl-removed-*' \) -prune \
-    -o \( -name schema.DAT -o -name msg_stores -o -name coordination \) -print 2>&1 | head -n 1
-else
-  echo "$volume is not there"
-fi
-section flags
-if [ -n "$node" ]; then cat "$flags" 2>/dev/null; fi
-for file in nodes_running_at_shutdown cluster_nodes.config; do
-  if [ -n "$node" ] && [ -f "$dir/$file" ]; then
-    section "$file"
-    cat "$dir/$file"
+
+files() {
+  # Even without the broker's directory, a volume isn't blank if it holds other data or is unreadable. Attempt a real read, because in some
+  # shells `[ -r ]` always succeeds for root, even without capabilities.
+  flags=$base/$node-feature_flags
+  section elsewhere
+  if [ -n "$node" ]; then
+    { ls "$dir/." && if [ -e "$flags" ]; then cat "$flags"; fi; } 2>&1 >/dev/null | head -n 1
+  elif [ -d "$volume" ]; then
+    find "$volume/" -maxdepth 8 \( -name lost+found -o -name 'mqctl-removed-*' \) -prune \
+      -o \( -name schema.DAT -o -name msg_stores -o -name coordination \) -print 2>&1 | head -n 1
+  else
+    echo "$volume is not there"
   fi
-done
-section times
-for file in schema.DAT LATEST.LOG DECISION_TAB.LOG nodes_running_at_shutdown rabbit_serial force_load schema_upgrade_lock; do
-  if [ -n "$node" ] && [ -e "$dir/$file" ]; then echo "$(stat -c '%Y' "$dir/$file") $file"; fi
-done
-section tables
-if [ -n "$node" ]; then find "$dir" -maxdepth 1 -name 'rabbit_*.DCD' | wc -l; fi
-section clean
-find "$dir/msg_stores" -name clean.dot 2>/dev/null | head -n 1
-section sizes
-for entry in msg_stores quorum stream; do
-  if [ -n "$node" ] && [ -d "$dir/$entry" ]; then echo "$(du -sk "$dir/$entry" | cut -f1) $entry"; fi
-done
-section cookie
-# The variable overrides the file, which the CloudPirates chart can't rewrite after the first start.
-if [ -n "${RABBITMQ_ERLANG_COOKIE:-}" ]; then
-  printf '%s' "$RABBITMQ_ERLANG_COOKIE" | sha256sum | cut -d' ' -f1
-else
-  for file in "${HOME:-}/.erlang.cookie" /var/lib/rabbitmq/.erlang.cookie; do
-    if [ -r "$file" ]; then tr -d '\r\n' <"$file" | sha256sum | cut -d' ' -f1 && break; fi
+
+  section flags
+  if [ -n "$node" ]; then cat "$flags" 2>/dev/null; fi
+  for file in nodes_running_at_shutdown cluster_nodes.config; do
+    if [ -n "$node" ] && [ -f "$dir/$file" ]; then
+      section "$file"
+      cat "$dir/$file"
+    fi
   done
-fi
-section cookie-mode
-for file in "${HOME:-}/.erlang.cookie" /var/lib/rabbitmq/.erlang.cookie; do
-  if [ -e "$file" ]; then stat -c '%a' "$file" && break; fi
-done
-section unwritable
-for entry in "$dir" "$base" "$volume"; do
-  [ "$entry" != / ] || continue
-  [ -d "$entry" ] || continue
-  [ -w "$entry" ] || echo "$entry has $(stat -L -c 'owner %u:%g and mode %a' "$entry"), and the container runs as $(id -u):$(id -g)"
-  break
-done
-section resolver
-grep '^search ' /etc/resolv.conf 2>/dev/null
+
+  section times
+  for file in schema.DAT LATEST.LOG DECISION_TAB.LOG nodes_running_at_shutdown rabbit_serial force_load schema_upgrade_lock; do
+    if [ -n "$node" ] && [ -e "$dir/$file" ]; then echo "$(stat -c '%Y' "$dir/$file") $file"; fi
+  done
+
+  section tables
+  if [ -n "$node" ]; then find "$dir" -maxdepth 1 -name 'rabbit_*.DCD' | wc -l; fi
+
+  section clean
+  find "$dir/msg_stores" -name clean.dot 2>/dev/null | head -n 1
+
+  section sizes
+  for entry in msg_stores quorum stream; do
+    if [ -n "$node" ] && [ -d "$dir/$entry" ]; then echo "$(du -sk "$dir/$entry" | cut -f1) $entry"; fi
+  done
+
+  section cookie
+  # The variable overrides the file, which the CloudPirates chart can't rewrite after the first start.
+  if [ -n "${RABBITMQ_ERLANG_COOKIE:-}" ]; then
+    printf '%s' "$RABBITMQ_ERLANG_COOKIE" | sha256sum | cut -d' ' -f1
+  else
+    for file in "${HOME:-}/.erlang.cookie" /var/lib/rabbitmq/.erlang.cookie; do
+      if [ -r "$file" ]; then tr -d '\r\n' <"$file" | sha256sum | cut -d' ' -f1 && break; fi
+    done
+  fi
+
+  section cookie-mode
+  for file in "${HOME:-}/.erlang.cookie" /var/lib/rabbitmq/.erlang.cookie; do
+    if [ -e "$file" ]; then stat -c '%a' "$file" && break; fi
+  done
+
+  section unwritable
+  for entry in "$dir" "$base" "$volume"; do
+    [ "$entry" != / ] || continue
+    [ -d "$entry" ] || continue
+    [ -w "$entry" ] || echo "$entry has $(stat -L -c 'owner %u:%g and mode %a' "$entry"), and the container runs as $(id -u):$(id -g)"
+    break
+  done
+
+  section resolver
+  grep '^search ' /etc/resolv.conf 2>/dev/null
+}
+
 # The age in seconds and PID of each Erlang VM in this container: the broker's, and any hung CLIs.
 section vms
 read -r up _ </proc/uptime
@@ -163,8 +176,12 @@ traffic() {
   print_answer 3 2>&1
 }
 
-# A running broker's peer log isn't needed. If we know it's waiting, run both VMs in parallel.
-case $vm in waits) peers & ;; yes) names & ;; esac
+# A broker takes a while to respond, so get on with the rest. Its peer log is only needed if it isn't running.
+case $vm in
+  yes) { files; names; } & ;;
+  waits) files; peers & ;;
+  *) files ;;
+esac
 answer=
 if [ "$vm" != no ]; then
   ask_broker
