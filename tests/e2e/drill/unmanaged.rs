@@ -413,7 +413,7 @@ fn bad_changes(world: &mut World) {
     // A rollback would restore the Service, but also the old password.
     let rotation = json!({"stringData": {"rabbitmq-password": "e2e0ConfigurationSecret2"}});
     it.world.namespace.patch("secret/mq", &rotation);
-    it.world.namespace.kubectl(&["delete", "service", "mq-headless"]);
+    it.world.namespace.patch("service/mq", &json!({"spec": {"selector": {"app": "other"}}}));
     let page = it.mqctl("doctor").stdout;
     assert!(page.contains("`rabbitmq-password` in Secret/mq"), "{page}");
     assert!(!page.contains("rollback mq") && !page.contains("--reuse-values"), "{page}");
