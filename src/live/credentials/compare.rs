@@ -39,7 +39,7 @@ impl PasswordView {
             Self::Unknown => "-",
             Self::Is(_) => match first.and_then(|first| self.same_as(first)) {
                 Some(true) => "same",
-                Some(false) => "differs",
+                Some(false) => "another",
                 None => "set",
             },
             Self::Accepted => "accepted",
@@ -140,8 +140,13 @@ pub fn table(views: &[CredentialView]) -> String {
     for (index, view) in views.iter().enumerate() {
         let password = view.password.word((index > 0).then_some(&views[0].password));
         let cookie = view.cookie.as_ref().map_or_else(|| "-".to_owned(), Fingerprint::short);
-        let differs = SecretKind::BOTH.into_iter().any(|kind| views[0].differs(view, kind));
-        let mark = if differs { "<- differs" } else { "" };
+        let mark = if views[0].differs(view, SecretKind::Password) {
+            "<- differs"
+        } else if views[0].differs(view, SecretKind::ErlangCookie) {
+            "<- the cookie differs"
+        } else {
+            ""
+        };
         let line = format!("  {:<28}  {cookie:<10}  {password:<10}  {mark}", view.who);
         lines.push(line.trim_end().to_owned());
     }

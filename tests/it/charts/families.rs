@@ -28,7 +28,7 @@ fn plan_names_corrected_chart_defaults() {
     test / rabbitmq / prodmq     Install: cloudpirates rabbitmq-0.21.18 · RabbitMQ 4.0.5-management · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
-      ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
+      +  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
       +  Install the Helm release                1 StatefulSet, 2 Services, and the chart's other objects
            peerDiscoveryK8sPlugin.enabled: true                without it, the brokers won't form a cluster
            serviceAccount.automountServiceAccountToken: true   before 4.1, brokers need the token to discover peers through the API server
@@ -40,7 +40,7 @@ fn plan_names_corrected_chart_defaults() {
     test / rabbitmq / prodmq     Install: groundhog2k rabbitmq-2.3.6 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
-      ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
+      +  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
       +  Install the Helm release                1 StatefulSet, 2 Services, and the chart's other objects
            podManagementPolicy: Parallel          pods that start in order wait for each other forever after a full shutdown
            k8sPeerDiscoveryPlugin.enabled: true   without it, the brokers won't form a cluster
@@ -53,7 +53,7 @@ fn plan_names_corrected_chart_defaults() {
     test / rabbitmq / prodmq     Install: bitnami rabbitmq-16.0.16 · RabbitMQ 4.1.3 · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
-      ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
+      +  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
       +  Install the Helm release                1 StatefulSet, 2 Services, and the chart's other objects
            podManagementPolicy: Parallel   pods that start in order wait for each other forever after a full shutdown
            customLivenessProbe             the default probe logs in, so it kills the brokers after a password change

@@ -95,7 +95,7 @@ fn restores_a_lost_secrets_file_without_running_brokers() {
           # starts the brokers
     test / rabbitmq / prodmq     Adopt the cluster's credentials
 
-      ~  Write prodmq.secrets.yaml  Erlang cookie and password from the Secret
+      +  Write prodmq.secrets.yaml  Erlang cookie and password from the Secret
 
     warning: no broker has booted yet, so mqctl could not test the adopted credentials
 
@@ -142,7 +142,7 @@ fn adopts_credentials_from_running_brokers() {
     $ mqctl credentials adopt prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     Adopt the cluster's credentials
 
-      ~  Write prodmq.secrets.yaml              Erlang cookie and password from prodmq-0
+      +  Write prodmq.secrets.yaml              Erlang cookie and password from prodmq-0
       ~  Write Secret prodmq-mqctl-credentials  Erlang cookie and password from prodmq-0
     ");
     let run = world.run(&[&ADOPT[..], &["-vv"]].concat()).assert_exit(0);
@@ -181,8 +181,8 @@ fn replaces_a_secret_that_differs_from_the_brokers() {
     $ mqctl install prodmq --yes   [exit 78]
     error: the Erlang cookie and password are not what `prodmq` was installed with; nothing was changed
                                     cookie      password
-      prodmq.secrets.yaml           e79a…46     0cbf…e2
-      Secret in the cluster         deb8…55     5b6c…9c     <- differs
+      prodmq.secrets.yaml           e79a…46     set
+      Secret in the cluster         deb8…55     another     <- differs
     hint: use the cluster's credentials:
           mqctl credentials adopt prodmq
     hint: or change the cluster to match:
@@ -196,8 +196,8 @@ fn replaces_a_secret_that_differs_from_the_brokers() {
       ~  Mark the old Erlang cookie and password as retired  in Secret prodmq-mqctl-retired
       ~  Write Secret prodmq-mqctl-credentials  Erlang cookie and password from the profile
 
-    warning: this replaces the Erlang cookie sha256:deb85f162a55 in the Secret
-    warning: this replaces the password sha256:5b6cb866b79c in the Secret
+    warning: this replaces the Erlang cookie in the Secret
+    warning: this replaces the password in the Secret
     ");
     // A value that's already in the Secret isn't reported as a change.
     world.object("secret.prodmq-mqctl-credentials", &objects::secret(COOKIE, "another-password"));
@@ -221,10 +221,10 @@ fn names_the_value_for_a_source_that_mqctl_cannot_write() {
     Next: mqctl credentials show prodmq
     test / rabbitmq / prodmq     Adopt the cluster's credentials
 
-      ~  Write prodmq.secrets.yaml              Erlang cookie from prodmq-0
+      +  Write prodmq.secrets.yaml              Erlang cookie from prodmq-0
       ~  Write Secret prodmq-mqctl-credentials  Erlang cookie and password from prodmq-0
 
-    warning: mqctl cannot write to $MQ_PASSWORD, so store the password sha256:0cbf130646e2 there yourself (mqctl credentials show prodmq --reveal)
+    warning: mqctl cannot write to $MQ_PASSWORD, so store the password there yourself (mqctl credentials show prodmq --reveal)
 
        0.0s Wrote prodmq.secrets.yaml
        0.0s Wrote Secret prodmq-mqctl-credentials
@@ -233,7 +233,7 @@ fn names_the_value_for_a_source_that_mqctl_cannot_write() {
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl credentials adopt prodmq --yes   [exit 78]
-    error: the password from $MQ_PASSWORD is wrong, and mqctl cannot change it there (expected sha256:0cbf130646e2); nothing was changed
+    error: the password from $MQ_PASSWORD is wrong, and mqctl cannot change it there; nothing was changed
     hint: mqctl credentials show prodmq --reveal
           # prints the correct one from the Secret
     see: mqctl explain CRED-MISMATCH

@@ -42,7 +42,7 @@ fn sets_a_new_password_in_running_brokers() {
     $ mqctl credentials adopt prodmq --dry-run --new-password   [exit 0]
     test / rabbitmq / prodmq     Adopt the cluster's credentials
 
-      ~  Write prodmq.secrets.yaml              Erlang cookie from prodmq-0
+      +  Write prodmq.secrets.yaml              Erlang cookie from prodmq-0
       ~  Write Secret prodmq-mqctl-credentials  adds the new password (generated, 32 characters)
       ~  Change the password for `user`         via prodmq-0; existing connections stay open
       ~  Update prodmq.secrets.yaml             replaces the old password
@@ -113,7 +113,7 @@ fn reinstalls_on_existing_volumes_with_new_secrets() {
     $ mqctl credentials adopt prodmq --dry-run --new-password   [exit 0]
     test / rabbitmq / prodmq     Adopt the cluster's credentials
 
-      ~  Write prodmq.secrets.yaml              Erlang cookie generated
+      +  Write prodmq.secrets.yaml              Erlang cookie generated
       ~  Write Secret prodmq-mqctl-credentials  adds the new password (generated, 32 characters)
       ~  Update prodmq.secrets.yaml             replaces the old password
 
@@ -129,7 +129,7 @@ fn reinstalls_on_existing_volumes_with_new_secrets() {
           # starts the brokers and sets the new password
     test / rabbitmq / prodmq     Adopt the cluster's credentials
 
-      ~  Write prodmq.secrets.yaml              Erlang cookie generated
+      +  Write prodmq.secrets.yaml              Erlang cookie generated
       ~  Write Secret prodmq-mqctl-credentials  adds the new password (generated, 32 characters)
       ~  Update prodmq.secrets.yaml             replaces the old password
 

@@ -37,7 +37,7 @@ fn rejects_a_password_that_the_brokers_do_not_accept() {
     assert_snapshot!(said[0], @"
     error: the password for `prodmq` differs from what the brokers use; nothing was changed
                                     cookie      password
-      prodmq.secrets.yaml           e79a…46     0cbf…e2
+      prodmq.secrets.yaml           e79a…46     set
       broker prodmq-0               e79a…46     refused     <- differs
       broker prodmq-1               e79a…46     refused     <- differs
       broker prodmq-2               e79a…46     refused     <- differs
@@ -68,7 +68,7 @@ fn names_a_source_that_mqctl_cannot_write() {
     assert_snapshot!(run.stderr, @"
     error: the password for `prodmq` differs from what the brokers use; nothing was changed
                                     cookie      password
-      prodmq.secrets.yaml           e79a…46     0cbf…e2
+      prodmq.secrets.yaml           e79a…46     set
       broker prodmq-0               e79a…46     refused     <- differs
       broker prodmq-1               e79a…46     refused     <- differs
       broker prodmq-2               e79a…46     refused     <- differs
@@ -106,9 +106,9 @@ fn restarts_a_broker_with_another_cookie() {
     assert_snapshot!(world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78).stderr, @"
     error: the Erlang cookie for `prodmq` differs from what the brokers use; nothing was changed
                                     cookie      password
-      prodmq.secrets.yaml           e79a…46     0cbf…e2
+      prodmq.secrets.yaml           e79a…46     set
       broker prodmq-0               e79a…46     accepted
-      broker prodmq-1               abab…ab     accepted    <- differs
+      broker prodmq-1               abab…ab     accepted    <- the cookie differs
       broker prodmq-2               e79a…46     accepted
     hint: restart the mismatched broker:
           kubectl --context test --namespace rabbitmq delete pod prodmq-1
@@ -128,7 +128,7 @@ fn changes_cookie_and_password_with_one_command() {
     assert_snapshot!(world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78).stderr, @"
     error: the Erlang cookie and password for `prodmq` differ from what the brokers use; nothing was changed
                                     cookie      password
-      prodmq.secrets.yaml           e79a…46     0cbf…e2
+      prodmq.secrets.yaml           e79a…46     set
       broker prodmq-0               deb8…55     refused     <- differs
       broker prodmq-1               deb8…55     refused     <- differs
       broker prodmq-2               deb8…55     refused     <- differs

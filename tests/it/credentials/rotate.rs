@@ -18,8 +18,8 @@ fn show_asks_all_brokers() {
     assert_snapshot!(run.output(), @"
     $ mqctl credentials show prodmq   [exit 0]
                                     cookie      password
-      prodmq.secrets.yaml           e79a…46     0cbf…e2
-      Secret in the cluster         e79a…46     0cbf…e2
+      prodmq.secrets.yaml           e79a…46     set
+      Secret in the cluster         e79a…46     same
       broker prodmq-0               e79a…46     accepted
       broker prodmq-1               e79a…46     accepted
       broker prodmq-2               e79a…46     accepted
@@ -38,8 +38,8 @@ fn show_marks_differences() {
     assert_snapshot!(world.run(&SHOW).assert_exit(78).output(), @"
     $ mqctl credentials show prodmq   [exit 78]
                                     cookie      password
-      prodmq.secrets.yaml           deb8…55     5b6c…9c
-      Secret in the cluster         e79a…46     0cbf…e2     <- differs
+      prodmq.secrets.yaml           deb8…55     set
+      Secret in the cluster         e79a…46     another     <- differs
       broker prodmq-0               e79a…46     refused     <- differs
       broker prodmq-1               e79a…46     refused     <- differs
       broker prodmq-2               e79a…46     refused     <- differs
@@ -47,7 +47,7 @@ fn show_marks_differences() {
     assert_snapshot!(World::with_secrets().run(&SHOW).assert_exit(0).output(), @"
     $ mqctl credentials show prodmq   [exit 0]
                                     cookie      password
-      prodmq.secrets.yaml           e79a…46     0cbf…e2
+      prodmq.secrets.yaml           e79a…46     set
     There is no Secret or broker to compare with.
     Next: mqctl install prodmq
     ");
@@ -61,8 +61,8 @@ fn names_a_broker_that_does_not_answer() {
     assert_snapshot!(world.run(&SHOW).assert_exit(69).output(), @"
     $ mqctl credentials show prodmq   [exit 69]
                                     cookie      password
-      prodmq.secrets.yaml           e79a…46     0cbf…e2
-      Secret in the cluster         e79a…46     0cbf…e2
+      prodmq.secrets.yaml           e79a…46     set
+      Secret in the cluster         e79a…46     same
       broker prodmq-0               e79a…46     accepted
       broker prodmq-1               -           -
       broker prodmq-2               e79a…46     accepted
@@ -81,12 +81,12 @@ fn shows_a_cookie_file_that_differs() {
     assert_snapshot!(run.output(), @"
     $ mqctl credentials show prodmq   [exit 78]
                                     cookie      password
-      prodmq.secrets.yaml           e79a…46     0cbf…e2
-      Secret in the cluster         e79a…46     0cbf…e2
+      prodmq.secrets.yaml           e79a…46     set
+      Secret in the cluster         e79a…46     same
       broker prodmq-0               e79a…46     accepted
       broker prodmq-1               e79a…46     accepted
       broker prodmq-2               e79a…46     accepted
-      cookie file on prodmq-2       abab…ab     -           <- differs
+      cookie file on prodmq-2       abab…ab     -           <- the cookie differs
     ");
     world.profile("prodmq", &format!("{PROFILE}values: {{podLabels: {{a: b}}}}\n"));
     let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
@@ -111,7 +111,7 @@ fn rejects_a_rotation_if_a_broker_has_another_password() {
     $ mqctl upgrade prodmq --yes   [exit 78]
     error: the password for `prodmq` differs from what the brokers use; nothing was changed
                                     cookie      password
-      prodmq.secrets.yaml           e79a…46     0cbf…e2
+      prodmq.secrets.yaml           e79a…46     set
       broker prodmq-0               e79a…46     accepted
       broker prodmq-1               e79a…46     refused     <- differs
       broker prodmq-2               e79a…46     accepted

@@ -15,8 +15,8 @@ fn shows_fingerprints_of_the_file_and_the_secret() {
     assert_snapshot!(run.output(), @"
     $ mqctl credentials show prodmq   [exit 0]
                                     cookie      password
-      prodmq.secrets.yaml           e79a…46     0cbf…e2
-      Secret in the cluster         e79a…46     0cbf…e2
+      prodmq.secrets.yaml           e79a…46     set
+      Secret in the cluster         e79a…46     same
       broker prodmq-0               e79a…46     accepted
       broker prodmq-1               e79a…46     accepted
       broker prodmq-2               e79a…46     accepted
@@ -46,7 +46,7 @@ fn prints_fingerprints_as_json() {
           "fingerprint": "sha256:e79a60fa4346"
         },
         "password": {
-          "fingerprint": "sha256:0cbf130646e2"
+          "fingerprint": "hidden"
         }
       },
       "kind": "Credentials",
@@ -55,7 +55,7 @@ fn prints_fingerprints_as_json() {
           "fingerprint": "sha256:e79a60fa4346"
         },
         "password": {
-          "fingerprint": "sha256:0cbf130646e2"
+          "fingerprint": "hidden"
         }
       },
       "sources": [
@@ -65,7 +65,7 @@ fn prints_fingerprints_as_json() {
           },
           "name": "prodmq.secrets.yaml",
           "password": {
-            "fingerprint": "sha256:0cbf130646e2"
+            "matches": true
           }
         },
         {
@@ -74,7 +74,7 @@ fn prints_fingerprints_as_json() {
           },
           "name": "Secret in the cluster",
           "password": {
-            "fingerprint": "sha256:0cbf130646e2"
+            "matches": true
           }
         },
         {
@@ -151,7 +151,7 @@ fn shows_the_secrets_file_without_a_cluster() {
     assert_snapshot!(world.run(&SHOW).assert_exit(69).output(), @"
     $ mqctl credentials show prodmq   [exit 69]
     source                     Erlang cookie   password for `user`
-    profile and secrets file   e79a…46         0cbf…e2
+    profile and secrets file   e79a…46         set
     Secret in the cluster      unknown         unknown
     error: `kubectl get`: unable to connect to the server: dial tcp 10.0.0.1:6443: i/o timeout
     hint: kubectl cluster-info

@@ -257,7 +257,7 @@ fn requires_yes_without_a_terminal() {
     test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
-      ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
+      +  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
       +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
 
     Use -v to see all 6 steps.

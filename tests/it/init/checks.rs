@@ -25,8 +25,8 @@ fn reports_missing_programs() {
     test / rabbitmq / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create profiles/prodmq.yaml  safe to commit
-      ~  Write profiles/.gitignore    keeps *.secrets.yaml out of Git
-      ~  Write prodmq.secrets.yaml    Erlang cookie and password: generated, 32 characters, mode 0600
+      +  Write profiles/.gitignore    keeps *.secrets.yaml out of Git
+      +  Write prodmq.secrets.yaml    Erlang cookie and password: generated, 32 characters, mode 0600
 
     warning: cannot read the cluster: `kubectl get`: `kubectl` is not on PATH
     warning: `helm` is not on PATH
@@ -93,8 +93,8 @@ fn reports_missing_permissions() {
     test / rabbitmq / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create profiles/prodmq.yaml  safe to commit
-      ~  Write profiles/.gitignore    keeps *.secrets.yaml out of Git
-      ~  Write prodmq.secrets.yaml    Erlang cookie and password: generated, 32 characters, mode 0600
+      +  Write profiles/.gitignore    keeps *.secrets.yaml out of Git
+      +  Write prodmq.secrets.yaml    Erlang cookie and password: generated, 32 characters, mode 0600
 
     warning: namespace `rabbitmq` doesn't exist, and you aren't allowed to create it. Ask an administrator to run
              kubectl create namespace rabbitmq

@@ -73,8 +73,8 @@ fn creates_a_profile_from_a_stable_release() {
     stderr | 
     stderr |   ·  Compare the profile with the release   the profile renders the same objects
     stderr |   +  Create profiles/prodmq.yaml            safe to commit
-    stderr |   ~  Write profiles/.gitignore              keeps *.secrets.yaml out of Git
-    stderr |   ~  Write prodmq.secrets.yaml              Erlang cookie and password from Secret prodmq
+    stderr |   +  Write profiles/.gitignore              keeps *.secrets.yaml out of Git
+    stderr |   +  Write prodmq.secrets.yaml              Erlang cookie and password from Secret prodmq
     stderr |   ~  Write Secret prodmq-mqctl-credentials  Erlang cookie and password from Secret prodmq
     stderr | 
     stderr |    0.0s The profile matches the release
@@ -323,8 +323,8 @@ fn creates_a_profile_from_a_bitnami_release() {
 
       ·  Compare the profile with the release   the profile renders the same objects
       +  Create profiles/prodmq.yaml            safe to commit
-      ~  Write profiles/.gitignore              keeps *.secrets.yaml out of Git
-      ~  Write prodmq.secrets.yaml              Erlang cookie and password from Secret prodmq
+      +  Write profiles/.gitignore              keeps *.secrets.yaml out of Git
+      +  Write prodmq.secrets.yaml              Erlang cookie and password from Secret prodmq
       ~  Write Secret prodmq-mqctl-credentials  Erlang cookie and password from Secret prodmq
     ");
     let run = world.run(&[&init[..], &["--yes", "-vv", "-o", "json"]].concat()).assert_exit(0);

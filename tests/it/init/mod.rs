@@ -52,18 +52,15 @@ fn creates_a_profile_from_flags() {
     ]);
     assert_snapshot!(abbreviate(&run), @r#"
     $ mqctl init prodmq --yes --replicas 5 --size 20Gi --storage-class fast   [exit 0]
+    stdout | The profile is ready.
     stdout | Next: mqctl install prodmq
     stderr | test / rabbitmq / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.8-management · 5 brokers · 20Gi fast
     stderr | 
     stderr |   +  Create profiles/prodmq.yaml  safe to commit
-    stderr |   ~  Write profiles/.gitignore    keeps *.secrets.yaml out of Git
-    stderr |   ~  Write prodmq.secrets.yaml    Erlang cookie and password: generated, 32 characters, mode 0600
+    stderr |   +  Write profiles/.gitignore    keeps *.secrets.yaml out of Git
+    stderr |   +  Write prodmq.secrets.yaml    Erlang cookie and password: generated, 32 characters, mode 0600
     stderr |   +  Create namespace rabbitmq
     stderr | 
-    stderr |    0.0s Created profiles/prodmq.yaml
-    stderr |    0.0s Wrote profiles/.gitignore
-    stderr |    0.0s Wrote prodmq.secrets.yaml
-    stderr |    0.0s Created namespace rabbitmq
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     2. reads helm version --short
     3. reads kubectl TARGET version --output json
@@ -142,8 +139,8 @@ fn dry_run_prints_the_plan() {
     test / shop / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create profiles/prodmq.yaml  safe to commit
-      ~  Write profiles/.gitignore    keeps *.secrets.yaml out of Git
-      ~  Write prodmq.secrets.yaml    Erlang cookie and password: generated, 32 characters, mode 0600
+      +  Write profiles/.gitignore    keeps *.secrets.yaml out of Git
+      +  Write prodmq.secrets.yaml    Erlang cookie and password: generated, 32 characters, mode 0600
       +  Create namespace shop
     ");
     let json = world().run(&["init", "prodmq", "--dry-run", "-o", "json"]).assert_exit(0).json();
@@ -206,8 +203,8 @@ fn keeps_an_existing_profile_with_other_content() {
     test / rabbitmq / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ~  Replace profiles/prodmq.yaml  including its comments; see the diff below
-      ~  Write profiles/.gitignore     keeps *.secrets.yaml out of Git
-      ~  Write prodmq.secrets.yaml     Erlang cookie and password: generated, 32 characters, mode 0600
+      +  Write profiles/.gitignore     keeps *.secrets.yaml out of Git
+      +  Write prodmq.secrets.yaml     Erlang cookie and password: generated, 32 characters, mode 0600
       +  Create namespace rabbitmq
 
     --- profiles/prodmq.yaml
@@ -234,12 +231,13 @@ fn force_replaces_the_profile_after_consent() {
     let run = world.run(&["init", "prodmq", "--replace", "--yes"]).assert_exit(0);
     assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --replace --yes   [exit 0]
+    The profile is ready.
     Next: mqctl install prodmq
     test / rabbitmq / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ~  Replace profiles/prodmq.yaml  including its comments; see the diff below
-      ~  Write profiles/.gitignore     keeps *.secrets.yaml out of Git
-      ~  Write prodmq.secrets.yaml     Erlang cookie and password: generated, 32 characters, mode 0600
+      +  Write profiles/.gitignore     keeps *.secrets.yaml out of Git
+      +  Write prodmq.secrets.yaml     Erlang cookie and password: generated, 32 characters, mode 0600
       +  Create namespace rabbitmq
 
     --- profiles/prodmq.yaml
@@ -251,11 +249,6 @@ fn force_replaces_the_profile_after_consent() {
     -replicas: 5
     -values:
     -  erlangArguments: +S 1:1
-
-       0.0s Replaced profiles/prodmq.yaml
-       0.0s Wrote profiles/.gitignore
-       0.0s Wrote prodmq.secrets.yaml
-       0.0s Created namespace rabbitmq
     ");
     assert!(read(&world, FILE).contains("# replicas: 3"), "{run}");
 }
@@ -363,18 +356,14 @@ fn writes_the_profile_to_a_custom_path() {
         .assert_exit(0);
     assert_snapshot!(run.output(), @"
     $ mqctl init --profile mq/shop.yaml --yes --context test   [exit 0]
+    The profile is ready.
     Next: mqctl install --profile mq/shop.yaml
     test / rabbitmq / shop     New profile: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create mq/shop.yaml        safe to commit
-      ~  Write mq/.gitignore        keeps *.secrets.yaml out of Git
-      ~  Write shop.secrets.yaml    Erlang cookie and password: generated, 32 characters, mode 0600
+      +  Write mq/.gitignore        keeps *.secrets.yaml out of Git
+      +  Write shop.secrets.yaml    Erlang cookie and password: generated, 32 characters, mode 0600
       +  Create namespace rabbitmq
-
-       0.0s Created mq/shop.yaml
-       0.0s Wrote mq/.gitignore
-       0.0s Wrote shop.secrets.yaml
-       0.0s Created namespace rabbitmq
     ");
     assert!(read(&world, "work/mq/shop.yaml").contains("\ncontext: test "), "{run}");
     world.run(&["plan", "--profile", "mq/shop.yaml"]).assert_exit(0);

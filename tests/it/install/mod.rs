@@ -154,7 +154,7 @@ fn generates_and_saves_missing_secrets_first() {
     test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
-      ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
+      +  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
       +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
 
     Use -v to see all 6 steps.
@@ -257,7 +257,7 @@ fn dry_run_changes_nothing() {
     test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
-      ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
+      +  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
       +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
 
     Use -v to see all 6 steps.

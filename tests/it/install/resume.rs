@@ -127,7 +127,7 @@ fn a_reinstall_restores_a_lost_secrets_file_from_the_cluster() {
     assert_snapshot!(abbreviate(&run.stderr), @"
     test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
-      ~  Write prodmq.secrets.yaml  Erlang cookie and password: copied from the Secret in the cluster, mode 0600
+      +  Write prodmq.secrets.yaml  Erlang cookie and password: copied from the Secret in the cluster, mode 0600
       +  Install the Helm release   1 StatefulSet, 2 Services, 4 other objects
            Will reuse existing volumes and their data: data-prodmq-0, data-prodmq-1, data-prodmq-2
       +  Add queue members          to quorum queues and streams that have too few
@@ -184,8 +184,8 @@ fn rejects_contradicting_secrets() {
     $ mqctl install prodmq --yes   [exit 78]
     error: the Erlang cookie is not what `prodmq` was installed with; nothing was changed
                                     cookie      password
-      prodmq.secrets.yaml           deb8…55     0cbf…e2
-      Secret in the cluster         e79a…46     0cbf…e2     <- differs
+      prodmq.secrets.yaml           deb8…55     set
+      Secret in the cluster         e79a…46     same        <- the cookie differs
     hint: use the cluster's credentials:
           mqctl credentials adopt prodmq
     hint: or change the cluster to match:
@@ -197,8 +197,8 @@ fn rejects_contradicting_secrets() {
     $ mqctl install prodmq --yes   [exit 78]
     error: the Erlang cookie and password are not what `prodmq` was installed with; nothing was changed
                                     cookie      password
-      prodmq.secrets.yaml           deb8…55     5b6c…9c
-      Secret in the cluster         e79a…46     0cbf…e2     <- differs
+      prodmq.secrets.yaml           deb8…55     set
+      Secret in the cluster         e79a…46     another     <- differs
     hint: use the cluster's credentials:
           mqctl credentials adopt prodmq
     hint: or change the cluster to match:

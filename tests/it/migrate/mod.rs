@@ -150,10 +150,10 @@ fn plan_explains_the_reason_and_the_message_transfer() {
     test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
-      ~  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
+      +  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
       +  Create profiles/prodmq-next.yaml             safe to commit
       +  Create Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
-      ~  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
+      +  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
       +  Install the Helm release                     1 StatefulSet, 2 Services, 4 other objects
       +  Import definitions                           users, queues, policies and bindings from prodmq; saved to ~/.local/state/mqctl/prodmq/DATE.json
       +  Create 2 shovels                             one per queue; a message only leaves prodmq once prodmq-next confirms it
@@ -184,10 +184,10 @@ fn moves_and_counts_all_messages() {
     test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
-      ~  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
+      +  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
       +  Create profiles/prodmq-next.yaml             safe to commit
       +  Create Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
-      ~  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
+      +  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
       +  Install the Helm release                     1 StatefulSet, 2 Services, 4 other objects
       +  Import definitions                           users, queues, policies and bindings from prodmq; saved to ~/.local/state/mqctl/prodmq/DATE.json
       +  Create 2 shovels                             one per queue; a message only leaves prodmq once prodmq-next confirms it
@@ -316,10 +316,10 @@ fn reports_queues_missing_in_the_new_cluster() {
     test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
-      ~  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
+      +  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
       +  Create profiles/prodmq-next.yaml             safe to commit
       +  Create Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
-      ~  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
+      +  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
       +  Install the Helm release                     1 StatefulSet, 2 Services, 4 other objects
       +  Import definitions                           users, queues, policies and bindings from prodmq; saved to ~/home/.local/state/mqctl/prodmq/DATE.json
       +  Create 2 shovels                             one per queue; a message only leaves prodmq once prodmq-next confirms it
@@ -392,10 +392,10 @@ fn keeps_the_shovels_while_clients_are_connected() {
     test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 7 clients
-      ~  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
+      +  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
       +  Create profiles/prodmq-next.yaml             safe to commit
       +  Create Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
-      ~  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
+      +  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
       +  Install the Helm release                     1 StatefulSet, 2 Services, 4 other objects
       +  Import definitions                           users, queues, policies and bindings from prodmq; saved to ~/home/.local/state/mqctl/prodmq/DATE.json
       +  Create 2 shovels                             one per queue; a message only leaves prodmq once prodmq-next confirms it
@@ -461,10 +461,10 @@ fn stops_waiting_for_messages_at_the_timeout() {
     test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
-      ~  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
+      +  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
       +  Create profiles/prodmq-next.yaml             safe to commit
       +  Create Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
-      ~  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
+      +  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
       +  Install the Helm release                     1 StatefulSet, 2 Services, 4 other objects
       +  Import definitions                           users, queues, policies and bindings from prodmq; saved to ~/home/.local/state/mqctl/prodmq/DATE.json
       +  Create 2 shovels                             one per queue; a message only leaves prodmq once prodmq-next confirms it

@@ -36,10 +36,10 @@ fn takes_the_settings_and_the_password_from_the_cluster() {
     test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi standard
 
       ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
-      ~  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
+      +  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
       +  Create profiles/prodmq-next.yaml             safe to commit
       +  Create Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
-      ~  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
+      +  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
       +  Install the Helm release                     1 StatefulSet, 2 Services, 4 other objects
       +  Import definitions                           users, queues, policies and bindings from prodmq; saved to ~/.local/state/mqctl/prodmq/DATE.json
       +  Create 2 shovels                             one per queue; a message only leaves prodmq once prodmq-next confirms it

@@ -44,7 +44,7 @@ fn shows_a_complete_profile() {
     stdout | replicas                  5                                 line 3
     stdout | storage.class             fast                              line 5
     stdout | storage.size              8Gi                               default
-    stdout | credentials.password      sha256:0cbf130646e2               prodmq.secrets.yaml
+    stdout | credentials.password      hidden                            prodmq.secrets.yaml
     stdout | credentials.erlangCookie  sha256:e79a60fa4346               prodmq.secrets.yaml
     stdout | values.configuration      "vm_memory_high_watermark.relat…  line 8
     stdout | values.service.type       NodePort                          line 7

@@ -281,7 +281,7 @@ fn warns_before_a_first_install_of_stable() {
     test / rabbitmq / prodmq     Install: stable rabbitmq-6.18.2 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
-      ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
+      +  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
       +  Install the Helm release                1 StatefulSet, 2 Services, and the chart's other objects
            podManagementPolicy: Parallel            pods that start in order wait for each other forever after a full shutdown
            livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s

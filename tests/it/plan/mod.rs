@@ -23,7 +23,7 @@ fn plans_a_first_install() {
     test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
-      ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
+      +  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
       +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
 
     Use -v to see all 6 steps.
@@ -125,7 +125,7 @@ fn warns_about_risky_settings() {
     test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 2 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
-      ~  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
+      +  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
       +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
 
     warning: `replicas`: 2 brokers tolerate no more failures than 1; use an odd number

@@ -186,7 +186,7 @@ fn reports_a_missing_pod_as_degraded() {
       queues        35
       messages      808   ready 800   unacked 8
       credentials   profile, Secret and brokers match
-      last backup   none; run mqctl backup create prodmq --repository backups
+      last backup   none
       Next: mqctl doctor prodmq
     ");
     assert_eq!(
@@ -249,7 +249,7 @@ fn shows_a_dash_for_unknown_numbers() {
       queues        -
       messages      -
       credentials   profile and Secret match; no broker responded
-      last backup   none; run mqctl backup create prodmq --repository backups
+      last backup   none
       Next: mqctl doctor prodmq
     ");
     let json = world.run(&["status", "prodmq", "-o", "json"]).assert_exit(4).json();
@@ -273,7 +273,7 @@ fn reports_pods_that_cannot_start_as_down() {
       queues        -
       messages      -
       credentials   profile and Secret match; no broker responded
-      last backup   none; run mqctl backup create prodmq --repository backups
+      last backup   none
       Next: mqctl doctor prodmq
     "#);
 }
