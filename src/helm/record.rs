@@ -4,6 +4,7 @@
 //! Source: helm, pkg/storage/driver/util.go (`encodeRelease`) and secrets.go (the Secret's labels).
 //! Both are the same in Helm 3 and Helm 4.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{Read as _, Write as _};
 
@@ -19,6 +20,7 @@ use zeroize::{Zeroize as _, Zeroizing};
 use super::HelmRelease;
 use crate::kube::objects;
 use crate::system::process::StdinPart;
+use crate::system::yaml;
 
 /// The record of one revision.
 #[derive(Clone, PartialEq)]
@@ -149,6 +151,17 @@ fn pack(release: &Value) -> String {
     // Writing to memory cannot fail.
     let bytes = gzip.write_all(text.as_bytes()).and_then(|()| gzip.finish()).unwrap_or_default();
     STANDARD.encode(STANDARD.encode(bytes))
+}
+
+/// A manifest's objects of one kind, by name. Manifests can be large, so only likely documents are
+/// parsed.
+pub(crate) fn objects_of_kind(manifest: &str, kind: &str) -> BTreeMap<String, Value> {
+    let likely = manifest.split("\n---").filter(|text| text.contains(kind));
+    likely
+        .flat_map(yaml::parse_documents)
+        .filter(|object| objects::kind(object) == kind)
+        .map(|object| (objects::name(&object).to_owned(), object))
+        .collect()
 }
 
 #[cfg(test)]

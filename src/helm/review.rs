@@ -1,13 +1,13 @@
 //! Reviews what a Helm operation would run, grant and delete, both for plans and for advice.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde_json::Value;
 
 use super::hooks::{self, Hook, Operation, RevisionHooks};
 use super::manifest_diff::{masked_removal, object_name};
 use super::privileges::{self, Privilege, PrivilegeKind};
-use super::record::ReleaseRecord;
+use super::record::{ReleaseRecord, objects_of_kind};
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::kube::{kubectl, objects};
@@ -137,7 +137,7 @@ pub(crate) fn concern_about_secrets(
     last: &str,
     next: &str,
 ) -> Option<String> {
-    let [last, next] = [last, next].map(secrets_in);
+    let [last, next] = [last, next].map(|manifest| objects_of_kind(manifest, "Secret"));
     let names: BTreeSet<&String> = last.keys().chain(next.keys()).collect();
 
     let mut overwritten = Vec::new();
@@ -157,16 +157,6 @@ pub(crate) fn concern_about_secrets(
 
     let keys = one_line(&overwritten.join(", "));
     (!keys.is_empty()).then(|| format!("Helm may overwrite the manual change to {keys}"))
-}
-
-/// A manifest's Secrets by name. Manifests can be large, so only likely documents are parsed.
-fn secrets_in(manifest: &str) -> BTreeMap<String, Value> {
-    let likely = manifest.split("\n---").filter(|text| text.contains("Secret"));
-    likely
-        .flat_map(yaml::parse_documents)
-        .filter(|object| objects::kind(object) == "Secret")
-        .map(|secret| (objects::name(&secret).to_owned(), secret))
-        .collect()
 }
 
 /// Returns a reason not to suggest `helm upgrade --reuse-values`, which applies the record's values

@@ -145,6 +145,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Broker, Release(replaced::all_volumes)),
     (Layer::Broker, Forecast(&[ErrorCode::Mem])),
     (Layer::Access, Verdict(&[ErrorCode::NoEndpoints])),
+    (Layer::Access, Release(declared::services::deleted)),
     (Layer::Access, Release(declared::users::missing)),
     (Layer::Access, Several(declared::plugins::not_running)),
     (Layer::Access, Several(declared::listeners::behind_services)),

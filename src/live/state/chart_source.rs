@@ -8,10 +8,11 @@ use serde_json::{Map, Value};
 use crate::chart::families::table::{FamilySpec, NO_SECRET};
 use crate::chart::version::Version;
 use crate::chart::{self, ChartFamily, ProfileField, split_title};
-use crate::helm::record::ReleaseRecord;
+use crate::helm::record::{ReleaseRecord, objects_of_kind};
 use crate::helm::review;
-use crate::kube::objects::stateful_set::StatefulSet;
-use crate::kube::objects::{self};
+use crate::kube::kubectl;
+use crate::kube::objects::stateful_set::{StatefulSet, StatefulSetSpec};
+use crate::kube::objects::{self, Service};
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::live::state::pod::image_parts;
@@ -33,6 +34,8 @@ pub struct ChartSource {
     pub(crate) regenerates_secrets: bool,
     /// Why an upgrade shouldn't reuse the stored values, which may be forged or out of date.
     pub(crate) reuse_concern: Option<String>,
+    /// The Services that Helm deployed for the brokers' clients, but that no longer exist.
+    pub(crate) deleted_services: Vec<String>,
     /// The broker count in Helm's manifest.
     pub(crate) replicas: Option<u64>,
     /// Helm 4 uses server-side apply, so fields set by kubectl cause conflicts.
@@ -90,6 +93,7 @@ impl ChartSource {
             applies_server_side: release["apply_method"] == "ssa",
             regenerates_secrets,
             reuse_concern,
+            deleted_services: deleted_services(tools, record, &workload.spec, target),
             replicas: workload.storage[0].as_u64(),
             changed_values: paths_where(&values, |value| !chart::is_empty(value)),
             turned_off: paths_where(&values, |value| *value == false),
@@ -138,6 +142,7 @@ struct RenderedWorkload {
     tag: Option<String>,
     /// The fields that determine which volumes exist.
     storage: [Value; 3],
+    spec: StatefulSetSpec,
 }
 
 impl RenderedWorkload {
@@ -169,6 +174,7 @@ impl RenderedWorkload {
                     "persistentVolumeClaimRetentionPolicy",
                 ]
                 .map(|field| object["spec"][field].clone()),
+                spec: set.spec,
             })
         })
     }
@@ -183,6 +189,33 @@ impl RenderedWorkload {
     fn chart_version(&self) -> Option<Version> {
         Version::parse(split_title(self.chart.as_deref()?)?.1)
     }
+}
+
+/// Returns nothing if the Services can't be read.
+fn deleted_services(
+    tools: &Tools,
+    record: &ReleaseRecord,
+    brokers: &StatefulSetSpec,
+    target: &Target,
+) -> Vec<String> {
+    let is_for_clients = |Service { metadata, spec, .. }: Service| {
+        let pod = &brokers.template.metadata;
+        brokers.service_name != Some(metadata.name)
+            && !spec.selector.is_empty()
+            && spec.selector.iter().all(|(key, value)| pod.label(key) == Some(value))
+    };
+    let mut declared = objects_of_kind(record.manifest(), "Service");
+    declared.retain(|_, object| objects::read(object).is_ok_and(is_for_clients));
+
+    // A failed or pending revision may never have created them.
+    if declared.is_empty() || record.status() != "deployed" {
+        return Vec::new();
+    }
+
+    let Ok(live) = tools.read_large::<Service>(&kubectl::list_all(target, "services")) else {
+        return Vec::new();
+    };
+    declared.into_keys().filter(|name| live.iter().all(|it| it.metadata.name != *name)).collect()
 }
 
 fn paths_where(values: &Map<String, Value>, condition: fn(&Value) -> bool) -> BTreeSet<String> {

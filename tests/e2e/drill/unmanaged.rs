@@ -410,10 +410,13 @@ fn bad_changes(world: &mut World) {
     assert_shows(&finding, &["`fetch-certs` last exit: code 3", "spec.initContainers"]);
     assert_has(&finding, "fix", "rollout undo");
 
-    // A rollback would restore the Service, but also the old password.
+    it.world.namespace.kubectl(&["delete", "service", "mq"]);
+    it.follow("is in the Helm release, but");
+
+    // Now the same rollback would also restore the old password.
     let rotation = json!({"stringData": {"rabbitmq-password": "e2e0ConfigurationSecret2"}});
     it.world.namespace.patch("secret/mq", &rotation);
-    it.world.namespace.patch("service/mq", &json!({"spec": {"selector": {"app": "other"}}}));
+    it.world.namespace.kubectl(&["delete", "service", "mq"]);
     let page = it.mqctl("doctor").stdout;
     assert!(page.contains("`rabbitmq-password` in Secret/mq"), "{page}");
     assert!(!page.contains("rollback mq") && !page.contains("--reuse-values"), "{page}");

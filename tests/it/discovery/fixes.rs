@@ -57,8 +57,12 @@ fn from_helm(template: &str, label: &str, chart: &Value, values: &Value) -> Worl
         rendered = set.clone();
     });
 
+    rendered["spec"]["template"]["metadata"]["labels"] = json!({"role": "bus"});
+    let service = json!({"kind": "Service", "metadata": {"name": "extra"}, "spec": {"selector": {"role": "bus"}}});
+    world.object("service.extra", &service);
+
     let login = login_secret(&json!({"password": STANDARD.encode("original")}));
-    let manifest = format!("---\n# Source: {template}\n{rendered}\n---\n{login}\n");
+    let manifest = format!("---\n# Source: {template}\n{rendered}\n---\n{login}\n---\n{service}\n");
     world.write("cluster/status", &json!({"version": 1, "manifest": manifest}).to_string());
 
     let record = json!({
@@ -364,4 +368,16 @@ fn helm_is_avoided_if_it_would_overwrite_an_edited_secret() {
         assert_eq!(page.contains("keep the current password"), !is_safe, "{page}");
         assert!(!page.contains("Canary"), "{page}");
     }
+}
+
+#[test]
+fn reports_a_service_that_was_deleted_from_the_release() {
+    let world = from_chart_named("shop");
+    let doctor = || world.run(&["doctor", "--only", "NO-ENDPOINTS"]).stdout;
+    let evidence = "Service extra is in the Helm release, but doesn't exist";
+    assert!(!doctor().contains(evidence));
+
+    world.remove("cluster/service.extra");
+    let page = doctor();
+    assert!(page.contains(evidence) && page.contains(" rollback prodmq 1\n"), "{page}");
 }

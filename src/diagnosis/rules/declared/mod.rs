@@ -11,6 +11,7 @@ use crate::rabbitmq::BrokerStatus;
 pub(super) mod hosts;
 pub(super) mod listeners;
 pub(super) mod plugins;
+pub(super) mod services;
 pub(super) mod users;
 
 /// The brokers that should have everything in place. Maintenance and a shutdown both close
