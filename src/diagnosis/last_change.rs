@@ -387,7 +387,7 @@ fn in_rollouts(tools: &Tools, release: &Release, snapshot: &Snapshot) -> Option<
 }
 
 /// Whether the brokers would keep their number, their volumes and a version that can read them.
-fn can_return_to(release: &Release, snapshot: &Snapshot, old: &StatefulSetSpec) -> bool {
+pub(super) fn can_return_to(release: &Release, snapshot: &Snapshot, old: &StatefulSetSpec) -> bool {
     let Ok(current) = objects::read::<StatefulSet>(&snapshot.set) else { return false };
     let mut restored = current.clone();
     restored.spec.clone_from(old);

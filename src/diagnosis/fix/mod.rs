@@ -7,6 +7,7 @@
 
 use serde_json::{Value, json};
 
+use super::last_change::can_return_to;
 use super::lint::ChartSetting;
 use super::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::chart::families::hints::HintValues;
@@ -213,6 +214,12 @@ pub(super) fn reapply(snapshot: &Snapshot) -> Fix {
     } else if is_scaled_up(snapshot) {
         helm::manual_upgrade("with the current number of brokers in the values")
             .note("otherwise Helm removes the brokers that were added by hand")
+    } else if was_changed
+        && let Some(source) = &snapshot.cluster.chart_source
+        && !can_return_to(&snapshot.release(), snapshot, &source.workload)
+    {
+        helm::manual_upgrade("with the current image and volumes in the values")
+            .note("they were changed outside Helm, and going back could lose data")
     } else if let Some(release) = snapshot.cluster.release.get()
         && let Ok(revision) = release.revision.parse()
     {
@@ -344,10 +351,10 @@ fn describe(snapshot: &Snapshot, changes: &[Change]) -> String {
 /// Whether someone added brokers with kubectl. Any upgrade or rollback would remove them.
 pub(super) fn is_scaled_up(snapshot: &Snapshot) -> bool {
     let rendered = match snapshot.profile.discovered {
-        Some(_) => snapshot.cluster.chart_source.as_ref().and_then(|source| source.replicas),
-        None => Some(snapshot.profile.replicas.into()),
+        Some(_) => snapshot.cluster.chart_source.as_ref().and_then(|it| it.workload.replicas),
+        None => Some(snapshot.profile.replicas),
     };
-    rendered.is_some() && snapshot.set["spec"]["replicas"].as_u64() > rendered
+    rendered.is_some() && snapshot.set["spec"]["replicas"].as_u64() > rendered.map(u64::from)
 }
 
 /// The Argo CD or Flux object that would revert any change made directly in the cluster.

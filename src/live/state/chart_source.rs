@@ -21,7 +21,7 @@ use crate::rabbitmq::versions::Series;
 use crate::system::yaml;
 
 /// The chart that renders the brokers, and its place in the Helm release.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct ChartSource {
     /// The release's own chart, such as `shop-1.2.0`.
     pub(crate) title: String,
@@ -36,8 +36,8 @@ pub struct ChartSource {
     pub(crate) reuse_concern: Option<String>,
     /// The Services that Helm deployed for the brokers' clients, but that no longer exist.
     pub(crate) deleted_services: Vec<String>,
-    /// The broker count in Helm's manifest.
-    pub(crate) replicas: Option<u64>,
+    /// The brokers' workload in Helm's manifest.
+    pub(crate) workload: StatefulSetSpec,
     /// Helm 4 uses server-side apply, so fields set by kubectl cause conflicts.
     pub(crate) applies_server_side: bool,
     /// The overridden values of the brokers' chart, such as `rbac.create`.
@@ -94,7 +94,7 @@ impl ChartSource {
             regenerates_secrets,
             reuse_concern,
             deleted_services: deleted_services(tools, record, &workload.spec, target),
-            replicas: workload.storage[0].as_u64(),
+            workload: workload.spec.clone(),
             changed_values: paths_where(&values, |value| !chart::is_empty(value)),
             turned_off: paths_where(&values, |value| *value == false),
             configuration: configuration(family, &values, &defaults),

@@ -52,7 +52,7 @@ impl UnusableRecord {
 }
 
 /// What Helm's records say about a release.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct HelmRecords {
     /// The release as `helm list` would print it.
     pub(crate) release: Option<HelmRelease>,

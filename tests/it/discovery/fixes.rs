@@ -381,3 +381,16 @@ fn reports_a_service_that_was_deleted_from_the_release() {
     let page = doctor();
     assert!(page.contains(evidence) && page.contains(" rollback prodmq 1\n"), "{page}");
 }
+
+#[test]
+fn reapplying_the_release_never_undoes_a_manual_upgrade() {
+    let world = from_chart_named("shop");
+    world.remove("cluster/service.extra");
+    change(&world, "statefulset.prodmq", |set| {
+        set["metadata"]["generation"] = json!(2);
+        set["spec"]["template"]["spec"]["containers"][1]["image"] = json!("rabbitmq:4.4.0");
+    });
+
+    let page = world.run(&["doctor", "--only", "NO-ENDPOINTS"]).stdout;
+    assert!(page.contains("with the current image") && !page.contains(" rollback "), "{page}");
+}
