@@ -102,7 +102,8 @@ impl<'a> Owner<'a> {
             .chart_source
             .as_ref()
             .filter(|source| !discovered.has_operator && !source.regenerates_secrets)
-            .filter(|source| source.reuse_concern.is_none() && !is_scaled_up(snapshot));
+            .filter(|source| source.reuse_concern.is_none() && !is_scaled_up(snapshot))
+            .filter(|_| !may_have_outgrown_record(snapshot));
         match source.and_then(|source| Some((source, source.family()?))) {
             Some((source, family)) => Self::Helm(source, family),
             None => Self::Objects,
@@ -211,15 +212,9 @@ pub(super) fn reapply(snapshot: &Snapshot) -> Fix {
 
     if let Some(git) = git(snapshot) {
         Fix::manual(format!("sync {git}"))
-    } else if is_scaled_up(snapshot) {
-        helm::manual_upgrade("with the current number of brokers in the values")
-            .note("otherwise Helm removes the brokers that were added by hand")
-    } else if was_changed
-        && let Some(source) = &snapshot.cluster.chart_source
-        && !can_return_to(&snapshot.release(), snapshot, &source.workload)
-    {
-        helm::manual_upgrade("with the current image and volumes in the values")
-            .note("they were changed outside Helm, and going back could lose data")
+    } else if is_scaled_up(snapshot) || may_have_outgrown_record(snapshot) {
+        helm::manual_upgrade("with the current image, volumes and broker count in the values")
+            .note("otherwise Helm undoes any manual change to them, which can lose data")
     } else if let Some(release) = snapshot.cluster.release.get()
         && let Ok(revision) = release.revision.parse()
     {
@@ -355,6 +350,18 @@ pub(super) fn is_scaled_up(snapshot: &Snapshot) -> bool {
         None => Some(snapshot.profile.replicas),
     };
     rendered.is_some() && snapshot.set["spec"]["replicas"].as_u64() > rendered.map(u64::from)
+}
+
+/// Whether applying Helm's record could downgrade the brokers or separate them from their data.
+/// Without a recorded workload to compare, any change counts.
+fn may_have_outgrown_record(snapshot: &Snapshot) -> bool {
+    let was_changed = snapshot.set["metadata"]["generation"].as_u64() > Some(1);
+    if !was_changed || !snapshot.cluster.release.is_present() {
+        return false;
+    }
+
+    let source = snapshot.cluster.chart_source.as_ref();
+    source.is_none_or(|it| !can_return_to(&snapshot.release(), snapshot, &it.workload))
 }
 
 /// The Argo CD or Flux object that would revert any change made directly in the cluster.

@@ -383,7 +383,7 @@ fn reports_a_service_that_was_deleted_from_the_release() {
 }
 
 #[test]
-fn reapplying_the_release_never_undoes_a_manual_upgrade() {
+fn advice_never_undoes_a_manual_upgrade() {
     let world = from_chart_named("shop");
     world.remove("cluster/service.extra");
     change(&world, "statefulset.prodmq", |set| {
@@ -393,4 +393,7 @@ fn reapplying_the_release_never_undoes_a_manual_upgrade() {
 
     let page = world.run(&["doctor", "--only", "NO-ENDPOINTS"]).stdout;
     assert!(page.contains("with the current image") && !page.contains(" rollback "), "{page}");
+
+    let fix = memory_fix(&world);
+    assert!(fix.contains("kubectl patch") && !fix.contains("--reuse-values"), "{fix}");
 }
