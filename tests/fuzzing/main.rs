@@ -42,15 +42,28 @@ fn main() -> ExitCode {
         println!("`{argument}` is not a valid number of inputs");
         return ExitCode::from(64);
     };
+    let only = std::env::args().nth(2);
+    let readers: Vec<&Reader> = READERS
+        .iter()
+        .filter(|reader| only.as_ref().is_none_or(|name| name == reader.name))
+        .collect();
+    if readers.is_empty() {
+        println!("the readers are {}", READERS.map(|reader| reader.name).join(", "));
+        return ExitCode::from(64);
+    }
+
     let seed = std::env::var("MQCTL_FUZZ_SEED").ok().and_then(|text| text.parse().ok());
     let seed = seed.unwrap_or_else(|| fastrand::u64(..));
     println!("MQCTL_FUZZ_SEED={seed} reproduces these inputs");
     std::panic::set_hook(Box::new(|_| {}));
-    let good = READERS
-        .iter()
-        .filter(|reader| Run::new(reader, inputs / reader.share, seed).passes())
-        .count();
-    if good == READERS.len() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+
+    let mut code = ExitCode::SUCCESS;
+    for reader in readers {
+        if !Run::new(reader, inputs / reader.share, seed).passes() {
+            code = ExitCode::FAILURE;
+        }
+    }
+    code
 }
 
 /// One reader and all its inputs.
@@ -79,8 +92,8 @@ impl Run {
         let begun = Instant::now();
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         std::thread::scope(|scope| {
-            for number in 0..threads {
-                scope.spawn(move || self.work(number));
+            for _ in 0..threads {
+                scope.spawn(|| self.work());
             }
         });
         let (made, seconds) = (self.made.load(Ordering::SeqCst), begun.elapsed().as_secs_f64());
@@ -94,14 +107,16 @@ impl Run {
         self.report()
     }
 
-    fn work(&self, number: usize) {
-        // Each thread generates different inputs, reproducibly for a given seed.
-        let number = u64::try_from(number).unwrap_or_default();
-        let mut mutator =
-            Mutator::new(self.seed.wrapping_add(number), &self.seeds, self.reader.words);
-        while self.made.fetch_add(BATCH, Ordering::SeqCst) + BATCH <= self.inputs
-            && !self.broken.load(Ordering::SeqCst)
-        {
+    fn work(&self) {
+        loop {
+            let first = self.made.fetch_add(BATCH, Ordering::SeqCst);
+            if first + BATCH > self.inputs || self.broken.load(Ordering::SeqCst) {
+                break;
+            }
+
+            // Seeding each batch makes the inputs independent of the threads' number and timing.
+            let seed = self.seed.wrapping_add(first as u64);
+            let mut mutator = Mutator::new(seed, &self.seeds, self.reader.words);
             for _ in 0..BATCH {
                 self.read(&mutator.next());
             }
