@@ -6,8 +6,7 @@ use crate::rabbitmq::log::events;
 
 /// Returns why the broker's latest start failed, falling back to the previous start.
 pub(crate) fn last_reasons(broker: &BrokerSnapshot) -> Vec<String> {
-    let reasons = events::reasons(&broker.log);
-    if reasons.is_empty() { events::reasons(&broker.previous_log) } else { reasons }
+    events::latest_reasons(&broker.log, &broker.previous_log)
 }
 
 /// Returns the first matching event in the current or previous container log, or `None` if the

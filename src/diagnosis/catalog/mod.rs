@@ -124,6 +124,7 @@ pub(crate) enum Name {
     ForcedBoot,
     GlobalPrefetch,
     Inconsistent,
+    InvalidConfiguration,
     KilledByProbe,
     NoLeader,
     NoTables,

@@ -11,6 +11,7 @@
 - cause: a broker cannot start because its configuration is invalid
   code: NOT-READY
   origin: pasted
+  name: invalid-configuration
   symptom: true
   patterns:
     - failed_to_prepare_configuration

@@ -360,8 +360,7 @@ impl PartialReading {
         let started = self.started();
         let unread = self.reading.as_ref().err().cloned();
         let is_separate_broker = self.has_failed_to_join();
-        let boot_errors =
-            self.logs.iter().map(|log| events::reasons(log)).find(|it| !it.is_empty());
+        let boot_errors = events::latest_reasons(&self.logs[0], &self.logs[1]);
         let (mut reading, origin) = saved.select(&self.pod.name, self.reading.ok());
         if is_separate_broker {
             reading = reading.map(|reading| BrokerReading::blank(&self.pod.name, reading.taken));
@@ -373,7 +372,7 @@ impl PartialReading {
             is_separate_broker,
             crashes: matches!(self.pod.state, PodState::Crashed(_)),
             damage: if runs { None } else { Damage::from_logs(&self.logs) },
-            boot_errors: boot_errors.unwrap_or_default(),
+            boot_errors,
             phase,
             started,
             reading,

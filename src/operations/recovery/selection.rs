@@ -4,6 +4,7 @@ use anyhow::Result;
 
 use super::outage::Outage;
 use super::start_first::ForceBootMethod;
+use crate::diagnosis::catalog::Name;
 use crate::diagnosis::evidence::{BrokerEvidence, Conclusion};
 use crate::diagnosis::strategy::table::{last_resort, rebuild_hint};
 use crate::diagnosis::strategy::{
@@ -133,8 +134,8 @@ fn unrecoverable_crash(node: &BrokerEvidence, brokers: usize) -> Option<String> 
     }
 
     let pod = &node.pod;
-    let failed_with = |text: &str| node.boot_errors.iter().any(|error| error.contains(text));
-    if failed_with("failed_to_prepare_configuration") {
+    let invalid = Name::InvalidConfiguration.pattern();
+    if node.boot_errors.iter().any(|error| invalid.is_match(error)) {
         return Some(format!("{pod} has an invalid configuration"));
     }
 
@@ -142,7 +143,7 @@ fn unrecoverable_crash(node: &BrokerEvidence, brokers: usize) -> Option<String> 
     let has_no_peers = brokers == 1
         && node.reading.is_some()
         && node.listed_members().len() <= 1
-        && !failed_with("timeout_waiting_for");
+        && !node.boot_errors.iter().any(|error| error.contains("timeout_waiting_for"));
     has_no_peers.then(|| format!("{pod} keeps crashing, and it has no peers to wait for"))
 }
 

@@ -102,6 +102,12 @@ pub(crate) fn reasons(log: &str) -> Vec<String> {
     reasons
 }
 
+/// Like [`reasons`], but falls back to the previous container's log.
+pub(crate) fn latest_reasons(current: &str, previous: &str) -> Vec<String> {
+    let latest = reasons(current);
+    if latest.is_empty() { reasons(previous) } else { latest }
+}
+
 /// Returns every event in the log, each as one line.
 pub(crate) fn all(log: &str) -> Vec<String> {
     events(log, |_| true)

@@ -57,6 +57,9 @@ fn assert_only_suggests_doctor(world: &World) {
 #[test]
 fn no_strategy_applies_to_an_invalid_configuration() {
     assert_only_suggests_doctor(&failing_with("{error,failed_to_prepare_configuration}"));
+
+    // This is how 3.10 reports a syntax error.
+    assert_only_suggests_doctor(&failing_with("{error,failed_to_parse_configuration_file}"));
 }
 
 #[test]
