@@ -51,6 +51,8 @@ pub struct Diagnosis<'a> {
     asides: Vec<Aside>,
     /// The layer of each finding that the filter hides.
     hidden: Vec<Layer>,
+    /// Whether the filter hides something that makes the release unhealthy.
+    hides_fault: bool,
     /// The layer of each visible finding, including consequences.
     shown: Vec<Layer>,
     verdict: Verdict,
@@ -98,6 +100,8 @@ impl<'a> Diagnosis<'a> {
     pub fn new(target: &'a Target, snapshot: &'a Snapshot, filter: &CodeFilter) -> Self {
         let (selected, hidden): (Vec<_>, Vec<_>) =
             findings(snapshot).into_iter().partition(|(_, finding)| filter.selects(finding.code));
+        let hides_fault = hidden.iter().any(|(_, finding)| finding.severity == Severity::Error)
+            || snapshot.problems.iter().any(|problem| !filter.selects(problem.code));
         let hidden = hidden.into_iter().map(|(layer, _)| layer).collect();
         let shown = selected.iter().map(|(layer, _)| *layer).collect();
         let mut groups = group_by_cause(selected);
@@ -121,7 +125,7 @@ impl<'a> Diagnosis<'a> {
             verdict => verdict,
         };
 
-        Self { target, snapshot, groups, symptoms, asides, hidden, shown, verdict }
+        Self { target, snapshot, groups, symptoms, asides, hidden, hides_fault, shown, verdict }
     }
 
     pub fn verdict(&self) -> Verdict {
@@ -210,7 +214,11 @@ impl<'a> Diagnosis<'a> {
 
     /// For example, `unhealthy · 1 error · 2 of 3 brokers running`.
     fn summary(&self) -> Text {
-        let mut parts = vec![self.verdict.text()];
+        let verdict = match self.verdict {
+            Verdict::Healthy if self.hides_fault => Style::Warning.text("problems hidden"),
+            verdict => verdict.text(),
+        };
+        let mut parts = vec![verdict];
 
         let errors = self.count_of(Severity::Error);
         let application_warnings = self

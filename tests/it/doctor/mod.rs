@@ -297,6 +297,7 @@ fn says_that_findings_are_hidden() {
     for filter in [["--suppress", "IMG"], ["--only", "SPLIT"]] {
         let run = world.run(&[&DOCTOR[..], &filter].concat());
         assert!(run.stdout.contains(" hidden\n"), "{run}");
+        assert!(!run.stdout.contains(" healthy"), "{run}");
     }
 }
 
