@@ -11,6 +11,7 @@ use super::record::{ReleaseRecord, objects_of_kind};
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::kube::{kubectl, objects};
+use crate::system::units::is_dns_name;
 use crate::system::{parallel, yaml};
 use crate::text::printable::one_line;
 
@@ -142,11 +143,15 @@ pub(crate) fn concern_about_secrets(
 
     let mut overwritten = Vec::new();
     for name in names {
+        if !is_dns_name(name) {
+            return Some(format!("`{}` is not a valid name for a Secret", one_line(name)));
+        }
+
         // Unlike `read`, this stays out of bundles.
         let query =
             kubectl::list_all(target, "secrets").with_fields(&format!("metadata.name={name}"));
         let Ok(found) = tools.read_large::<Value>(&query) else {
-            return Some(format!("mqctl couldn't read Secret/{}", one_line(name)));
+            return Some(format!("mqctl couldn't read Secret/{name}"));
         };
 
         for live in found.iter().filter(|it| objects::name(it) == name) {
