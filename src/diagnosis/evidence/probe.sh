@@ -178,7 +178,7 @@ traffic() {
 
 # A broker takes a while to respond, so get on with the rest. Its peer log is only needed if it isn't running.
 case $vm in
-  yes) { files; names; } & ;;
+  yes) { files; names; } & reader=$! ;;
   waits) files; peers & ;;
   *) files ;;
 esac
@@ -187,6 +187,9 @@ if [ "$vm" != no ]; then
   ask_broker
   answer=$(print_answer 1 2>&1)
   reached=$?
+
+  # If the reader was killed, its missing sections would look like missing data.
+  if [ "$vm" = yes ]; then wait "$reader" || exit; fi
   wait
   section vm
   case $reached:$answer in
