@@ -95,6 +95,16 @@ impl Context {
         variable(name)
     }
 
+    /// Whether a variable is set to nothing, which is how GitHub Actions passes a missing secret.
+    #[expect(
+        clippy::unused_self,
+        clippy::disallowed_methods,
+        reason = "I/O boundary: reads the environment"
+    )]
+    pub(crate) fn is_empty_variable(&self, name: &str) -> bool {
+        std::env::var_os(name).is_some_and(|value| value.is_empty())
+    }
+
     /// Who is running mqctl, for the Lease and the history. If the API server doesn't say, this is
     /// the local user and host, such as `alice@laptop`.
     pub(crate) fn user(&self, target: &Target) -> String {

@@ -190,6 +190,9 @@ pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
 
     let local = credentials::for_init(context, profile)?;
     let mut credentials = credentials::check_against_cluster(local, profile, &mut state)?;
+    if !state.has_existing_data() {
+        credentials::require_usable_variable(&credentials, profile)?;
+    }
 
     let plan = create::init(&InitInput {
         files: read_files(&draft, may_replace(args, context))?,

@@ -196,6 +196,21 @@ pub(crate) fn for_init(context: &Context, profile: &Profile) -> Result<ResolvedC
     Ok(credentials)
 }
 
+/// Refuses a password that `init` was given if the chart would mangle it, before it gets saved.
+pub(crate) fn require_usable_variable(
+    credentials: &ResolvedCredentials,
+    profile: &Profile,
+) -> Result<(), Failure> {
+    if let CredentialOrigin::Variable(name) = credentials.origin(SecretKind::Password)
+        && let Some(password) = credentials.secrets.get(SecretKind::Password)
+        && let Some(problem) = profile.password_problem(password)
+    {
+        return Err(Failure::before_changes(ErrorKind::Usage, format!("`${name}`: {problem}"))
+            .hint("choose another password, or unset the variable to generate one"));
+    }
+    Ok(())
+}
+
 /// Keeps child processes from inheriting [`VARIABLES`].
 pub(crate) fn withhold_variables() {
     process::remove_from_env(VARIABLES.map(|(_, name)| name.to_owned()).into());
@@ -212,19 +227,43 @@ pub(crate) fn fill_from_variables(
     let (set, unset): (Vec<_>, Vec<_>) = VARIABLES
         .into_iter()
         .filter(|(kind, _)| missing.contains(kind))
-        .partition(|(_, name)| context.variable(name).is_some());
+        .map(|(_, name)| name)
+        .partition(|name| context.variable(name).is_some());
 
-    if let ([(_, given)], [(_, forgotten)]) = (set.as_slice(), unset.as_slice()) {
-        let message = format!("`${given}` is set, but `${forgotten}` is not");
+    let mistake = if let ([given], [forgotten]) = (set.as_slice(), unset.as_slice()) {
+        Some(format!("`${given}` is set, but `${forgotten}` is not"))
+    } else {
+        let empty = unset.iter().find(|name| context.is_empty_variable(name));
+        empty.map(|name| format!("`${name}` is empty"))
+    };
+    if let Some(message) = mistake {
         return Err(Failure::before_changes(ErrorKind::Usage, message)
-            .hint("set both, or unset both to generate new credentials")
+            .hint("set both RABBITMQ_COOKIE and RABBITMQ_PASSWORD, or unset both to generate them")
             .into());
     }
 
-    // Treating them as the profile's sources keeps them out of the pipeline's checkout.
-    for (kind, name) in set {
+    for (kind, name) in VARIABLES {
+        if context.variable(name).is_none() {
+            continue;
+        }
+
         let source = SecretSource::Env(name.to_owned());
-        let secret = resolve(context, profile, kind, &source)?;
+        let given = resolve(context, profile, kind, &source);
+        let stored = credentials.secrets.get(kind).map(Secret::fingerprint);
+        let secret = match (credentials.origin(kind), given) {
+            (CredentialOrigin::Generated, given) => given?,
+            (CredentialOrigin::Cluster, Ok(given)) if Some(given.fingerprint()) == stored => given,
+            (CredentialOrigin::Cluster, _) => {
+                output::print_warning(format!(
+                    "ignoring `${name}`, which differs from the release's {kind}"
+                ));
+                continue;
+            }
+            _ => continue,
+        };
+
+        // Treating it as one of the profile's sources keeps it out of the pipeline's checkout.
+        credentials.origins.retain(|(known, _)| *known != kind);
         credentials.insert(kind, secret, CredentialOrigin::Profile(source.to_string()));
     }
     Ok(())
@@ -450,10 +489,20 @@ fn not_found_error(
         volumes.join(", ")
     );
 
+    // Variables aren't picked up automatically here, because they may belong to another release.
+    let sources: Vec<String> = VARIABLES
+        .iter()
+        .filter(|(kind, _)| missing.contains(kind))
+        .map(|(kind, name)| format!("{}: {{env: {name}}}", kind.key()))
+        .collect();
+    let from_variables = Text::setting(format!("credentials: {{{}}}", sources.join(", ")))
+        .comment("in the profile, to supply the originals");
+
     let file = secrets_file::secrets_file_path(&profile.path, &profile.name);
     Failure::before_changes(ErrorKind::Mismatch, message)
         .hint(hint_for_missing(missing, profile, state))
         .hint(format!("or restore {} (keys erlangCookie, password; chmod 600)", file.display()))
+        .hint(from_variables)
         .code(ErrorCode::CredUnknown)
         .into()
 }

@@ -114,6 +114,7 @@ fn install_suggests_adopt_for_missing_credentials() {
     hint: read them from the brokers:
           mqctl credentials adopt prodmq
     hint: or restore profiles/prodmq.secrets.yaml (keys erlangCookie, password; chmod 600)
+    hint: credentials: {erlangCookie: {env: RABBITMQ_COOKIE}, password: {env: RABBITMQ_PASSWORD}}   # in the profile, to supply the originals
     see: mqctl explain CRED-UNKNOWN
     ");
     let one_is_lost = World::installed();
@@ -130,6 +131,7 @@ fn install_suggests_adopt_for_missing_credentials() {
           then
           mqctl install prodmq
     hint: or restore profiles/prodmq.secrets.yaml (keys erlangCookie, password; chmod 600)
+    hint: credentials: {erlangCookie: {env: RABBITMQ_COOKIE}}   # in the profile, to supply the originals
     see: mqctl explain CRED-UNKNOWN
     ");
 }

@@ -97,6 +97,7 @@ fn reinstalls_on_existing_volumes_with_new_secrets() {
           then
           mqctl install prodmq
     hint: or restore profiles/prodmq.secrets.yaml (keys erlangCookie, password; chmod 600)
+    hint: credentials: {erlangCookie: {env: RABBITMQ_COOKIE}, password: {env: RABBITMQ_PASSWORD}}   # in the profile, to supply the originals
     see: mqctl explain CRED-UNKNOWN
     ");
     assert_snapshot!(refused(&world, &ADOPT), @"

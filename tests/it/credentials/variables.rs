@@ -90,3 +90,47 @@ fn a_first_install_refuses_only_one_of_the_variables() {
     run.assert_unchanged();
     assert!(run.stderr.contains("but `$RABBITMQ_PASSWORD` is not"), "{run}");
 }
+
+#[test]
+fn a_first_install_refuses_an_empty_variable() {
+    let world = World::new();
+    let run =
+        world.run_with(("RABBITMQ_COOKIE", ""), &["install", "prodmq", "--yes"]).assert_exit(64);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("`$RABBITMQ_COOKIE` is empty"), "{run}");
+}
+
+#[test]
+fn a_reinstall_compares_a_variable_with_the_secret() {
+    for (given, matches) in [(PASSWORD, true), ("another-password", false)] {
+        let world = World::installed();
+        world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
+        world.remove(SECRETS_FILE);
+
+        let run = world
+            .run_with(("RABBITMQ_PASSWORD", given), &["install", "prodmq", "--yes"])
+            .assert_exit(0);
+        assert_eq!(
+            run.stderr.matches("ignoring `$RABBITMQ_PASSWORD`").count(),
+            usize::from(!matches),
+            "{run}"
+        );
+        assert!(!read(&world, SECRETS_FILE).contains(given));
+    }
+}
+
+#[test]
+fn existing_volumes_take_the_variables_once_the_profile_names_them() {
+    let world = World::installed();
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
+    world.remove("cluster/secret.prodmq-mqctl-credentials");
+    world.write(SECRETS_FILE, &format!("erlangCookie: {COOKIE}\n"));
+    let install =
+        || world.run_with(("RABBITMQ_PASSWORD", PASSWORD), &["install", "prodmq", "--yes"]);
+
+    let refused = install().assert_exit(78);
+    let mut hints = refused.stderr.lines().filter_map(|line| line.strip_prefix("hint: "));
+    let setting = hints.find(|hint| hint.starts_with("credentials:")).unwrap();
+    world.write(FILE, &format!("{}{setting}\n", read(&world, FILE)));
+    install().assert_exit(0);
+}

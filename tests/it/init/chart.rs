@@ -3,7 +3,7 @@
 use insta::assert_snapshot;
 
 use crate::charts::external::CHARTS;
-use crate::harness::world::World;
+use crate::harness::world::{SECRETS_FILE, World};
 use crate::init::{FILE, read, world};
 
 const INIT: [&str; 4] = ["init", "prodmq", "--yes", "--chart"];
@@ -114,4 +114,15 @@ fn checks_the_image_against_the_chosen_chart() {
     let stable = format!("{CHARTS}/stable-like");
     world.run(&[&INIT[..], &[&stable], &image].concat()).assert_exit(0);
     assert!(settings(&world).contains(image[1]));
+}
+
+#[test]
+fn refuses_a_given_password_that_the_chart_would_change() {
+    let world = world();
+    let chart = format!("{CHARTS}/stable-like");
+    let init = [&INIT[..], &[&chart]].concat();
+
+    let run = world.run_with(("RABBITMQ_PASSWORD", "p@ss/word"), &init).assert_exit(64);
+    assert!(run.stderr.contains("`$RABBITMQ_PASSWORD`: the chart puts it"), "{run}");
+    assert!(!world.path(SECRETS_FILE).exists());
 }

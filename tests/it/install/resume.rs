@@ -158,6 +158,7 @@ fn generates_no_new_secrets_for_existing_volumes() {
     hint: read them from the brokers:
           mqctl credentials adopt prodmq
     hint: or restore profiles/prodmq.secrets.yaml (keys erlangCookie, password; chmod 600)
+    hint: credentials: {erlangCookie: {env: RABBITMQ_COOKIE}, password: {env: RABBITMQ_PASSWORD}}   # in the profile, to supply the originals
     see: mqctl explain CRED-UNKNOWN
     ");
 }
