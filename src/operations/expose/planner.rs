@@ -152,7 +152,7 @@ pub(crate) fn reach(input: &ExposeInput<'_>) -> Option<Step> {
     Some(
         Step::reads(Verb::WAIT_FOR, "the external address", detail)
             .action(check)
-            .done("The external address is ready"),
+            .done("The external address is assigned"),
     )
 }
 

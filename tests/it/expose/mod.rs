@@ -72,7 +72,7 @@ fn opens_and_tests_a_node_port() {
     stderr | Use -v to see both steps.
     stderr | 
     stderr |    0.0s Created Service prodmq-external
-    stderr |    0.0s The external address is ready
+    stderr |    0.0s The external address is assigned
     1. reads helm list --filter '^prodmq$' --output json --deployed --failed --pending --uninstalling --uninstalled --superseded --namespace rabbitmq --kube-context test
     2. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_credentials:open_users
     3. CHANGES kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
@@ -211,7 +211,7 @@ fn warns_if_the_load_balancer_does_not_answer() {
     stderr | 
     stderr |    0.0s Created Service prodmq-external
     stderr | warning: cannot connect to 127.83.0.1:5672 from 127.0.0.1: connection refused; test it from a client's network
-    stderr |    0.0s The external address is ready
+    stderr |    0.0s The external address is assigned
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     2. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_credentials:open_users
     3. CHANGES kubectl TARGET create '--validate=false' --filename - --output json

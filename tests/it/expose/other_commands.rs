@@ -103,7 +103,7 @@ fn install_creates_the_service_of_the_profile() {
        0.0s (3 brokers become ready)
        0.0s The cluster is healthy, and `user` can log in
     warning: cannot connect to 127.83.0.1:5672 from 127.0.0.1: connection refused; test it from a client's network
-       0.0s The external address is ready
+       0.0s The external address is assigned
        0.0s The release matches the profile
     ");
     world.run(&["install", "prodmq"]).assert_exit(0).assert_unchanged();
