@@ -125,6 +125,12 @@ impl Fix {
         Self::deleting(target.kubectl(&["delete", "pod"]).args(flags).args(pods), pods)
     }
 
+    /// Deletes pods that may be replaced at once. kubectl can mistake the new pod for the old one
+    /// and wait forever (kubernetes/kubernetes issue 135562).
+    pub(crate) fn delete_stuck_pods(target: &Target, pods: &[&str]) -> Self {
+        Self::delete_pods(target, &["--ignore-not-found", "--wait=false"], pods)
+    }
+
     /// Like [`Self::delete_pods`], for a command that's already built.
     pub(crate) fn deleting(command: Command, pods: &[&str]) -> Self {
         Self::run(command, Impact::DeletesPods(pods.iter().map(|&pod| pod.to_owned()).collect()))

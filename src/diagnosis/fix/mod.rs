@@ -396,7 +396,7 @@ fn delete_stuck_pods(snapshot: &Snapshot) -> Option<Fix> {
         return None;
     }
 
-    Some(Fix::delete_pods(&snapshot.target, &["--ignore-not-found"], &names(&stuck)))
+    Some(Fix::delete_stuck_pods(&snapshot.target, &names(&stuck)))
 }
 
 /// Returns the command that gets a change into the pods, if one is needed. `has_rollout` is true if

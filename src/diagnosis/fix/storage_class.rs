@@ -55,7 +55,7 @@ pub(crate) fn change(snapshot: &Snapshot, class: &str) -> Option<Fix> {
             snapshot.kubectl(&["delete", "--interactive=false", "--wait=false", "--filename", "-"]);
         commands.push(read.pipe(Command::new(["jq", unbound])).pipe(delete));
         let recreate: Fix = commands.into_iter().map(Fix::in_place).collect();
-        recreate.then(Fix::delete_pods(&snapshot.target, &["--ignore-not-found"], &names(&pending)))
+        recreate.then(Fix::delete_stuck_pods(&snapshot.target, &names(&pending)))
     };
     Some(fix.note(format!("set this class in {} too", live.source())))
 }

@@ -148,7 +148,7 @@ fn a_mistyped_profile_is_corrected_instead_of_installed() {
 fn no_fix_needs_a_profile() {
     let world = without_mqctl(doctor::without_image());
     let report = world.run(&["doctor", "-o", "json"]).assert_exit(4).json();
-    assert_snapshot!(report["findings"][0]["fix"].as_str().unwrap(), @"kubectl --context test --namespace rabbitmq edit statefulset/prodmq && kubectl --context test --namespace rabbitmq delete pod --ignore-not-found prodmq-2   # in the editor, correct the image name and tag; make the same change in its manifests");
+    assert_snapshot!(report["findings"][0]["fix"].as_str().unwrap(), @"kubectl --context test --namespace rabbitmq edit statefulset/prodmq && kubectl --context test --namespace rabbitmq delete pod --ignore-not-found --wait=false prodmq-2   # in the editor, correct the image name and tag; make the same change in its manifests");
 }
 
 #[test]
