@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use super::rejected::reasons_with;
 use crate::chart::settings::Place;
+use crate::diagnosis::catalog::Name;
 use crate::diagnosis::evidence::EMPTY_SCHEMA_TABLES;
 use crate::diagnosis::evidence::metadata_repair::MetadataRepair;
 use crate::diagnosis::finding::{Finding, pods_do};
@@ -31,8 +33,11 @@ pub(super) fn metadata_lost(snapshot: &Snapshot) -> Option<Finding> {
                 forget a broker";
     let can_repair = MetadataRepair::from_evidence(&snapshot.evidence).is_ok();
 
+    // This also explains why the upgraded broker keeps crashing.
+    let upgraded =
+        snapshot.not_running().filter(|it| reasons_with(it, Name::FlagUnsupported).is_some());
     let finding = Finding::error(ErrorCode::MetadataLost, title)
-        .subjects(pods)
+        .subjects(pods.into_iter().chain(upgraded.map(BrokerSnapshot::name)))
         .evidence(format!("Mnesia has only {EMPTY_SCHEMA_TABLES} tables left, out of more than 20"))
         .fix(Fix::operation(mqctl!["recover", snapshot.profile.name]));
     Some(if can_repair { finding.caution(risk) } else { finding.risk(risk) })

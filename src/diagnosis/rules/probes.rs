@@ -65,6 +65,7 @@ pub(super) fn kill(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Findi
         let title = format!("the {probe} is restarting {pod} before it can finish booting");
         Finding::error(ErrorCode::ProbeKill, title)
             .evidence(format!("kubelet: {}", kill.message))
+            .possible_causes(["the boot is slow", "the boot is stuck, so more time won't help"])
             .fix(more_time_to_boot(snapshot, broker, probe)?)
             .caution("each interrupted boot makes the next one longer")
     };

@@ -383,6 +383,17 @@ fn recorded_states_cover_the_other_codes() {
 }
 
 #[test]
+fn lost_metadata_explains_the_crash_of_the_upgraded_broker() {
+    let mut scenario = recorded("metadata-taken-away-by-a-refused-step");
+    waits(&mut scenario, 2, "CrashLoopBackOff", "");
+    scenario.logs[2] = "\
+        2026-11-22 14:50:29.766143+00:00 [error] <0.566.0> Feature flags: `amqp_filter_set_bug`: unsupported; aborting\n\
+        2026-11-22 14:50:29.776310+00:00 [error] <0.209.0> Error during startup: {error,unsupported}\n".into();
+
+    assert_eq!(scenario.codes(), [ErrorCode::MetadataLost], "{}", scenario.page());
+}
+
+#[test]
 fn warns_about_an_unavailable_image_of_running_brokers() {
     let image = |s: &mut Scenario, n: usize| {
         s.pod(n)["spec"]["containers"][0]["image"] = json!("docker.io/bitnami/rabbitmq:3.13.7");

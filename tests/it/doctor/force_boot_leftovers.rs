@@ -124,10 +124,13 @@ fn reads_events_if_a_container_restarts_repeatedly() {
     world.object("event.1", &killed("prodmq-2", "2026-11-22T08:54:25Z"));
     let run = world.run(&["doctor", "prodmq"]).assert_exit(4);
     run.assert_unchanged();
-    assert_snapshot!(run.stdout.lines().skip_while(|line| !line.contains("PROBE-KILL")).take(6).collect::<Vec<_>>().join("\n"), @"
+    assert_snapshot!(run.stdout.lines().skip_while(|line| !line.contains("PROBE-KILL")).take(9).collect::<Vec<_>>().join("\n"), @"
     × PROBE-KILL  the livenessProbe is restarting prodmq-2 before it can finish booting
         kubelet: Container rabbitmq failed liveness probe, will be restarted
         last exit: code 0 after 4m 30s, 3 restarts
+        possible causes:
+          - the boot is slow
+          - the boot is stuck, so more time won't help
         fix:   values: {livenessProbe: {enabled: false}}   # in the profile
         then:  mqctl upgrade prodmq
         risk:  the brokers restart one at a time, so clients have to reconnect and transient messages are lost; each interrupted boot makes the next one longer

@@ -218,6 +218,18 @@ fn reports_a_peer_whose_name_does_not_resolve() {
 }
 
 #[test]
+fn a_peer_that_is_stopping_need_not_resolve() {
+    let world = without_names();
+    let text = std::fs::read_to_string(world.path("cluster/pod.prodmq-0")).unwrap();
+    let mut pod: Value = serde_json::from_str(&text).unwrap();
+    pod["metadata"]["deletionTimestamp"] = "2100-01-01T00:00:00Z".into();
+    world.object("pod.prodmq-0", &pod);
+
+    let run = world.run(&DOCTOR).assert_exit(4);
+    assert!(!run.stdout.contains("cannot resolve"), "{run}");
+}
+
+#[test]
 fn prints_findings_as_json() {
     let json = without_image().run(&[&DOCTOR[..], &["-o", "json"]].concat()).assert_exit(4).json();
     assert_eq!((&json["kind"], &json["healthy"]), (&"Findings".into(), &false.into()));

@@ -115,7 +115,12 @@ fn node_name(snapshot: &Snapshot, broker: &BrokerSnapshot, lookup: &Lookup) -> O
 
     let peer = snapshot.brokers.iter().find(|peer| peer.name() == pod_of(&lookup.host))?;
     let address = peer.pod.object.status.ip.as_deref()?;
-    let is_published = peer.pod.state == PodState::Ready || !dns::hides_waiting_pods(snapshot);
+    let is_published = match peer.pod.state {
+        PodState::Ready => true,
+        // The record disappears before the pod does.
+        PodState::Terminating => false,
+        _ => !dns::hides_waiting_pods(snapshot),
+    };
     (is_published && is_due_in_dns(snapshot, peer))
         .then(|| format!("{}, whose pod IP is {address}", peer.name()))
 }
