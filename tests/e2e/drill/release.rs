@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::advice::Advised;
+use super::advice::{Advised, printed_fix};
 use super::faults::Fault;
 use super::ledger::{DUE, Ledger, Loss};
 use super::symptoms;
@@ -72,12 +72,12 @@ impl Release {
                 release.advised.read_finding(finding["message"].as_str().expect("a message"));
             }
 
-            if let Some(repair) = fault.repair {
+            let repair = fault.repair.unwrap_or(|_| ());
+            if let Some(remedy) = fault.remedy {
                 repair(release);
-            }
-            match fault.remedy {
-                Some(remedy) => remedy(release),
-                None => release.follow_fix(&report["findings"][0]),
+                remedy(release);
+            } else {
+                release.follow_fix(&report["findings"][0], repair);
             }
             broken
         });
@@ -146,8 +146,11 @@ impl Release {
             .collect()
     }
 
-    fn follow_fix(&mut self, finding: &Value) {
-        self.advised.follow(&mut self.world, finding);
+    /// Reads the fix before doing any manual `repair`, which may make the finding disappear.
+    fn follow_fix(&mut self, finding: &Value, repair: fn(&mut Self)) {
+        let fix = printed_fix(finding, || self.world.mqctl(&["doctor", NAME]));
+        repair(self);
+        self.advised.paste(&mut self.world, &fix);
         self.fixed.push(finding.clone());
     }
 
@@ -168,7 +171,7 @@ impl Release {
             if finding.is_null() || self.fixed.len() == MOST_FIXES {
                 return Err(report);
             }
-            self.follow_fix(finding);
+            self.follow_fix(finding, |_| ());
         }
     }
 

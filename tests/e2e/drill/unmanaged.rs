@@ -464,7 +464,8 @@ fn version_jump(world: &mut World) {
         json!({"image": plain_helm::image_values(&repository, &tag)})
     };
     let mut values = bitnami_values(world, image(OLD));
-    merge(&mut values, json!({"rbac": {"create": false}}));
+    // Without `debug`, the image discards the log of its first boot.
+    merge(&mut values, json!({"rbac": {"create": false}, "image": {"debug": true}}));
     install(world, &Family::Bitnami.chart(world), &values);
 
     let mut it = Installation::new(world);

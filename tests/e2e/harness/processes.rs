@@ -47,12 +47,14 @@ impl Watcher {
     }
 }
 
-/// Returns whether the group contains a Helm process with this subcommand.
+/// Returns whether the group contains a Helm process with this subcommand, other than a preview.
 pub(crate) fn runs(group: u32, verb: &str) -> bool {
     let entries = std::fs::read_dir("/proc").expect("Linux");
     let is_it = |path: &Path| {
         let arguments = text(&path.join("cmdline"));
-        group_of(path) == Some(group) && arguments.split(' ').nth(1) == Some(verb)
+        group_of(path) == Some(group)
+            && arguments.split(' ').nth(1) == Some(verb)
+            && !arguments.contains("--dry-run")
     };
     entries.flatten().any(|entry| is_it(&entry.path()))
 }

@@ -48,7 +48,7 @@ pub(crate) fn kill_in_helm(world: &World, args: &[&str], point: &Point) {
     let watch = Watch::start(world);
     watch.until_seen(point.revision, point.times - 1);
     let run = world.start(args);
-    let begun = becomes(Duration::from_secs(120), || processes::runs(run.group(), point.verb));
+    let begun = becomes(STEP, || processes::runs(run.group(), point.verb));
     assert!(begun, "no helm {} was seen:\n{}", point.verb, run.stderr());
     slowly(&run, || watch.seen(point.revision) >= point.times);
     run.signal("KILL");

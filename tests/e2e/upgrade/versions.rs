@@ -45,15 +45,16 @@ fn from_3_10() {
         "3.11.99-missing",
         "--yes",
         "--timeout",
-        "45s",
+        "2m",
     ]);
     assert!(
         stopped.code != Some(0) && !stopped.stderr.contains("Enabled the 3.11 feature flags"),
         "{}",
         stopped.summary()
     );
-    assert_eq!(tag_in_profile(&world), KHEPRI);
-    world.mqctl(&["upgrade", NAME, "--to", "3.10", "--yes"]).expect(0);
+
+    // The trial broker finds out before the release or the profile changes.
+    stopped.assert_stderr(&["3.11.99-missing", "nothing was changed"]);
     assert_eq!(tag_in_profile(&world), OLD);
     assert_back(&world, &password);
 }
