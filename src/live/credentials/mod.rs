@@ -489,20 +489,14 @@ fn not_found_error(
         volumes.join(", ")
     );
 
-    // Variables aren't picked up automatically here, because they may belong to another release.
-    let sources: Vec<String> = VARIABLES
-        .iter()
-        .filter(|(kind, _)| missing.contains(kind))
-        .map(|(kind, name)| format!("{}: {{env: {name}}}", kind.key()))
-        .collect();
-    let from_variables = Text::setting(format!("credentials: {{{}}}", sources.join(", ")))
-        .comment("in the profile, to supply the originals");
-
     let file = secrets_file::secrets_file_path(&profile.path, &profile.name);
     Failure::before_changes(ErrorKind::Mismatch, message)
         .hint(hint_for_missing(missing, profile, state))
-        .hint(format!("or restore {} (keys erlangCookie, password; chmod 600)", file.display()))
-        .hint(from_variables)
+        .hint(format!(
+            "or restore {} (keys erlangCookie, password; chmod 600), or supply the originals \
+             through `credentials` in the profile",
+            file.display()
+        ))
         .code(ErrorCode::CredUnknown)
         .into()
 }

@@ -113,8 +113,7 @@ fn install_suggests_adopt_for_missing_credentials() {
     error: could not find the Erlang cookie and password for the existing volumes of `prodmq` (data-prodmq-0, data-prodmq-1, data-prodmq-2); nothing was changed
     hint: read them from the brokers:
           mqctl credentials adopt prodmq
-    hint: or restore profiles/prodmq.secrets.yaml (keys erlangCookie, password; chmod 600)
-    hint: credentials: {erlangCookie: {env: RABBITMQ_COOKIE}, password: {env: RABBITMQ_PASSWORD}}   # in the profile, to supply the originals
+    hint: or restore profiles/prodmq.secrets.yaml (keys erlangCookie, password; chmod 600), or supply the originals through `credentials` in the profile
     see: mqctl explain CRED-UNKNOWN
     ");
     let one_is_lost = World::installed();
@@ -130,8 +129,7 @@ fn install_suggests_adopt_for_missing_credentials() {
           mqctl credentials adopt prodmq
           then
           mqctl install prodmq
-    hint: or restore profiles/prodmq.secrets.yaml (keys erlangCookie, password; chmod 600)
-    hint: credentials: {erlangCookie: {env: RABBITMQ_COOKIE}}   # in the profile, to supply the originals
+    hint: or restore profiles/prodmq.secrets.yaml (keys erlangCookie, password; chmod 600), or supply the originals through `credentials` in the profile
     see: mqctl explain CRED-UNKNOWN
     ");
 }

@@ -96,8 +96,7 @@ fn reinstalls_on_existing_volumes_with_new_secrets() {
           mqctl credentials adopt prodmq --new-password
           then
           mqctl install prodmq
-    hint: or restore profiles/prodmq.secrets.yaml (keys erlangCookie, password; chmod 600)
-    hint: credentials: {erlangCookie: {env: RABBITMQ_COOKIE}, password: {env: RABBITMQ_PASSWORD}}   # in the profile, to supply the originals
+    hint: or restore profiles/prodmq.secrets.yaml (keys erlangCookie, password; chmod 600), or supply the originals through `credentials` in the profile
     see: mqctl explain CRED-UNKNOWN
     ");
     assert_snapshot!(refused(&world, &ADOPT), @"

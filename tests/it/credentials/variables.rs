@@ -128,9 +128,9 @@ fn existing_volumes_take_the_variables_once_the_profile_names_them() {
     let install =
         || world.run_with(("RABBITMQ_PASSWORD", PASSWORD), &["install", "prodmq", "--yes"]);
 
-    let refused = install().assert_exit(78);
-    let mut hints = refused.stderr.lines().filter_map(|line| line.strip_prefix("hint: "));
-    let setting = hints.find(|hint| hint.starts_with("credentials:")).unwrap();
+    install().assert_exit(78).assert_unchanged();
+
+    let setting = "credentials: {password: {env: RABBITMQ_PASSWORD}}";
     world.write(FILE, &format!("{}{setting}\n", read(&world, FILE)));
     install().assert_exit(0);
 }
