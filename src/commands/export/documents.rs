@@ -180,6 +180,10 @@ impl Export<'_> {
             release["kubeContext"] = json!(context);
         }
 
+        // The namespace already exists, since it holds the credentials. Helmfile would try to
+        // create it anyway, which takes cluster-wide permissions.
+        release["createNamespace"] = json!(false);
+
         file["releases"] = json!([release]);
         file
     }
