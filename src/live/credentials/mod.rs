@@ -173,6 +173,7 @@ pub(crate) fn without_fallback(
 /// Like `local`, and adds the secrets in [`VARIABLES`].
 pub(crate) fn for_init(context: &Context, profile: &Profile) -> Result<ResolvedCredentials> {
     let mut credentials = local(context, profile)?;
+    refuse_empty_variables(context, &credentials)?;
 
     for (kind, name) in VARIABLES {
         if context.variable(name).is_none() {
@@ -194,6 +195,23 @@ pub(crate) fn for_init(context: &Context, profile: &Profile) -> Result<ResolvedC
         }
     }
     Ok(credentials)
+}
+
+/// Refuses to generate a secret whose variable is empty. That's what a failed `$(…)` or an
+/// undefined GitHub secret looks like.
+fn refuse_empty_variables(
+    context: &Context,
+    credentials: &ResolvedCredentials,
+) -> Result<(), Failure> {
+    for (kind, name) in VARIABLES {
+        if *credentials.origin(kind) == CredentialOrigin::Generated
+            && context.is_empty_variable(name)
+        {
+            return Err(Failure::before_changes(ErrorKind::Usage, format!("`${name}` is empty"))
+                .hint(format!("set it to the {kind}, or unset it to generate one")));
+        }
+    }
+    Ok(())
 }
 
 /// Refuses a password that `init` was given if the chart would mangle it, before it gets saved.
@@ -223,6 +241,8 @@ pub(crate) fn fill_from_variables(
     profile: &Profile,
     credentials: &mut ResolvedCredentials,
 ) -> Result<()> {
+    refuse_empty_variables(context, credentials)?;
+
     let missing = credentials.to_generate();
     let (set, unset): (Vec<_>, Vec<_>) = VARIABLES
         .into_iter()
@@ -230,13 +250,8 @@ pub(crate) fn fill_from_variables(
         .map(|(_, name)| name)
         .partition(|name| context.variable(name).is_some());
 
-    let mistake = if let ([given], [forgotten]) = (set.as_slice(), unset.as_slice()) {
-        Some(format!("`${given}` is set, but `${forgotten}` is not"))
-    } else {
-        let empty = unset.iter().find(|name| context.is_empty_variable(name));
-        empty.map(|name| format!("`${name}` is empty"))
-    };
-    if let Some(message) = mistake {
+    if let ([given], [forgotten]) = (set.as_slice(), unset.as_slice()) {
+        let message = format!("`${given}` is set, but `${forgotten}` is not");
         return Err(Failure::before_changes(ErrorKind::Usage, message)
             .hint("set both RABBITMQ_COOKIE and RABBITMQ_PASSWORD, or unset both to generate them")
             .into());

@@ -92,12 +92,13 @@ fn a_first_install_refuses_only_one_of_the_variables() {
 }
 
 #[test]
-fn a_first_install_refuses_an_empty_variable() {
-    let world = World::new();
-    let run =
-        world.run_with(("RABBITMQ_COOKIE", ""), &["install", "prodmq", "--yes"]).assert_exit(64);
-    run.assert_unchanged();
-    assert!(run.stderr.contains("`$RABBITMQ_COOKIE` is empty"), "{run}");
+fn an_empty_variable_never_generates_a_secret() {
+    let install = ["install", "prodmq", "--yes"];
+    for (world, command) in [(init::world(), INIT.as_slice()), (World::new(), &install)] {
+        let run = world.run_with(("RABBITMQ_COOKIE", ""), command).assert_exit(64);
+        run.assert_unchanged();
+        assert!(run.stderr.contains("`$RABBITMQ_COOKIE` is empty"), "{run}");
+    }
 }
 
 #[test]
