@@ -134,8 +134,9 @@ fn unrecoverable_crash(node: &BrokerEvidence, brokers: usize) -> Option<String> 
     }
 
     let pod = &node.pod;
-    let invalid = Name::InvalidConfiguration.pattern();
-    if node.boot_errors.iter().any(|error| invalid.is_match(error)) {
+    let failed_with =
+        |name: Name| node.boot_errors.iter().any(|error| name.pattern().is_match(error));
+    if failed_with(Name::InvalidConfiguration) {
         return Some(format!("{pod} has an invalid configuration"));
     }
 
@@ -143,7 +144,8 @@ fn unrecoverable_crash(node: &BrokerEvidence, brokers: usize) -> Option<String> 
     let has_no_peers = brokers == 1
         && node.reading.is_some()
         && node.listed_members().len() <= 1
-        && !node.boot_errors.iter().any(|error| error.contains("timeout_waiting_for"));
+        && !failed_with(Name::NoTables)
+        && !failed_with(Name::NoLeader);
     has_no_peers.then(|| format!("{pod} keeps crashing, and it has no peers to wait for"))
 }
 
