@@ -93,6 +93,7 @@ fn majority_without_data(release: &mut Release) {
 fn last_resort(release: &mut Release) {
     let refusal = "Failed for `quorum`: the queue has no leader with a majority";
     let ran = release.world.mqctl(&["recover", NAME, "--yes"]).expect(3).assert_stderr(&[refusal]);
+    release.advised.record("mqctl recover", &ran);
 
     let hint = hints::pasteable(&ran.stderr).last().expect("a hint");
     assert!(release.advised.execute(&mut release.world, hint), "{}", release.transcript());
