@@ -241,8 +241,6 @@ pub(crate) fn fill_from_variables(
     profile: &Profile,
     credentials: &mut ResolvedCredentials,
 ) -> Result<()> {
-    refuse_empty_variables(context, credentials)?;
-
     let missing = credentials.to_generate();
     let (set, unset): (Vec<_>, Vec<_>) = VARIABLES
         .into_iter()
@@ -256,6 +254,7 @@ pub(crate) fn fill_from_variables(
             .hint("set both RABBITMQ_COOKIE and RABBITMQ_PASSWORD, or unset both to generate them")
             .into());
     }
+    refuse_empty_variables(context, credentials)?;
 
     for (kind, name) in VARIABLES {
         if context.variable(name).is_none() {
