@@ -128,10 +128,11 @@ fn was_added(snapshot: &Snapshot, created: Timestamp) -> bool {
 /// time after it.
 fn was_peer_before(peer: &BrokerSnapshot, pod: &str, created: Timestamp) -> bool {
     let Some(run) = LastRun::from_log(&peer.log) else { return false };
-    run.peer_events.iter().any(|event| {
-        let tolerance = if event.down { CLOCK_SKEW } else { -CLOCK_SKEW };
-        event.peer == pod && event.at < created.plus(tolerance)
-    })
+
+    // Only the first event counts, because a new broker may restart soon after joining.
+    let Some(first) = run.peer_events.iter().find(|event| event.peer == pod) else { return false };
+    let tolerance = if first.down { CLOCK_SKEW } else { -CLOCK_SKEW };
+    first.at < created.plus(tolerance)
 }
 
 fn volume_creation(broker: &BrokerSnapshot) -> Option<Timestamp> {

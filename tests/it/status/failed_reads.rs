@@ -440,6 +440,21 @@ fn reports_a_replaced_volume() {
 }
 
 #[test]
+fn distinguishes_a_restart_after_joining_from_a_replaced_volume() {
+    for (events, was_replaced) in [(&["up", "down", "up"][..], false), (&["down", "up"], true)] {
+        let time = now_as_rfc3339().replace('T', " ").replace('Z', ".1+00:00");
+        let world = with_new_volume("prodmq-2");
+
+        let prefix = format!("[pod/prodmq-0/rabbitmq] {time} [info] <0.1.0>");
+        let line = |event| format!("{prefix} rabbit on node 'rabbit@prodmq-2.h' {event}\n");
+        world.write("cluster/log.prodmq-0", &events.iter().map(line).collect::<String>());
+
+        let run = world.run(&["doctor", "prodmq"]).assert_exit(0);
+        assert_eq!(run.stdout.contains("a volume was replaced"), was_replaced, "{run}");
+    }
+}
+
+#[test]
 fn recognizes_a_newly_added_broker() {
     let world = with_new_volume("prodmq-2");
     let told = world.run(&["doctor", "prodmq"]).assert_exit(0).stdout;
