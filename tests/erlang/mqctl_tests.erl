@@ -38,6 +38,26 @@ a_local_call_stays_in_its_module_test() ->
     ?assertEqual({a, b}, Call('mqctl_a:run', [])).
 
 
+a_message_that_arrives_during_a_count_has_its_expiry_test() ->
+    {ok, Source} = file:read_file("src/rabbitmq/erlang/mqctl_backup.erl"),
+
+    %% These replace the functions that ask the broker. The queue is empty at first, and then has one message.
+    Stubs = ["members(_, _) -> [node()].\n",
+             "is_temporary(_) -> false.\n",
+             "messages(_, _) -> #{messages => 1}.\n",
+             "-module(mqctl_queues).\n",
+             "names(_) -> [vhost, delay].\n",
+             "type(_) -> classic.\n",
+             "counts(_) -> #{ready => 0, unacked => 0, consumers => 0}.\n",
+             "-module(mqctl_dead_letters).\n",
+             "is_at_most_once(_, _) -> true.\n",
+             "-module(mqctl_expiry).\n",
+             "first_message(_) -> 5000.\n"],
+    Call = mqctl_interpreter:load(iolist_to_binary([Source, Stubs])),
+
+    ?assertMatch(#{messages := 1, firstExpiry := 5000}, Call('mqctl_backup:count_queue', [queue, #{}])).
+
+
 an_origin_counts_only_with_its_dead_letter_exchange_test() ->
     Claimed = [<<"orders">>, <<"orders">>, <<"payments">>, none],
     Exchanges = [<<"dlx">>, <<>>, <<"dlx">>, <<"dlx">>],

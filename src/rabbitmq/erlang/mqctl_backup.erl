@@ -143,7 +143,12 @@ count_queue(Queue, Settings) ->
               expires => duration(Type, <<"expires">>, Settings),
               lastUse => hd([ mqctl_expiry:last_use(Queue) || is_map_key(<<"expires">>, Settings), Consumers =:= 0 ] ++ [null])
              },
-    maps:merge(Facts, messages(Type, Queue)).
+
+    case maps:merge(Facts, messages(Type, Queue)) of
+        %% The first message may have arrived just now. Without its expiry, a restore would report it as missing.
+        #{firstExpiry := null, messages := Messages} = Row when Messages > 0 -> Row#{firstExpiry := mqctl_expiry:first_message(Queue)};
+        Row -> Row
+    end.
 
 
 recount(Queue, #{type := Type} = Row) ->
