@@ -162,7 +162,8 @@ pub fn namespace(target: &Target) -> Value {
     json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": target.namespace}})
 }
 
-/// Applies a manifest as the given field manager.
+/// Applies a manifest as the given field manager. This is no substitute for a patch: kubectl
+/// removes any field that a client-side `kubectl apply` has set and the manifest omits.
 pub(super) fn apply_as(manager: &str, target: &Target, manifest: Vec<StdinPart>) -> CommandSpec {
     let flags = ["--field-manager", manager, "--filename", "-", "--output", "name"];
     call(target, &[&FORCED_APPLY[..], &flags].concat()).with_stdin(manifest)
@@ -232,9 +233,15 @@ pub(super) fn patch_claims(target: &Target, claims: &[&str], flags: &[&str]) -> 
     patching(Kind::PersistentVolumeClaim, call(target, &args))
 }
 
-/// Updates keys in a Secret. The patch is passed on stdin to keep it out of the argument list.
+/// The arguments that update some keys in a Secret and keep the rest. The patch is passed on stdin
+/// to keep it out of the argument list.
+pub(crate) fn patch_secret_args(secret: &str) -> [&str; 7] {
+    ["patch", "secret", secret, "--type", "merge", "--patch-file", "/dev/stdin"]
+}
+
+/// Updates keys in a Secret.
 pub fn patch_secret(target: &Target, secret: &str, patch: StdinPart) -> Op {
-    let args = ["patch", "secret", secret, "--type", "merge", "--patch-file", "/dev/stdin"];
+    let args = patch_secret_args(secret);
     patching_secret(target, secret, call(target, &args).with_stdin(vec![patch]))
 }
 

@@ -126,7 +126,7 @@ impl Guard for JobSecret {
             Some(secret) if has_password(secret) => return Ok(Vec::new()),
             Some(_) => {
                 let print = create.args(["--dry-run=client", "--output=yaml"]);
-                let merge = target.kubectl(&["apply", "--server-side", "--filename", "-"]);
+                let merge = target.kubectl(&kubectl::patch_secret_args(name));
                 ("has no RESTIC_PASSWORD", text![print, " | ", merge])
             }
             None => ("does not exist", create.into()),

@@ -58,8 +58,7 @@ impl PasswordCopy {
         let template =
             format!(r#"go-template={{"data":{{"{}":"{{{{.data.password}}}}"}}}}"#, self.key);
         let read = ["get", "secret", &release.names.secret, "--output", &template];
-        let write =
-            ["patch", "secret", &self.secret, "--type", "merge", "--patch-file", "/dev/stdin"];
+        let write = kubectl::patch_secret_args(&self.secret);
         text![release.target.kubectl(&read), " | ", release.target.kubectl(&write)]
     }
 }

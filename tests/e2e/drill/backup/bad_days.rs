@@ -54,11 +54,22 @@ pub(super) fn secret_of_schedule(release: &mut Release) {
     world.set_field("/backup", settings);
     let plan = || world.mqctl(&["plan", NAME]).expect(0).stdout;
 
-    for variable in ["AWS_ACCESS_KEY_ID=key", "RESTIC_PASSWORD=password"] {
+    let add_as_advised = |variable: &str| {
         std::fs::write(world.work().join("restic.env"), variable).unwrap();
         World::run(&mut shell(world, command_below(&plan(), "then run:"))).expect(0);
-    }
+    };
+
+    add_as_advised("AWS_ACCESS_KEY_ID=key");
+    // A server-side apply would remove a key that came from a client-side one.
+    world.namespace.apply(&[json!({
+        "apiVersion": "v1", "kind": "Secret", "metadata": {"name": "restic"},
+        "data": {"AWS_SECRET_ACCESS_KEY": "eA=="},
+    })]);
+    add_as_advised("RESTIC_PASSWORD=password");
 
     assert!(!plan().contains("restic.env"));
-    assert!(world.namespace.object("secret", "restic")["data"]["AWS_ACCESS_KEY_ID"].is_string());
+    let secret = world.namespace.object("secret", "restic");
+    for key in ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"] {
+        assert!(secret["data"][key].is_string(), "{key} was removed");
+    }
 }
