@@ -58,6 +58,11 @@ metadata:
 {{- end }}
 {{- end }}
 {{- if not (and .Values.auth.existingPasswordSecret .Values.auth.existingErlangSecret) }}
+{{- /* Newer versions keep the secrets that they generated. */}}
+{{- $kept := dict }}
+{{- if eq (include "rabbitmq.since" (list . "9.0.0")) "true" }}
+{{- $kept = (lookup "v1" "Secret" .Release.Namespace (include "rabbitmq.fullname" .)).data | default dict }}
+{{- end }}
 apiVersion: v1
 kind: Secret
 metadata:
@@ -65,8 +70,8 @@ metadata:
   labels: {{- include "rabbitmq.labels" . | nindent 4 }}
 type: Opaque
 data:
-  rabbitmq-password: {{ default (randAlphaNum 16) .Values.auth.password | b64enc | quote }}
-  rabbitmq-erlang-cookie: {{ default (randAlphaNum 32) .Values.auth.erlangCookie | b64enc | quote }}
+  rabbitmq-password: {{ coalesce .Values.auth.password (get $kept "rabbitmq-password" | b64dec) (randAlphaNum 16) | b64enc | quote }}
+  rabbitmq-erlang-cookie: {{ coalesce .Values.auth.erlangCookie (get $kept "rabbitmq-erlang-cookie" | b64dec) (randAlphaNum 32) | b64enc | quote }}
 ---
 {{- end }}
 apiVersion: v1
