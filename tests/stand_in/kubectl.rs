@@ -304,8 +304,10 @@ fn delete(cluster: &Cluster, words: &[&str]) -> Reply {
         let file = format!("{kind}.{name}");
         let is_shut_down = cluster.files("statefulset.").is_empty()
             && cluster.text(&file).is_some_and(|object| object.contains("mqctl/stopping"));
+        if cluster.has(&file) {
+            cluster.append_to_world("deleted", &format!("{file}\n"));
+        }
         cluster.remove(&file);
-        cluster.append_to_world("deleted", &format!("{file}\n"));
         match kind {
             "pod" if is_shut_down => {}
             "configmap" if name.ends_with("-hold") => cluster.start_all_brokers(),

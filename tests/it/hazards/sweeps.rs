@@ -74,7 +74,7 @@ struct EndState {
     objects: Vec<String>,
     deleted_brokers: Vec<String>,
     helm_revision: Value,
-    operation: Value,
+    operation: String,
     outcomes: Vec<Value>,
     data_check: String,
 }
@@ -95,7 +95,10 @@ impl EndState {
                 .map(str::to_owned)
                 .collect(),
             helm_revision: release["revision"].clone(),
-            operation: journal["operation"].clone(),
+            // A restore records the path of its repository, which differs between worlds.
+            operation: journal["operation"]
+                .to_string()
+                .replace(&*world.path("work").to_string_lossy(), ""),
             outcomes: history.map(|entry| entry["outcome"].clone()).collect(),
             data_check: run.comparison.clone(),
         }
