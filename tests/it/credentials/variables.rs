@@ -91,6 +91,18 @@ fn a_first_install_refuses_only_one_of_the_variables() {
     assert!(run.stderr.contains("but `$RABBITMQ_PASSWORD` is not"), "{run}");
 }
 
+/// Unsetting the empty variable would only lead to another refusal.
+#[test]
+fn a_first_install_asks_for_both_variables_if_one_is_empty() {
+    let world = World::new();
+    let install = ["install", "prodmq", "--yes"];
+    let variables = [("RABBITMQ_COOKIE", COOKIE), ("RABBITMQ_PASSWORD", "")];
+
+    let run = world.transcribe(&install, world.command(&install).envs(variables)).assert_exit(64);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("set both RABBITMQ_COOKIE and RABBITMQ_PASSWORD"), "{run}");
+}
+
 #[test]
 fn an_empty_variable_never_generates_a_secret() {
     let install = ["install", "prodmq", "--yes"];

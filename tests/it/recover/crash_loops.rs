@@ -37,11 +37,15 @@ fn fail_second_broker(world: &World) {
     world.write("cluster/probe.prodmq-2", &probe("prodmq-2", &PODS, &[], ""));
 }
 
-fn failing_with(error: &str) -> World {
-    let world = one_fails();
+fn log_boot_error(world: &World, pod: &str, error: &str) {
     let log =
         format!("2026-11-22 08:57:48.000000+00:00 [error] <0.1.0> Error during startup: {error}");
-    world.write("cluster/log.prodmq-1", &crate::recover::evidence::logged("prodmq-1", &log));
+    world.write(&format!("cluster/log.{pod}"), &crate::recover::evidence::logged(pod, &log));
+}
+
+fn failing_with(error: &str) -> World {
+    let world = one_fails();
+    log_boot_error(&world, "prodmq-1", error);
     world
 }
 
@@ -62,8 +66,7 @@ fn no_strategy_applies_to_an_invalid_configuration() {
     assert_only_suggests_doctor(&failing_with("{error,failed_to_parse_configuration_file}"));
 }
 
-#[test]
-fn no_strategy_applies_to_a_crashing_broker_without_peers() {
+fn only_broker_fails() -> World {
     let world = one_fails();
     let mut set = stateful_set("Parallel", true);
     set["spec"]["replicas"] = json!(1);
@@ -79,8 +82,24 @@ fn no_strategy_applies_to_a_crashing_broker_without_peers() {
         world.remove(&format!("cluster/pod.{pod}"));
         world.remove(&format!("cluster/persistentvolumeclaim.data-{pod}"));
     }
+    world
+}
 
-    assert_only_suggests_doctor(&world);
+#[test]
+fn no_strategy_applies_to_a_crashing_broker_without_peers() {
+    assert_only_suggests_doctor(&only_broker_fails());
+}
+
+#[test]
+fn plans_a_recovery_if_the_only_broker_waited_for_former_peers() {
+    for reason in ["failed_waiting_for_tables", "timeout_waiting_for_leader"] {
+        let world = only_broker_fails();
+        log_boot_error(&world, "prodmq-0", &format!("{{error,{reason}}}"));
+
+        // This broker never becomes ready, so don't wait for it.
+        let run = world.run(&[&AUTO[..], &["--timeout", "2s"]].concat());
+        assert!(run.stderr.contains("Recovery strategies"), "{run}");
+    }
 }
 
 #[test]
