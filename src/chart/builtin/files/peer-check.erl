@@ -22,9 +22,29 @@ main([Base, Broker | Peers]) ->
 
     %% The verdict can also come from a peer's own check.
     receive
-        new -> halt(0);
-        member -> halt(10);
-        unknown -> halt(11)
+        all_blank ->
+            First = lists:min([Broker | Peers]),
+            First =:= Broker orelse wait_for_first(list_to_atom(First), Deadline),
+            halt(0);
+        new ->
+            halt(0);
+        member ->
+            halt(10);
+        unknown ->
+            halt(11)
+    end.
+
+
+%% A new broker joins the oldest one that it can reach, which may be itself. If they all started at once, two of them could each form a
+%% cluster. So the others only start once they can reach the first.
+%% Source: rabbitmq-server, `rabbit_peer_discovery`.
+wait_for_first(First, Deadline) ->
+    case net_kernel:connect_node(First) =:= true orelse erlang:monotonic_time(second) > Deadline of
+        true ->
+            ok;
+        false ->
+            timer:sleep(250),
+            wait_for_first(First, Deadline)
     end.
 
 
@@ -40,8 +60,8 @@ decide(Base, Broker, Peers, Deadline) ->
         {_, _, [blank]} ->
             %% This is a fresh install. Tell the waiting peers, because this pod won't respond again
             %% until its broker is up.
-            rpc:multicall([ check_of(Peer) || Peer <- Peers ], erlang, send, [peer_check, new], 2000),
-            new;
+            rpc:multicall([ check_of(Peer) || Peer <- Peers ], erlang, send, [peer_check, all_blank], 2000),
+            all_blank;
         _ when IsLate ->
             unknown;
         _ ->
