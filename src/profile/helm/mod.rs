@@ -231,6 +231,12 @@ impl Profile {
         }
         if forced {
             set(&mut values, &key, true.into());
+
+            // This revision leaves brokers out, which Kubernetes treats as a scale-down.
+            let when_scaled = "/persistentVolumeClaimRetentionPolicy/whenScaled";
+            if let Some(policy) = values.pointer_mut(when_scaled) {
+                *policy = "Retain".into();
+            }
         }
         Some(values)
     }

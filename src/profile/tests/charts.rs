@@ -354,6 +354,19 @@ fn recovery_revision_forces_only_some_pods() {
 }
 
 #[test]
+fn forced_revision_retains_the_volumes_of_the_other_brokers() {
+    let profile = profile_of(
+        ChartFamily::Bitnami,
+        "values: {persistentVolumeClaimRetentionPolicy: {enabled: true, whenScaled: Delete}}\n",
+    );
+
+    for (replicas, is_forced, policy) in [(1, true, "Retain"), (3, false, "Delete")] {
+        let values = profile.force_boot_values(replicas, is_forced).unwrap();
+        assert_eq!(values["persistentVolumeClaimRetentionPolicy"]["whenScaled"], policy);
+    }
+}
+
+#[test]
 fn requires_the_family_if_it_is_unclear() {
     let unknown = errors_with(CHART, None, "16.0.16");
     let words = "stable, bitnami, cloudpirates or groundhog2k";
