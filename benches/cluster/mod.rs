@@ -5,6 +5,7 @@
 
 mod large_import;
 mod recovery_time;
+mod start_gate;
 
 use crate::harness::runner::Test;
 
@@ -12,13 +13,17 @@ pub(crate) fn tests() -> Vec<Test> {
     if std::env::var_os("MQCTL_BENCH_CLUSTER").is_none() {
         return Vec::new();
     }
-    [recovery_time::tests(), large_import::tests()].into_iter().flatten().map(Test::alone).collect()
+    [recovery_time::tests(), start_gate::tests(), large_import::tests()]
+        .into_iter()
+        .flatten()
+        .map(Test::alone)
+        .collect()
 }
 
 /// Prints mqctl's time as a multiple of the reference time.
 fn figure(what: &str, goal: f64, seconds: f64, reference: f64) {
     println!(
-        "\nfigure\t{what}\t{goal}\t{:.2}\tmqctl {seconds:.1} s, by hand {reference:.1} s",
+        "\nfigure\t{what}\t{goal}\t{:.2}\tmqctl {seconds:.1} s, reference {reference:.1} s",
         seconds / reference
     );
 }

@@ -76,7 +76,7 @@ fn by_hand(world: &World) -> f64 {
 }
 
 /// Only polls the API server, because other checks would slow down the booting pods.
-fn until_ready(world: &World, begun: Instant) -> f64 {
+pub(super) fn until_ready(world: &World, begun: Instant) -> f64 {
     world.namespace.until("3 pods are ready", BOOT, |namespace| {
         let wait =
             ["wait", "--for=jsonpath={.status.readyReplicas}=3", "statefulset/mq", "--timeout=10s"];
@@ -85,7 +85,7 @@ fn until_ready(world: &World, begun: Instant) -> f64 {
     begun.elapsed().as_secs_f64()
 }
 
-fn median(mut seconds: Vec<f64>) -> f64 {
+pub(super) fn median(mut seconds: Vec<f64>) -> f64 {
     seconds.sort_by(f64::total_cmp);
     seconds[seconds.len() / 2]
 }

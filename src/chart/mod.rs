@@ -16,7 +16,7 @@ pub(crate) use families::table::LIVENESS_DELAY_SECONDS;
 pub use families::{ChartFamily, ProfileField};
 pub use lookup::LookupError;
 pub use names::{CONTAINER, ResourceNames};
-pub(crate) use names::{PARALLEL, POLICY};
+pub(crate) use names::{IN_ORDER, PARALLEL, POLICY};
 pub use reference::{ChartLocation, ChartRequest};
 pub use rendered_names::RenderedNames;
 pub(crate) use rendered_names::{broker, data_claim};

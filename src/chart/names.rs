@@ -4,6 +4,8 @@
 pub(crate) const POLICY: &str = "podManagementPolicy";
 
 pub(crate) const PARALLEL: &str = "Parallel";
+/// The default policy, under which each pod waits until the previous one is ready.
+pub(crate) const IN_ORDER: &str = "OrderedReady";
 
 /// The broker container's name in all known chart families.
 pub const CONTAINER: &str = "rabbitmq";

@@ -342,6 +342,8 @@ pub enum Condition {
     AllReady,
     /// These pods no longer exist.
     Deleted(Vec<String>),
+    /// The brokers in these pods have got as far as their metadata store.
+    LoadingMetadata(Vec<String>),
     /// These pods are waiting for their peers, or are already past that point in the boot.
     WaitingForPeers(Vec<String>),
     /// The brokers in these pods have booted, even if their probes fail.

@@ -60,6 +60,7 @@ error_codes! {
     Context = "CONTEXT",
     Consent = "CONSENT",
     BootMnesia = "BOOT-MNESIA",
+    StaleStart = "STALE-START",
     KhepriLeader = "KHEPRI-LEADER",
     Cookie = "COOKIE",
     CredPvc = "CRED-PVC",

@@ -29,6 +29,14 @@ pub fn open_start_gate(target: &Target, pod: &str) -> Op {
     Op::in_pod(call(target, &["exec", pod, "--container", "start-gate", "--", "touch", "/tmp/go"]))
 }
 
+/// Starts a broker that the start gate is holding until a peer serves clients, and waits for it to
+/// leave the gate. Has no effect on any other broker, or on a later start.
+pub fn pass_start_gate(target: &Target, pod: &str) -> Op {
+    let script = "[ ! -e /tmp/gate ] || echo open >/tmp/gate\n\
+         while [ -s /tmp/gate ]; do sleep 0.2; done\n";
+    run_script(target, pod, script.to_owned())
+}
+
 /// Checks that the StatefulSet starts at this ordinal. Before Kubernetes 1.27, the API server drops
 /// the field, in which case this fails and no pod must be started.
 pub fn require_ordinals(target: &Target, set: &str, start: usize) -> Op {

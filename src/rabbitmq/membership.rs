@@ -94,10 +94,15 @@ pub(crate) fn register_projections() -> Call {
     Function::RegisterProjections.without_input()
 }
 
-/// The only part of the evidence that is used outside the probe. The probe parses the rest from its
+/// The part of the evidence that is used outside the probe. The probe parses the rest from its
 /// script's output.
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 pub(crate) struct VmState {
+    pub(crate) running: Option<bool>,
+    /// `None` before RabbitMQ 3.13.
+    pub(crate) khepri: Option<bool>,
+    /// The brokers that Mnesia saw stop. `None` unless Mnesia is running and in use.
+    pub(crate) downs: Option<Vec<String>>,
     /// The Erlang VM is running without RabbitMQ, as after `rabbitmqctl stop_app`.
     pub(crate) stopped: Option<bool>,
 }

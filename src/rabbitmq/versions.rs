@@ -45,6 +45,13 @@ pub const OLDEST_MAINTAINED: Series = Series(4, 3);
 /// The last series that can store its metadata in Mnesia.
 pub const LAST_WITH_MNESIA: Series = Series(4, 2);
 
+/// Whether brokers that start together could load stale metadata. That takes two Mnesia brokers
+/// that crash together, and a third that stopped before them.
+/// Source: seen with RabbitMQ 3.10.8, 4.0.5 and 4.3.6.
+pub(crate) fn can_start_stale(brokers: u64, uses_khepri: bool) -> bool {
+    brokers > 2 && !uses_khepri
+}
+
 /// The only series that requires a minimum patch release before upgrading to the next one, and that
 /// patch number.
 pub const MINIMUM_PATCH: (Series, u64) = (Series(3, 11), 18);
@@ -60,6 +67,17 @@ impl fmt::Display for Series {
 }
 
 impl Series {
+    /// `None` for the series that support both metadata stores.
+    pub(crate) fn uses_khepri(self) -> Option<bool> {
+        let has_both = (Self(3, 13)..=LAST_WITH_MNESIA).contains(&self);
+        (!has_both).then_some(self > LAST_WITH_MNESIA)
+    }
+
+    /// Whether a new cluster uses Khepri.
+    pub(crate) fn defaults_to_khepri(self) -> bool {
+        self >= Self(4, 2)
+    }
+
     /// Returns the series of a version, a tag or a series, such as `4.0.5`, `4.0.5-management` or
     /// `4.0`. Returns `None` for `latest` and for a digest.
     pub fn parse(text: &str) -> Option<Self> {

@@ -292,7 +292,7 @@ impl Inspection<'_> {
         }
         fields.retain(|field| !field.value.is_null());
 
-        for change in profile.overrides(None) {
+        for change in profile.overrides(profile.is_parallel()) {
             for (path, value) in change.settings() {
                 let from = FieldOrigin::Correction { message: change.why };
                 fields.push(Field::of_chart(&path, value, from));

@@ -142,7 +142,7 @@ impl Inspection<'_> {
             ["image", &self.image()],
         ]));
 
-        let overrides = profile.overrides(None);
+        let overrides = profile.overrides(profile.is_parallel());
         if !overrides.is_empty() {
             page.blank();
             page.line("Chart defaults that mqctl overrides, unless you set them in `values:`");
@@ -182,8 +182,8 @@ impl Inspection<'_> {
         let ObjectSource::ByHelm(objects) = &self.rendered else { return Vec::new() };
         let mut forecast = lint::of_profile(self.release, objects);
 
-        // An install publishes the addresses of pods that start in parallel.
-        forecast.retain(|risk| risk.code != ErrorCode::Dns || !self.release.profile.is_parallel());
+        // An install publishes the addresses of unready pods.
+        forecast.retain(|risk| risk.code != ErrorCode::Dns);
         forecast
     }
 

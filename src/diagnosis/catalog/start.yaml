@@ -25,6 +25,20 @@
   source: seen with RabbitMQ 4.0.5 and 4.3.6
   example: 'Reason for termination = exit:{ra_log_segment_crc_check_failure,2,{1,747953,6222,1043541355},"/data/rabbit@q-0/quorum/rabbit@q-0/2F_Q1/00000001.segment"}'
 
+- cause: its volume holds a database in {directory}, and it would start empty beside it
+  possible_causes:
+    - another chart wrote the volume
+    - the volume belongs to another pod, release or namespace
+  code: OTHER-DATA
+  origin: start
+  patterns:
+    - 'refusing to start empty, because the volume has another database in (?<directory>/[\w@./-]+)'
+  fix: delete the release, which keeps its volumes, and install it with the chart and names that wrote the data
+  run: mqctl delete {name}
+  risk: none
+  source: the built-in chart's start gate
+  example: 'start-gate: refusing to start empty, because the volume has another database in /var/lib/rabbitmq/rabbit@q-0'
+
 - cause: a broker has run out of disk space
   possible_causes:
     - its data volume is full or out of inodes

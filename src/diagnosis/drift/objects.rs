@@ -185,25 +185,17 @@ fn split_image(image: &str) -> Option<(&str, &str)> {
     Some((repository, &image[repository.len() + 1..]))
 }
 
-/// Reports a different `podManagementPolicy`. Either a recovery set it to `Parallel` and the
-/// profile hasn't caught up, or the profile has changed since the install.
-pub(crate) fn policy(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Difference> {
+/// Reports a `podManagementPolicy` other than the one that the profile or its chart requires.
+pub(super) fn policy(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Difference> {
     let profile = input.profile();
-    let desired = if profile.is_parallel() { chart::PARALLEL } else { "OrderedReady" };
+    let desired = if profile.is_parallel() { chart::PARALLEL } else { chart::IN_ORDER };
     let live = set.spec.pod_management_policy.as_deref()?;
     if live == desired || profile.keeps_existing_policy() {
         return None;
     }
 
-    let message = match profile.parallel_reason() {
-        Some(why) => format!("the StatefulSet is {live}, and {why}"),
-        None => format!("the StatefulSet is {live}, but the profile specifies {desired}"),
-    };
-    let remedy = if set.parallel {
-        Remedy::Profile(profile.parallel_setting())
-    } else {
-        recreate_stateful_set(profile)
-    };
+    let message = format!("the StatefulSet is {live}, but the profile requires {desired}");
+    let remedy = recreate_stateful_set(profile);
 
     let subject = input.stateful_set_subject();
     let difference = Difference::new(DriftKind::PodManagementPolicy, subject, message, remedy);

@@ -165,6 +165,24 @@ impl BrokerReading {
         self.written.get("rabbit_serial").copied()
     }
 
+    /// Returns a time at which the broker had its tables loaded, and which every load advances.
+    /// Mnesia rewrites a table's file when it copies the table from a peer, but not while it waits.
+    pub(crate) fn tables_loaded(&self) -> Option<Timestamp> {
+        self.written.get("rabbit_durable_queue.DCD").copied().max(self.last_boot())
+    }
+
+    pub(crate) fn last_event_of(&self, peer: &str) -> Option<&PeerEvent> {
+        self.peer_events.iter().rfind(|event| event.peer == peer)
+    }
+
+    /// Returns whether Mnesia saw this peer stop, and hasn't met it since.
+    pub(crate) fn saw_stop(&self, peer: &str) -> bool {
+        match self.vm.as_ref().and_then(|vm| vm.downs.as_ref()) {
+            Some(stopped) => stopped.iter().any(|pod| pod == peer),
+            None => self.last_event_of(peer).is_some_and(|event| event.down),
+        }
+    }
+
     /// Returns when the metadata last changed, a peer came or went, or the broker started.
     pub fn changed(&self) -> Option<Timestamp> {
         self.written.get("LATEST.LOG").copied()

@@ -127,6 +127,19 @@ impl Evidence {
         Some(others.iter().map(|node| node.pod.as_str()).collect())
     }
 
+    /// Returns the pods that the start gate keeps from joining the running brokers, because the two
+    /// groups were on different sides of a partition. Each saw the other stop.
+    pub(crate) fn held_after_partition(&self) -> Vec<String> {
+        let running: Vec<&BrokerEvidence> = self.nodes.iter().filter(|node| node.runs).collect();
+        if running.is_empty() || 2 * running.len() > self.nodes.len() {
+            return Vec::new();
+        }
+
+        self.pods_where(|node| {
+            node.is_at_gate() && running.iter().all(|it| it.saw_stop(node) && node.saw_stop(it))
+        })
+    }
+
     /// Returns the brokers that aren't serving clients and couldn't be read.
     pub fn unknown(&self) -> impl Iterator<Item = &BrokerEvidence> {
         self.nodes.iter().filter(|node| node.reading.is_none() && !node.runs)
@@ -171,7 +184,16 @@ impl BrokerEvidence {
     }
 
     pub fn waits_for_tables(&self) -> bool {
-        matches!(self.phase, Some(BootPhase::WaitingForTables { .. }))
+        self.phase.as_ref().is_some_and(BootPhase::waits_for_tables)
+    }
+
+    /// Whether the chart keeps the broker from starting until a peer is serving clients.
+    pub fn is_at_gate(&self) -> bool {
+        self.phase == Some(BootPhase::AtGate)
+    }
+
+    fn saw_stop(&self, peer: &Self) -> bool {
+        self.reading.as_ref().is_some_and(|reading| reading.saw_stop(&peer.pod))
     }
 
     pub fn waits_for_peers(&self) -> bool {

@@ -54,7 +54,8 @@ files() {
   done
 
   section times
-  for file in schema.DAT LATEST.LOG DECISION_TAB.LOG nodes_running_at_shutdown rabbit_serial force_load schema_upgrade_lock; do
+  for file in schema.DAT LATEST.LOG DECISION_TAB.LOG nodes_running_at_shutdown rabbit_serial rabbit_durable_queue.DCD \
+    force_load schema_upgrade_lock; do
     if [ -n "$node" ] && [ -e "$dir/$file" ]; then echo "$(stat -c '%Y' "$dir/$file") $file"; fi
   done
 

@@ -357,7 +357,7 @@ impl PartialReading {
         let is_booting = matches!(self.pod.state, PodState::Booting(_));
         let phase = is_booting.then(|| rabbitmq::phase(&self.logs[0], &self.pod.name));
         let runs = self.runs();
-        let started = self.started();
+        let started = if phase == Some(BootPhase::AtGate) { None } else { self.started() };
         let unread = self.reading.as_ref().err().cloned();
         let is_separate_broker = self.has_failed_to_join();
         let boot_errors = events::latest_reasons(&self.logs[0], &self.logs[1]);

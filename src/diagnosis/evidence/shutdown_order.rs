@@ -54,6 +54,8 @@ pub struct ShutdownOrder {
     /// Members with no evidence. Any of them could be the newest.
     pub unread: BTreeSet<String>,
     pub confidence: Confidence,
+    /// One broker certainly stopped last, and Mnesia knows it too, so it boots without waiting.
+    pub newest_boots_alone: bool,
     /// The records that the order is based on, one per pair of brokers.
     pub records: Vec<StopRecord>,
 }
@@ -102,7 +104,11 @@ impl ShutdownOrder {
             _ => Confidence::Tie,
         };
 
+        let newest_boots_alone =
+            confidence == Confidence::Certain && records.knows_it_was_last(&newest[0]);
+
         Self {
+            newest_boots_alone,
             before,
             contradictions,
             newest,
@@ -141,11 +147,11 @@ impl ShutdownOrder {
     }
 
     /// Returns whether starting all brokers together is known to load one of the newest copies. If
-    /// only one broker can be the newest, it loads its copy immediately. Otherwise the broker whose
+    /// one broker knows that it stopped last, it loads its copy immediately. Otherwise the broker whose
     /// name sorts first does.
     pub fn together_is_safe(&self) -> bool {
         let all_read = self.missing_evidence().is_none();
-        self.confidence == Confidence::Certain || (all_read && self.newest.contains(&self.lowest))
+        self.newest_boots_alone || (all_read && self.newest.contains(&self.lowest))
     }
 }
 
@@ -319,6 +325,14 @@ impl<'a> Records<'a> {
     fn has_booted_since(&self, pod: &str, stopped: Option<Timestamp>) -> bool {
         let booted = self.reading_of(pod).and_then(BrokerReading::last_boot);
         booted.zip(stopped).is_some_and(|(booted, stopped)| booted > stopped.plus(CLOCK_SKEW))
+    }
+
+    /// Mnesia goes by its own log alone. If that couldn't be read, assume that it agrees with the
+    /// other records.
+    fn knows_it_was_last(&self, pod: &str) -> bool {
+        let Some(reading) = self.reading_of(pod) else { return false };
+        let mut peers = self.members.iter().filter(|peer| *peer != pod);
+        reading.peer_events.is_empty() || peers.all(|peer| reading.saw_stop(peer))
     }
 
     fn waits_alone(&self, pod: &str) -> bool {

@@ -62,8 +62,8 @@ pub(super) fn apply(
     }
 
     let mut commands = Vec::new();
-    if changes.iter().any(Change::is_immutable) {
-        commands.push(Fix::in_place(objects::recreate_as_parallel(snapshot)));
+    if let Some(policy) = changes.iter().find_map(Change::policy) {
+        commands.push(Fix::in_place(objects::set_policy(snapshot, policy)));
     }
     commands.push(run_upgrade(upgrade, source));
     if changes.iter().any(Change::needs_new_pods) {

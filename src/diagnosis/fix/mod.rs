@@ -13,6 +13,7 @@ use super::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::chart::families::hints::HintValues;
 use crate::chart::settings::{self, Place, ProfileKeys, Setting};
 use crate::chart::{ChartFamily, find_in};
+use crate::chart::{IN_ORDER, PARALLEL};
 use crate::live::observe::git_sync;
 use crate::live::state::PodState;
 use crate::live::state::chart_source::ChartSource;
@@ -63,9 +64,14 @@ impl Change {
         Self::Configuration { key: key.to_owned(), value: Some(value.to_string()) }
     }
 
-    /// A StatefulSet with this change has to be recreated, because the field is immutable.
-    fn is_immutable(&self) -> bool {
-        matches!(self, Self::Chart(ChartSetting::Parallel, _))
+    /// The pod management policy that this change sets. The field is immutable, so the StatefulSet
+    /// has to be recreated.
+    fn policy(&self) -> Option<&'static str> {
+        match self {
+            Self::Chart(ChartSetting::Parallel, _) => Some(PARALLEL),
+            Self::Chart(ChartSetting::InOrder, _) => Some(IN_ORDER),
+            _ => None,
+        }
     }
 
     /// Whether the change only takes effect in new pods.

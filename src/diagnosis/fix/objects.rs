@@ -28,8 +28,8 @@ pub(super) fn apply(snapshot: &Snapshot, changes: &[Change]) -> Option<Fix> {
     for change in changes {
         match change {
             Change::Configuration { .. } => {}
-            Change::Chart(ChartSetting::Parallel, _) => {
-                commands.push(recreate_as_parallel(snapshot));
+            Change::Chart(ChartSetting::Parallel | ChartSetting::InOrder, _) => {
+                commands.extend(change.policy().map(|policy| set_policy(snapshot, policy)));
             }
             Change::Chart(ChartSetting::InternalPorts, _) => commands.extend(close_ports(snapshot)),
             Change::Field(Setting { place: Place::VolumeSize, value, .. })
@@ -153,8 +153,8 @@ pub(super) fn configuration(snapshot: &Snapshot) -> Vec<ConfText> {
     vec![ConfText::new(&object(snapshot), &ADDITIONAL_CONFIG, text)]
 }
 
-pub(super) fn recreate_as_parallel(snapshot: &Snapshot) -> Command {
-    recreate(snapshot, &format!(".spec.{POLICY} = \"Parallel\""))
+pub(super) fn set_policy(snapshot: &Snapshot, policy: &str) -> Command {
+    recreate(snapshot, &format!(".spec.{POLICY} = \"{policy}\""))
 }
 
 /// Changes an immutable field using a jq filter. The pods keep running while their StatefulSet is

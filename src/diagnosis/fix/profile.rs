@@ -3,8 +3,8 @@
 use serde_json::Value;
 
 use super::{Change, Fix, configuration};
-use crate::chart::find_in;
 use crate::chart::settings::{self, Place, Setting};
+use crate::chart::{ChartRef, PARALLEL, find_in};
 use crate::diagnosis::snapshot::Snapshot;
 use crate::live::state::PodState;
 use crate::system::conf;
@@ -18,15 +18,18 @@ pub(super) fn apply(snapshot: &Snapshot, changes: &[Change]) -> Option<Fix> {
     // Kubernetes only replaces a running but unready pod under the `Parallel` policy.
     let has_unready_broker = snapshot.running().any(|broker| broker.pod.state != PodState::Ready);
     let is_blocked = needs_new_pods && has_unready_broker && !snapshot.is_parallel();
-    let recreates = is_blocked || changes.iter().any(Change::is_immutable);
+    let policy = if is_blocked { Some(PARALLEL) } else { changes.iter().find_map(Change::policy) };
+    let recreates = policy.is_some();
 
     let mut lines = Vec::new();
-    if is_blocked || (recreates && !profile.requires_parallel()) {
-        lines.push(Fix::edit_profile(profile.parallel_setting()));
+    if let Some(policy) = policy
+        && profile.chart != ChartRef::Builtin
+    {
+        lines.push(Fix::edit_profile(profile.policy_setting(policy)));
     }
 
     let mut fields = Vec::new();
-    for change in changes.iter().filter(|change| !change.is_immutable()) {
+    for change in changes.iter().filter(|change| change.policy().is_none()) {
         match change {
             Change::Field(Setting { place: Place::Tag, value: Value::String(tag), .. }) => {
                 lines.push(Fix::edit_profile(profile.line_for_tag(tag)));

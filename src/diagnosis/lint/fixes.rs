@@ -11,6 +11,7 @@ use crate::system::yaml;
 #[cfg_attr(test, derive(strum::VariantArray))]
 pub(crate) enum ChartSetting {
     Parallel,
+    InOrder,
     RollingUpdate,
     Volume,
     PeerDiscovery,
@@ -54,6 +55,7 @@ impl ChartSetting {
         !matches!(
             self,
             Self::Parallel
+                | Self::InOrder
                 | Self::RollingUpdate
                 | Self::RetainWhenDeleted
                 | Self::RetainWhenScaled
@@ -66,6 +68,7 @@ impl ChartSetting {
         let fixes: &LintFixes = &HintValues::of_family(family)?.fixes;
         match self {
             Self::Parallel => fixes.parallel,
+            Self::InOrder => fixes.parallel.and(Some("podManagementPolicy: OrderedReady")),
             Self::RollingUpdate => fixes.rolling_update,
             Self::Volume => fixes.volume,
             Self::PeerDiscovery => fixes.peer_discovery,
@@ -92,6 +95,7 @@ impl ChartSetting {
     pub(crate) fn instruction(self, number: u64) -> String {
         let instruction = match self {
             Self::Parallel => "set podManagementPolicy: Parallel in the StatefulSet",
+            Self::InOrder => "set podManagementPolicy: OrderedReady in the StatefulSet",
             Self::RollingUpdate => "set updateStrategy: RollingUpdate in the StatefulSet",
             Self::Volume => "give the brokers persistent volumes",
             Self::PeerDiscovery => "enable peer discovery",

@@ -26,6 +26,8 @@ pub struct Manifests<'a> {
     pub family: &'a str,
     /// mqctl's own Secret. If `None`, credentials aren't checked.
     pub secret: Option<&'a str>,
+    /// Whether the existing data is in Khepri. If `None`, the version's default is assumed.
+    pub uses_khepri: Option<bool>,
 }
 
 /// Turns a setting and its number into a fix.
@@ -112,6 +114,13 @@ impl<'a> LintedWorkload<'a> {
             }
         }
         texts
+    }
+
+    /// An unknown version counts as Mnesia, which has more risks.
+    pub(super) fn uses_khepri(&self) -> bool {
+        let series = self.series();
+        let known = series.and_then(Series::uses_khepri).or(self.manifests.uses_khepri);
+        known.unwrap_or_else(|| series.is_some_and(Series::defaults_to_khepri))
     }
 
     /// The RabbitMQ series, if the image tag reveals it.

@@ -64,6 +64,15 @@ pub(crate) fn forecast_with(
 
 /// Runs all rules on the objects of a profile's release, with fixes that fit the profile.
 pub(crate) fn of_profile(release: &Release, objects: &[Value]) -> Vec<Finding> {
+    of_release(release, objects, None)
+}
+
+/// Like [`of_profile`], for a release whose metadata store may be known.
+pub(crate) fn of_release(
+    release: &Release,
+    objects: &[Value],
+    uses_khepri: Option<bool>,
+) -> Vec<Finding> {
     let Release { profile, target, names } = release;
     let manifests = Manifests {
         objects,
@@ -72,6 +81,7 @@ pub(crate) fn of_profile(release: &Release, objects: &[Value]) -> Vec<Finding> {
         base: &names.data_dir,
         family: profile.chart_family(),
         secret: Some(&names.secret),
+        uses_khepri,
     };
 
     let mut warnings = forecast(&manifests, target);
@@ -98,21 +108,15 @@ pub(crate) fn for_live_cluster(
     // The pod management policy of an existing StatefulSet is immutable.
     if state.stateful_set.is_some() {
         let profile = &release.profile;
+        let upgrade = Fix::operation(mqctl!["upgrade", profile.name, "--recreate-statefulset"]);
+        let policies = [profile.parallel_setting(), profile.in_order_setting()];
         for warning in &mut forecast {
-            if matches!(warning.code, ErrorCode::BootMnesia | ErrorCode::KhepriLeader) {
-                warning.fix =
-                    recreate_fix(&profile.name, &warning.fix, profile.requires_parallel());
+            if policies.iter().any(|line| warning.fix.profile_line() == Some(line)) {
+                warning.fix = warning.fix.clone().then(upgrade.clone());
             }
         }
     }
     forecast
-}
-
-/// Explains how to switch an existing StatefulSet to parallel pod management. The profile line is
-/// omitted if the profile already has that setting.
-fn recreate_fix(name: &str, line: &Fix, is_in_profile: bool) -> Fix {
-    let upgrade = Fix::operation(mqctl!["upgrade", name, "--recreate-statefulset"]);
-    if is_in_profile { upgrade } else { line.clone().then(upgrade) }
 }
 
 /// The profile's warnings, minus the one about an even number of brokers if a lint warning covers
@@ -123,11 +127,6 @@ pub(crate) fn remaining_warnings<'a>(
 ) -> impl Iterator<Item = &'a Warning> {
     let is_even = forecast.iter().any(|warning| warning.code == ErrorCode::TwoNodes);
     warnings.iter().filter(move |warning| !(is_even && warning.path == "replicas"))
-}
-
-/// Formats a warning for a CI log.
-pub(crate) fn in_one_line(warning: &Finding) -> String {
-    format!("forecast: {}: {}; fix: {}", warning.code, warning.title, warning.fix)
 }
 
 /// The forecast section of the output. It is empty if there are no warnings.

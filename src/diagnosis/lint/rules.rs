@@ -14,7 +14,7 @@ use crate::error::code::ErrorCode;
 use crate::kube::objects::container::{Probe, VolumeMount};
 use crate::kube::objects::pod::PodSpec;
 use crate::live::state::pod::{PEER_CHECK, image_parts};
-use crate::rabbitmq::versions::{self, Series};
+use crate::rabbitmq::versions;
 use crate::system::secret::SecretKind;
 use crate::system::units::parse_bytes;
 use crate::text::mqctl;
@@ -23,13 +23,14 @@ use crate::ui::output;
 type Rule = fn(&LintedWorkload<'_>) -> Option<Finding>;
 
 /// All rules. Message loss comes first, then availability.
-pub(super) const RULES: [Rule; 17] = [
+pub(super) const RULES: [Rule; 18] = [
     other_secret,
     ephemeral,
     changing_node_name,
     deleted_with_the_set,
     deleted_on_scale_down,
     harmed_by_blank_member,
+    stale_start,
     exposed_internal_ports,
     no_peer_discovery,
     deadlock,
@@ -173,7 +174,7 @@ fn deleted_on_scale_down(workload: &LintedWorkload<'_>) -> Option<Finding> {
 /// Warns if a broker that loses its volume can make the others lose messages. New clusters use
 /// Khepri since RabbitMQ 4.2.
 fn harmed_by_blank_member(workload: &LintedWorkload<'_>) -> Option<Finding> {
-    if !workload.is_cluster() || workload.series()? < Series(4, 2) {
+    if !workload.is_cluster() || !workload.series()?.defaults_to_khepri() {
         return None;
     }
 
@@ -198,6 +199,29 @@ pub(crate) fn blank_member_risk(pod: &PodSpec, version: &str) -> Option<(&'stati
     )
     .note(format!("see `{}`", mqctl!["explain", "BLANK-VOLUME"].offline()));
     Some((message, fix))
+}
+
+/// Warns if Mnesia brokers can all start at once, and thereby load pod 0's metadata however old it
+/// is. Ordered startup only prevents that if a pod isn't ready until its broker has booted.
+fn stale_start(workload: &LintedWorkload<'_>) -> Option<Finding> {
+    if !workload.can_start_stale() {
+        return None;
+    }
+
+    let fix = if workload.spec.is_parallel() {
+        workload.fix(ChartSetting::InOrder)
+    } else if !workload.is_ready_late() {
+        (workload.render)(ChartSetting::PortForReadiness, 5672)
+    } else {
+        return None;
+    };
+
+    let first = format!("{}-0", workload.manifests.name);
+    let message = format!(
+        "if {first} stops and the other brokers later crash together, all of them will start from \
+         its older metadata, and lose the queues and users created in between"
+    );
+    Some(warning(ErrorCode::StaleStart, workload.stateful_set(), message, fix))
 }
 
 fn exposed_internal_ports(workload: &LintedWorkload<'_>) -> Option<Finding> {
@@ -240,9 +264,20 @@ fn deadlock(workload: &LintedWorkload<'_>) -> Option<Finding> {
         return None;
     }
 
-    let has_khepri = workload.series().is_some_and(|series| series >= Series(4, 3));
-    let code = if has_khepri { ErrorCode::KhepriLeader } else { ErrorCode::BootMnesia };
+    let code = if workload.uses_khepri() { ErrorCode::KhepriLeader } else { ErrorCode::BootMnesia };
     let first = format!("{}-0", workload.manifests.name);
+
+    // Here the wait protects the data, so parallel startup would be no fix.
+    if workload.can_start_stale() {
+        let message = format!(
+            "if all brokers go down and {first} isn't the last, they will wait for `{}`; that's \
+             the price of never starting from stale metadata",
+            mqctl!["recover"]
+        );
+        let fix = Fix::manual("to start unaided, move to Khepri or the built-in chart");
+        return Some(warning(code, workload.stateful_set(), message, fix));
+    }
+
     let message = format!(
         "the brokers won't start after a full shutdown: {first} will wait for the others, \
          which Kubernetes only creates once {first} is ready (`{}` starts them without losing \
@@ -468,5 +503,12 @@ impl LintedWorkload<'_> {
     fn is_ready_late(&self) -> bool {
         let probe = self.broker.readiness_probe.as_ref();
         probe.is_some_and(|probe| needs_booted_broker(self.broker, probe))
+    }
+
+    /// Whether stale metadata could win if the pods started together.
+    fn can_start_stale(&self) -> bool {
+        versions::can_start_stale(self.replicas(), self.uses_khepri())
+            && keeps_its_data(self)
+            && !self.pod.prevents_stale_start()
     }
 }

@@ -98,6 +98,10 @@ fn waits_for_tables(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
         return true;
     }
 
+    if broker.evidence.is_at_gate() {
+        return broker.running_for(snapshot) > FIRST_MESSAGE;
+    }
+
     let BootPhase::WaitingForTables { retries_left } = broker.phase() else { return false };
     retries_left <= 8
         || silent_for(snapshot, broker).is_some_and(|silent| silent > FIRST_MESSAGE)
@@ -182,11 +186,13 @@ fn endless_wait(
     }
     let restarts: u64 = waiting.iter().map(|broker| broker.pod.restarts).sum();
 
+    // The gate's message explains the most.
+    let at_gate = waiting.iter().filter(|broker| broker.evidence.is_at_gate());
     let mut finding =
         Finding::error(code, format!("{} {reason}", pods_do(&pods, "is waiting", "are waiting")))
             .subjects(pods)
             .evidence(waited)
-            .evidence_lines(waiting.iter().copied().find_map(wait_log))
+            .evidence_lines(at_gate.chain(&waiting).copied().find_map(wait_log))
             .fix(Fix::operation(mqctl!["recover", snapshot.profile.name]))
             .with_risk(wait_risk(snapshot));
     if restarts > 0 {
@@ -252,9 +258,7 @@ fn wait_reason(snapshot: &Snapshot, others: &[&BrokerSnapshot]) -> (String, Opti
 fn wait_log(broker: &BrokerSnapshot) -> Option<String> {
     let message = match boot_failure::last_reasons(broker).into_iter().next() {
         Some(reason) => reason,
-        None if matches!(broker.phase(), BootPhase::WaitingForTables { .. }) => {
-            events::without_stamp(last_step(broker)?)
-        }
+        None if broker.phase().waits_for_tables() => events::without_stamp(last_step(broker)?),
         None => return None,
     };
     Some(format!("{} log: {message}", broker.name()))

@@ -5,12 +5,14 @@
 use serde_json::Value;
 
 use super::memory;
+use crate::chart::ChartRef;
 use crate::diagnosis::evidence::broker_reading::MetadataStore;
 use crate::diagnosis::finding::Finding;
-use crate::diagnosis::fix::{self, Change};
+use crate::diagnosis::fix::{self, Change, Fix};
 use crate::diagnosis::lint::{ChartSetting, Manifests, forecast_with};
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
+use crate::text::mqctl;
 
 /// Returns the predictions with these codes. The broker count, missing volumes and secrets have
 /// their own rules, and the configuration and disruption budgets aren't linted here.
@@ -19,6 +21,7 @@ pub(super) fn forecasts(snapshot: &Snapshot, codes: &[ErrorCode]) -> Vec<Finding
         return Vec::new();
     }
 
+    let store = snapshot.brokers.iter().find_map(|broker| broker.evidence.store());
     let objects: Vec<Value> = snapshot.services.iter().chain([&snapshot.set]).cloned().collect();
     let manifests = Manifests {
         objects: &objects,
@@ -27,6 +30,7 @@ pub(super) fn forecasts(snapshot: &Snapshot, codes: &[ErrorCode]) -> Vec<Finding
         base: &snapshot.names.data_dir,
         family: snapshot.profile.chart_family(),
         secret: None,
+        uses_khepri: store.map(|store| store == MetadataStore::Khepri),
     };
 
     let render = |setting, number| match setting {
@@ -41,12 +45,11 @@ pub(super) fn forecasts(snapshot: &Snapshot, codes: &[ErrorCode]) -> Vec<Finding
 }
 
 fn adapt(snapshot: &Snapshot, mut warning: Finding) -> Finding {
-    if matches!(warning.code, ErrorCode::BootMnesia | ErrorCode::KhepriLeader) {
-        // Trust the metadata store that the brokers report, since the image tag may not reveal it.
-        let mut stores = snapshot.brokers.iter().map(|broker| broker.evidence.store());
-        if stores.any(|store| store == Some(MetadataStore::Khepri)) {
-            warning.code = ErrorCode::KhepriLeader;
-        }
+    if warning.code == ErrorCode::StaleStart && snapshot.profile.chart == ChartRef::Builtin {
+        let upgrade = Fix::rollout(mqctl!["upgrade", snapshot.profile.name]);
+        warning.fix = upgrade.note("the current built-in chart prevents this");
+    } else if warning.code == ErrorCode::StaleStart && snapshot.target.has_operator {
+        warning.fix = Fix::manual("move to Khepri, since the operator starts all pods together");
     } else if warning.code == ErrorCode::DistOpen && snapshot.profile.discovered.is_some() {
         warning.fix = fix::apply(snapshot, &[Change::Chart(ChartSetting::InternalPorts, 0)]);
     }

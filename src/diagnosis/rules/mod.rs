@@ -84,7 +84,6 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Release, Release(release::scaled_down)),
     (Layer::Release, Release(release::even_number)),
     (Layer::Release, Release(release::old_template)),
-    (Layer::Release, Release(release::pod_management_policy)),
     (Layer::Admission, Release(missing_objects::referenced)),
     (Layer::Admission, Release(scheduling::admission)),
     (Layer::Scheduling, Verdict(&[ErrorCode::NodeLost])),
@@ -123,6 +122,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (
         Layer::Boot,
         Forecast(&[
+            ErrorCode::StaleStart,
             ErrorCode::BootMnesia,
             ErrorCode::KhepriLeader,
             ErrorCode::Dns,

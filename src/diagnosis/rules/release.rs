@@ -204,24 +204,3 @@ pub(super) fn old_template(snapshot: &Snapshot) -> Option<Finding> {
         .subjects(pods);
     Some(finding)
 }
-
-/// Symptom: an upgrade is refused.
-/// Cause: a recovery recreated the StatefulSet with the pod management policy `Parallel`, but the
-/// profile still requests `OrderedReady`. This field is immutable.
-/// Source: Kubernetes documentation, StatefulSet, "Pod Management Policies".
-pub(super) fn pod_management_policy(snapshot: &Snapshot) -> Option<Finding> {
-    if snapshot.profile.discovered.is_some()
-        || snapshot.profile.is_parallel()
-        || !snapshot.is_parallel()
-    {
-        return None;
-    }
-
-    let title = "the StatefulSet's podManagementPolicy is Parallel, but the profile specifies \
-         OrderedReady";
-    let finding = Finding::warning(ErrorCode::Immutable, title)
-        .evidence("StatefulSet: podManagementPolicy Parallel")
-        .fix(Fix::edit_profile(snapshot.profile.parallel_setting()))
-        .caution("with Parallel, the brokers start on their own after a full shutdown");
-    Some(finding)
-}

@@ -32,6 +32,31 @@ pub(super) fn evaluate(
     }
 }
 
+/// Either side of a partition may have changes that the other lacks, so the user has to choose.
+pub(super) fn after_partition(
+    strategy: Strategy,
+    running: &[String],
+    held: &[String],
+    requested_pod: Option<&str>,
+) -> Evaluation {
+    let is_requested = |pod: &&String| Some(pod.as_str()) == requested_pod;
+    let chosen = running.iter().chain(held).find(is_requested);
+    let (Strategy::ForceBoot, Some(pod)) = (strategy, chosen) else {
+        return Err(format!(
+            "a network partition separated {} from {}, and only one side's metadata can be kept",
+            running.join(", "),
+            held.join(", ")
+        ));
+    };
+
+    let other_side = if held.contains(pod) { running } else { held };
+    let risk = format!(
+        "loses queues and users created on {} since the partition, and their messages",
+        other_side.join(", ")
+    );
+    Ok((StrategyDetails { first: vec![pod.clone()], ..StrategyDetails::default() }, risk))
+}
+
 struct FullShutdown<'a> {
     evidence: &'a Evidence,
     order: &'a ShutdownOrder,
@@ -50,16 +75,26 @@ impl FullShutdown<'_> {
                 self.order.lowest
             ));
         }
+
+        let at_gate = self.evidence.pods_where(BrokerEvidence::is_at_gate);
+        if !at_gate.is_empty() {
+            let pods = at_gate.join(", ");
+            return Err(format!("the start gate holds {pods} until another broker is serving"));
+        }
         Ok((StrategyDetails::default(), NO_LOSS.to_owned()))
     }
 
     fn newest_first(&self) -> Evaluation {
-        let first = self.first_pods()?;
+        let mut first = self.first_pods()?;
         if first.len() == self.order.rank.len() {
+            // The gate may know more, because it read the files before any start rewrote them.
+            first.retain(|pod| self.evidence.node(pod).is_some_and(BrokerEvidence::is_at_gate));
+        }
+        if first.is_empty() {
             return Err("no broker is known to have stopped earlier".to_owned());
         }
 
-        let risk = if first.len() == 1 {
+        let risk = if self.order.newest.len() == 1 {
             NO_LOSS.to_owned()
         } else {
             format!("loses nothing stored on {}", first[0])
@@ -82,7 +117,7 @@ impl FullShutdown<'_> {
 
     fn force_boot(&self) -> Evaluation {
         let order = self.order;
-        if self.lost.is_empty() && order.together_is_safe() {
+        if self.lost.is_empty() && self.together().is_ok() {
             return Err("starting all brokers together loses nothing; use `together`".to_owned());
         }
 

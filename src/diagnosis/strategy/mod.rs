@@ -143,7 +143,11 @@ fn check(strategy: Strategy, evidence: &Evidence, requested_pod: Option<&str>) -
         return Err("all brokers are running, so there is nothing to recover".to_owned());
     }
 
+    let held = evidence.held_after_partition();
     let (details, risk) = match &evidence.conclusion {
+        Conclusion::Running(running) if !held.is_empty() => {
+            mnesia::after_partition(strategy, running, &held, requested_pod)
+        }
         Conclusion::Running(running) => with_running_brokers(strategy, evidence, running),
         Conclusion::Mnesia(order) => mnesia::evaluate(strategy, evidence, order, requested_pod),
         Conclusion::Khepri(quorum) => khepri::evaluate(strategy, evidence, quorum, requested_pod),

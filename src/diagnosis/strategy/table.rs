@@ -77,6 +77,13 @@ pub fn last_resort(name: &str, evidence: &Evidence) -> Option<Text> {
         return None;
     }
 
+    if let Some(pod) = evidence.held_after_partition().first() {
+        let force_boot = mqctl!["force-boot", name, "--broker", pod];
+        return Some(
+            force_boot.comment("keeps that side; name a running broker to keep the other"),
+        );
+    }
+
     if evidence.conclusion == Conclusion::Mixed || evidence.without_metadata().next().is_some() {
         let explain = mqctl!["explain", "METADATA-LOST"].offline();
         return Some(explain.comment("if an upgrade to 4.3 was refused; copy the volumes first"));

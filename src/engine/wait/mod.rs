@@ -14,7 +14,9 @@ use crate::kube::helper_pod::{self, Stage};
 use crate::kube::read::Query;
 use crate::kube::{kubectl, objects};
 use crate::live::state::{BrokerPod, BrokerSet, PodState};
-use crate::rabbitmq::BootPhase::{RecoveringQueues, StartupComplete, WaitingForTables};
+use crate::rabbitmq::BootPhase::{
+    AtGate, MetadataStore, RecoveringQueues, StartupComplete, WaitingForTables,
+};
 use crate::system::clock;
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::system::units::format_duration;
@@ -52,6 +54,9 @@ pub(crate) fn wait_for(run: &Execution<'_>, condition: &Condition) -> Result<()>
             |rollout| rollout.stateful_set.as_ref().is_some_and(BrokerSet::all_ready),
         ),
         Condition::Deleted(pods) => until_gone(run, pods),
+        Condition::LoadingMetadata(pods) => until_each(run, pods, |state| {
+            *state == PodState::Booting(MetadataStore) || waits_or_serves(state)
+        }),
         Condition::WaitingForPeers(pods) => until_each(run, pods, waits_or_serves),
         Condition::Booted(pods) => until_each(run, pods, has_booted),
         Condition::Ready(pods) => until_each(run, pods, |state| *state == PodState::Ready),
@@ -112,7 +117,9 @@ fn waits_or_serves(state: &PodState) -> bool {
     matches!(
         state,
         PodState::Ready
-            | PodState::Booting(WaitingForTables { .. } | RecoveringQueues | StartupComplete)
+            | PodState::Booting(
+                AtGate | WaitingForTables { .. } | RecoveringQueues | StartupComplete
+            )
     )
 }
 

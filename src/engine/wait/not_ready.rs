@@ -11,7 +11,6 @@ use crate::engine::execution::{CONTINUE, Execution};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::state::{BrokerPod, PodState};
-use crate::rabbitmq::BootPhase;
 use crate::rabbitmq::log::trusted;
 use crate::system::units::format_duration;
 use crate::text::{Text, mqctl};
@@ -89,7 +88,7 @@ fn next_command(plan: &Plan, pods: &[BrokerPod]) -> Text {
 
     let waits_for_peers = pods
         .iter()
-        .any(|pod| matches!(pod.state, PodState::Booting(BootPhase::WaitingForTables { .. })));
+        .any(|pod| matches!(&pod.state, PodState::Booting(phase) if phase.waits_for_tables()));
     let is_deadlock = waits_for_peers && pods.iter().all(|pod| pod.state != PodState::Ready);
     let is_recovering = matches!(plan.command, "recover" | "force-boot");
     if plan.command == "start" || (is_deadlock && !is_recovering) {

@@ -38,6 +38,18 @@ pub struct PodSpec {
 }
 
 impl PodSpec {
+    /// Whether the built-in chart's start gate can hold this pod back on request.
+    pub(crate) fn has_start_gate(&self) -> bool {
+        self.init_containers.iter().any(|container| container.name == "start-gate")
+    }
+
+    /// Whether the start gate also keeps Mnesia from loading stale metadata. It didn't in earlier
+    /// versions of the chart.
+    pub(crate) fn prevents_stale_start(&self) -> bool {
+        let is_gate = |word: &str| word == "/mqctl/scripts/start-broker.sh";
+        self.containers.iter().any(|container| container.command().lines().any(is_gate))
+    }
+
     pub fn container(&self, name: &str) -> Option<&Container> {
         self.containers.iter().find(|container| container.name == name)
     }

@@ -63,8 +63,6 @@ fn discover(workload: &Workload, objects: &[Value], sources: &[Value]) -> Result
     let own_secret = workload.own_secret();
 
     let mut names = RenderedNames::from_stateful_set(set, broker, objects, release);
-    // The copy saved by a recovery is Parallel, but the release's source may not be.
-    names.parallel &= !workload.is_saved;
     // A Service might select on `app: NAME` alone, so mqctl's objects must not carry that label.
     if !workload.has_helm_release {
         INSTANCE.clone_into(&mut names.release_label);

@@ -30,8 +30,6 @@ pub struct Workload {
     pub(crate) is_deployment: bool,
     /// Also holds a Deployment, which shares the fields that mqctl reads.
     pub(crate) set: StatefulSet,
-    /// An unfinished operation saved the StatefulSet, and may have changed or deleted it.
-    pub(super) is_saved: bool,
     /// The broker count saved by a stop or a recovery.
     pub(super) saved_replicas: Option<u32>,
 }
@@ -66,7 +64,6 @@ impl Workload {
             has_helm_release: helm_name == Some(release),
             has_operator,
             is_deployment,
-            is_saved: false,
             saved_replicas: None,
             set,
         })
@@ -94,7 +91,6 @@ impl Workload {
         let Some(journal) = own.find(|journal| journal.release == self.release) else { return };
 
         if let Some(saved) = journal.content.stateful_set() {
-            self.is_saved = true;
             self.saved_replicas = objects::read::<StatefulSet>(saved.manifest())
                 .map_or(None, |set| set.spec.replicas);
         } else if let Some(stop) = &journal.content.stop

@@ -43,6 +43,10 @@ pub struct Journal {
     /// The broker count before a shutdown other than `mqctl stop`. It can't be inferred from the
     /// volumes, because `scale` keeps the volumes of removed brokers.
     pub size_before_shutdown: Option<u32>,
+    /// Set from a shutdown in which pod 0 stopped last until the next start. The built-in chart
+    /// doesn't need it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub orderly_shutdown: Option<OrderlyShutdown>,
     /// The UIDs of pods that still need a restart to pick up a configuration change.
     pub outdated_pods: Vec<String>,
     /// Set while a rollout that can be rolled back hasn't succeeded.
@@ -72,6 +76,13 @@ pub struct Journal {
 
     /// Oldest first.
     pub history: Vec<Entry>,
+}
+
+/// What pod 0 reported just before mqctl stopped the brokers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct OrderlyShutdown {
+    pub uses_khepri: bool,
 }
 
 impl Journal {
@@ -110,6 +121,7 @@ impl Journal {
         self.recovery = None;
         self.saved_stateful_set = None;
         self.timed_out_strategy = None;
+        self.orderly_shutdown = None;
         self.stop = None;
         self.migration = None;
     }

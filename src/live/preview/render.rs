@@ -5,6 +5,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result};
 use serde_json::Value;
 
+use crate::chart::{PARALLEL, POLICY};
 use crate::kube::tools::Tools;
 use crate::live::state::ClusterState;
 use crate::profile::{Profile, Release};
@@ -45,9 +46,26 @@ pub(crate) fn template_call(
     Ok(if state.assigns_users { helm::for_openshift(call) } else { call })
 }
 
+/// Whether pods will be created in parallel after a deploy. Unless the profile sets the policy, an
+/// existing StatefulSet keeps its own.
+pub(crate) fn starts_in_parallel(profile: &Profile, state: &ClusterState) -> bool {
+    if !profile.keeps_existing_policy() {
+        return profile.is_parallel();
+    }
+    if let Some(set) = state.manifest() {
+        return set["spec"][POLICY] == PARALLEL;
+    }
+
+    // Volumes whose store is unknown may be on Mnesia, whatever the version's default is.
+    match state.uses_khepri() {
+        None if state.claims.is_empty() => profile.is_parallel(),
+        known => profile.is_parallel_safe(known == Some(true)),
+    }
+}
+
 /// The chart values, preserving the existing release's immutable settings.
 pub(crate) fn chart_values(profile: &Profile, state: &ClusterState) -> Value {
-    let mut values = profile.chart_values_for(state.stateful_set.as_ref().map(|set| set.parallel));
+    let mut values = profile.chart_values_for(starts_in_parallel(profile, state));
 
     // The chart cannot look up the volumes in a dry run.
     for (key, recorded) in state.volume_settings() {

@@ -158,6 +158,8 @@ pub struct ClusterState {
     pub events: Vec<Event>,
     /// The volume annotations saved in a backup. `backup restore` sets this for its install.
     pub restored_annotations: Option<BTreeMap<String, String>>,
+    /// Likewise, whether that backup's metadata is in Khepri.
+    pub restores_khepri: Option<bool>,
 }
 
 /// Whether an object exists, and its content if that matters.
@@ -219,6 +221,16 @@ impl ClusterState {
     /// install.
     pub fn has_existing_data(&self) -> bool {
         self.stateful_set.is_some() || !self.claims.is_empty()
+    }
+
+    /// Whether the release's data is in Khepri, if that's known without asking a broker.
+    pub(crate) fn uses_khepri(&self) -> Option<bool> {
+        if !self.has_existing_data() {
+            return self.restores_khepri;
+        }
+
+        let by_version = self.volume_image().and_then(Series::parse).and_then(Series::uses_khepri);
+        by_version.or(self.journal.orderly_shutdown.map(|shutdown| shutdown.uses_khepri))
     }
 
     /// The chart that installed the release, if it isn't the profile's chart. Ignores a Helm record

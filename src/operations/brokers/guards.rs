@@ -7,8 +7,6 @@ use serde_json::json;
 
 use crate::context::Context;
 use crate::diagnosis::data_in_pods::DataInPods;
-use crate::diagnosis::finding::Finding;
-use crate::diagnosis::lint;
 use crate::engine::{Guard, Impact, Loss, Step};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
@@ -125,10 +123,4 @@ impl Guard for ReferenceGuard {
             None => Ok(Vec::new()),
         }
     }
-}
-
-/// The lint warnings for the live StatefulSet.
-pub(super) fn forecast(live: &Live) -> Vec<Finding> {
-    let manifest = Vec::from_iter(live.manifest());
-    lint::for_live_cluster(lint::of_profile(live.release(), &manifest), live, live.release())
 }

@@ -18,6 +18,7 @@ mod kubectl;
 pub(crate) mod login;
 mod majorities;
 pub(crate) mod offline;
+pub(crate) mod ordered_start;
 pub(crate) mod removal;
 pub(crate) mod roll;
 pub(crate) mod shutdown;

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 
 use super::guards::{self, ReferenceGuard, WHEN_DELETED, WHEN_SCALED};
 use super::kubectl::{self, Grace};
-use crate::diagnosis::lint;
+use super::ordered_start;
 use crate::engine::{Condition, Step, Verb};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
@@ -60,7 +60,9 @@ pub(crate) fn shut_down(live: &Live, reason: &Shutdown) -> Result<Vec<Step>, Fai
     };
 
     if let Some(first) = steps.first_mut() {
-        first.warnings = warnings(live, reason);
+        if !matches!(reason, Shutdown::Purge) {
+            first.warnings = Vec::from_iter(stop_order_warning(live));
+        }
         if matches!(reason, Shutdown::NewCookie) {
             first.guards.push(ReferenceGuard::for_rotation(live));
         }
@@ -125,6 +127,9 @@ fn stop_all(live: &Live, set: &BrokerSet, reason: &Shutdown) -> Vec<Step> {
             announcement = announcement
                 .record(target, move |journal| journal.size_before_shutdown = Some(size));
         }
+    }
+    if !matches!(reason, Shutdown::Purge) {
+        announcement = ordered_start::record_shutdown(live, announcement);
     }
     steps.push(announcement.try_run(announce_full_stop(target)));
 
@@ -225,24 +230,6 @@ fn waits_for_quorum(target: &Target, pod_spec: &PodSpec) -> bool {
     let hook =
         pod_spec.container(&target.container).and_then(|broker| broker.lifecycle.pre_stop.as_ref());
     hook.is_some_and(|hook| !hook.command().contains("/mqctl/scripts/pre-stop.sh"))
-}
-
-/// What may go wrong at the next start.
-fn warnings(live: &Live, reason: &Shutdown) -> Vec<Text> {
-    let mut warnings = Vec::new();
-
-    // On Mnesia, the broker that stopped last can boot alone. Khepri needs a majority even after an
-    // orderly shutdown. This matters if the same StatefulSet starts the brokers again.
-    if matches!(reason, Shutdown::Stop { .. } | Shutdown::NewCookie) {
-        let forecast = guards::forecast(live).into_iter();
-        let deadlocks = forecast.filter(|warning| warning.code == ErrorCode::KhepriLeader);
-        warnings.extend(deadlocks.map(|warning| lint::in_one_line(&warning).into()));
-    }
-
-    if !matches!(reason, Shutdown::Purge) {
-        warnings.extend(stop_order_warning(live));
-    }
-    warnings
 }
 
 /// Warns if broker 0 can't stop last because it's already down. The order only matters on Mnesia.

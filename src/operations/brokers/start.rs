@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::guards::{self, WHEN_SCALED};
 use super::kubectl::scale;
+use super::ordered_start;
 use crate::chart::ResourceNames;
 use crate::engine::{Step, Verb};
 use crate::error::Failure;
@@ -48,9 +49,14 @@ pub(crate) fn start(live: &Live) -> Result<Step, Failure> {
         step.warnings.extend(live.without_volume(names).map(Text::from));
     }
 
+    if !set.parallel {
+        step.actions.extend(ordered_start::avoid_deadlock(live));
+    }
+
     // From here on, the StatefulSet is once again the source of truth for the broker count.
     Ok(step.record(target, |journal| {
         journal.stop = None;
+        journal.orderly_shutdown = None;
         journal.size_before_shutdown = None;
     }))
 }

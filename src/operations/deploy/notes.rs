@@ -48,7 +48,7 @@ pub(super) fn notes(change: &ReleaseChange<'_>, runs_helm: bool) -> PlanNotes {
 /// The risks that the deployed revision has in exactly the same form as the next one.
 fn standing_risks(change: &ReleaseChange<'_>) -> Vec<ErrorCode> {
     let Some(preview) = change.preview() else { return Vec::new() };
-    let deployed = lint::of_profile(change.release, &preview.deployed);
+    let deployed = lint::of_release(change.release, &preview.deployed, change.uses_khepri());
 
     let (standing, new): (Vec<_>, Vec<_>) =
         change.forecast.iter().partition(|risk| deployed.iter().any(|old| old.title == risk.title));

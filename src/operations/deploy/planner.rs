@@ -24,9 +24,10 @@ use crate::engine::{Condition, ExpectedHealth, Impact, Plan, Step, Verb};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::helm::{self, HelmRelease};
+use crate::live::preview::render;
 use crate::live::state::BrokerSet;
 use crate::operations::brokers::login::log_in_and_prefetch;
-use crate::operations::brokers::{roll, start};
+use crate::operations::brokers::{ordered_start, roll, start};
 use crate::operations::credentials::{certificate, store};
 use crate::operations::definitions::prune::Pruning;
 use crate::operations::profile_file::about;
@@ -99,6 +100,7 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
     let expose_input = change.expose_input();
     phases.boot.extend(expose_input.as_ref().and_then(expose::planner::apply));
     if must_boot {
+        phases.boot.extend(start_ordered_peers(change));
         if change.has_pending_password() {
             let secret = store_credentials::secret_of(change, None);
             phases.boot.extend(store::apply_password(&secret, state));
@@ -458,8 +460,8 @@ fn count_objects(profile: &Profile) -> String {
 /// enough, and their fields appear only with `--diff`.
 fn add_helm_notes(step: &mut Step, change: &ReleaseChange<'_>) {
     let diff = change.preview().map(|preview| &preview.changes);
-    let is_parallel = change.state.stateful_set.as_ref().map(|set| set.parallel);
-    let overrides = change.release.profile.overrides(is_parallel);
+    let profile = &change.release.profile;
+    let overrides = profile.overrides(render::starts_in_parallel(profile, change.state));
 
     let mut detailed = diff.map_or_else(Vec::new, object_changes::notes);
     detailed.extend(overrides::in_lines(&overrides).into_iter().map(Text::from));
@@ -525,6 +527,20 @@ fn recreate_stuck_pods(change: &ReleaseChange<'_>) -> Option<Step> {
     Some(roll::delete_stuck_pods(change.state, step, &pods))
 }
 
+/// Keeps ordered pods from deadlocking when all of them start on existing volumes.
+fn start_ordered_peers(change: &ReleaseChange<'_>) -> Option<Step> {
+    let ReleaseChange { release, state, .. } = *change;
+    let was_shut_down = state.pods.is_empty() || state.journal.size_before_shutdown.is_some();
+    let restarts_all = change.rollout.is_full_stop || (was_shut_down && !state.claims.is_empty());
+    if !restarts_all || render::starts_in_parallel(&release.profile, state) {
+        return None;
+    }
+
+    let detail = format!("together if {} can't boot alone", release.target.first_pod());
+    let step = Step::changes(Verb::START, "the brokers", detail).internal();
+    Some(step.action(ordered_start::avoid_deadlock(state)?))
+}
+
 /// Waits for all brokers, then records the image they booted with, because the volumes are tied to
 /// that version from now on.
 fn boot(change: &ReleaseChange<'_>) -> Step {
@@ -543,7 +559,10 @@ fn boot(change: &ReleaseChange<'_>) -> Step {
     }
 
     if change.state.journal.size_before_shutdown.is_some() {
-        step = step.record(target, |journal| journal.size_before_shutdown = None);
+        step = step.record(target, |journal| {
+            journal.size_before_shutdown = None;
+            journal.orderly_shutdown = None;
+        });
     }
 
     // The first definitions import records the boot itself, so that an interrupted import is

@@ -37,7 +37,6 @@ pub(super) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
     refuse(other_chart(release, state))?;
     refuse(revisions::leftover_volumes(change))?;
     refuse(service_taken(change))?;
-    refuse(back_to_ordered(change))?;
 
     // The broker only creates its default user on a blank volume.
     refuse(needs_profile_change(ErrorCode::Username, drift::username(&change.drift_input())))?;
@@ -63,8 +62,6 @@ pub(super) fn check_all(change: &ReleaseChange<'_>) -> Result<()> {
     refuse(recreate_statefulset::refused(change))?;
     if change.rollout.recreates_set {
         refuse(fewer_brokers_while_recreating(change))?;
-    } else {
-        refuse(back_to_ordered(change))?;
     }
 
     refuse(distribution::refused(change))?;
@@ -229,13 +226,6 @@ fn service_taken(change: &ReleaseChange<'_>) -> Option<Failure> {
     let service = change.state.service_without_operator.as_ref()?;
     let message = format!("`Service/{service}` already exists, and the operator needs that name");
     Some(refusal(ErrorCode::Ownership, &message).hint("set a different `release` in the profile"))
-}
-
-/// Refuses `OrderedReady` for a StatefulSet that a recovery switched to `Parallel`. If the chart
-/// has no value for the policy, the rendered objects have to be checked first.
-fn back_to_ordered(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let set = change.state.stateful_set.as_ref()?;
-    needs_profile_change(ErrorCode::Immutable, drift::policy(&change.drift_input(), set))
 }
 
 /// Refuses a password that the chart would mangle on its way to the broker. This only applies to

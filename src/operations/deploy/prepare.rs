@@ -445,8 +445,11 @@ fn find_risks(change: &ReleaseChange<'_>, objects: &[Value]) -> Vec<Finding> {
     // Without values, the built-in chart has no risks to report.
     let is_default_installation =
         profile.uses_embedded_chart() && profile.values.is_empty() && state.release.is_missing();
-    let risks =
-        if is_default_installation { Vec::new() } else { lint::of_profile(release, objects) };
+    let risks = if is_default_installation {
+        Vec::new()
+    } else {
+        lint::of_release(release, objects, change.uses_khepri())
+    };
     lint::for_live_cluster(risks, state, release)
 }
 

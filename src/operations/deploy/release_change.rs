@@ -155,6 +155,11 @@ impl ReleaseChange<'_> {
         chart_values(&self.release.profile, self.state)
     }
 
+    /// Whether the existing data is in Khepri, if that's known.
+    pub(super) fn uses_khepri(&self) -> Option<bool> {
+        self.statuses().find_map(|status| status.khepri).or(self.state.uses_khepri())
+    }
+
     pub(super) fn preview(&self) -> Option<&UpgradePreview> {
         self.next?.preview.as_ref()
     }

@@ -21,6 +21,7 @@ pub fn abandon(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
         steps.push(recovery.restore_ordinals());
     } else if recovery.is_resumed() {
         steps.extend(recovery.start_together());
+        steps.extend(recovery.restore_policy());
         steps.extend(recovery.disable_chart_force_boot());
         steps.retain(|step| !step.actions.iter().all(Action::is_wait));
     }

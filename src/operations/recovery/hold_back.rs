@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{Recovery, RecoveryInput};
 use crate::chart::ChartRef;
 use crate::diagnosis::strategy::{self, Strategy};
-use crate::engine::{Impact, Loss, Step, Verb};
+use crate::engine::{Condition, Impact, Loss, Step, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::Kind;
 use crate::kube::op::Op;
@@ -98,7 +98,7 @@ impl Recovery<'_> {
     }
 
     pub(super) fn has_gate(&self) -> bool {
-        self.pod_spec.init_containers.iter().any(|container| container.name == "start-gate")
+        self.pod_spec.has_start_gate()
     }
 
     /// The ordinals of the pods that start first. They must be consecutive, because a StatefulSet
@@ -231,6 +231,19 @@ impl Recovery<'_> {
             step = step.try_run(recovery::open_start_gate(self.target, pod));
         }
         step
+    }
+
+    /// Starts these brokers even if the gate would make them wait for a peer. They must be at the
+    /// gate or past it.
+    pub(super) fn pass_gate(&self, mut step: Step, pods: &[String]) -> Step {
+        if !self.pod_spec.prevents_stale_start() {
+            return step;
+        }
+
+        for pod in pods {
+            step = step.repeat(recovery::pass_start_gate(self.target, pod));
+        }
+        step.wait(Condition::WaitingForPeers(pods.to_vec()))
     }
 
     pub(super) fn restore_ordinals(&self) -> Step {

@@ -32,6 +32,7 @@ impl Recovery<'_> {
         } else {
             self.restore_ordinals()
         });
+        steps.extend(self.admit_other_side());
         if self.uses_force_boot() {
             steps.extend(self.remove_force_boot());
         }
@@ -44,6 +45,21 @@ impl Recovery<'_> {
         steps.extend(self.details.lost.iter().map(|pod| self.grow_quorum_queues(pod)));
         steps.extend(self.grow_streams());
         steps
+    }
+
+    /// After a partition, the gate keeps a broker from joining a minority on the other side. A
+    /// force boot is the user's decision that it should.
+    fn admit_other_side(&self) -> Option<Step> {
+        if self.input.strategy != Strategy::ForceBoot || !self.pod_spec.prevents_stale_start() {
+            return None;
+        }
+
+        let others = self.held_pods();
+        let step =
+            Step::changes(Verb::START, others.join(", "), "even if they have newer metadata")
+                .wait(Condition::WaitingForPeers(others.clone()))
+                .internal();
+        Some(self.pass_gate(step, &others))
     }
 
     /// Starts brokers that have data before blank ones. In RabbitMQ 3.10, a broker that encounters
@@ -229,10 +245,6 @@ impl Recovery<'_> {
             Step::changes(Verb::REVERT, object, "turns force boot off; that pod restarts once");
         let restore = statefulset::apply(self.state, restore, &self.desired);
 
-        let mut steps = vec![wait, restore];
-        if self.uses_chart_value() {
-            steps.push(self.switch_chart_value_off());
-        }
-        steps
+        vec![wait, restore]
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::chart::ResourceNames;
+use crate::chart::{ChartRef, PARALLEL, POLICY, ResourceNames};
 use crate::diagnosis::evidence::broker_reading::MetadataStore;
 use crate::diagnosis::evidence::{BrokerEvidence, Evidence};
 use crate::diagnosis::strategy::{Strategy, StrategyDetails};
@@ -38,11 +38,11 @@ mod backup_data;
 mod hold_back;
 mod join_others;
 pub(crate) mod outage;
-pub(crate) mod profile_line;
 pub mod queues;
 mod repair_metadata;
 mod repair_volumes;
 pub mod replace;
+mod reread;
 pub(crate) mod run;
 pub(crate) mod save_evidence;
 mod secrets;
@@ -85,6 +85,8 @@ struct Recovery<'a> {
     evidence: &'a Evidence,
     details: &'a StrategyDetails,
     /// The StatefulSet as it should be after the recovery.
+    afterward: Value,
+    /// The same, but with the pod management policy that the recovery itself needs.
     desired: Value,
     /// The pod template of `desired`.
     pod_spec: PodSpec,
@@ -105,9 +107,30 @@ impl<'a> Recovery<'a> {
     fn new(input: &'a RecoveryInput<'a>) -> Result<Self, Failure> {
         let Release { profile, target, names } = input.release;
         let RecoveryInput { state, evidence, details, .. } = *input;
-        let desired = desired_statefulset(input)?;
-        let pod_spec = objects::read::<stateful_set::StatefulSet>(&desired)?.spec.template.spec;
-        Ok(Self { input, profile, target, names, state, evidence, details, desired, pod_spec })
+        let mut afterward = desired_statefulset(input)?;
+        let pod_spec = objects::read::<stateful_set::StatefulSet>(&afterward)?.spec.template.spec;
+
+        let mut desired = afterward.clone();
+        if input.strategy != Strategy::Replace {
+            desired["spec"][POLICY] = json!(PARALLEL);
+        }
+        // The built-in chart has no other policy to go back to.
+        if profile.chart == ChartRef::Builtin {
+            afterward.clone_from(&desired);
+        }
+
+        Ok(Self {
+            input,
+            profile,
+            target,
+            names,
+            state,
+            evidence,
+            details,
+            afterward,
+            desired,
+            pod_spec,
+        })
     }
 
     fn steps(&self) -> Result<Vec<Step>, Failure> {
@@ -121,15 +144,17 @@ impl<'a> Recovery<'a> {
         // Start the brokers.
         if let Some(repair) = &self.details.repair {
             steps.extend(self.repair_metadata(repair));
-            steps.extend(self.disable_chart_force_boot());
         } else if self.details.first.is_empty() || self.cannot_hold_blank_back() {
             steps.extend(self.repair_volumes()?);
             steps.extend(self.start_together());
-            steps.extend(self.disable_chart_force_boot());
         } else {
             steps.extend(self.first_half()?);
             steps.extend(self.start_others());
         }
+
+        // Undo the temporary settings. Helm can't change the policy, so that comes first.
+        steps.extend(self.restore_policy());
+        steps.extend(self.disable_chart_force_boot());
 
         // Check the result and clean up.
         if !self.details.lost.is_empty() || self.evidence.nodes.iter().any(BrokerEvidence::is_blank)
@@ -167,6 +192,7 @@ impl<'a> Recovery<'a> {
             steps.push(self.save_progress());
             steps.extend(self.hold_back()?);
             steps.extend(self.repair_volumes()?);
+            steps.extend(self.reread_evidence());
             steps.extend(self.start_first()?);
         }
         Ok(steps)
@@ -277,7 +303,7 @@ impl Recovery<'_> {
         let progress = RecoveryInProgress {
             strategy: self.input.strategy,
             details: self.details.clone(),
-            stateful_set: SavedStatefulSet::new(&self.desired),
+            stateful_set: SavedStatefulSet::new(&self.afterward),
             by_chart: self.uses_chart_value(),
             copies: match self.input.in_progress {
                 Some(earlier) => earlier.copies,
@@ -295,6 +321,17 @@ impl Recovery<'_> {
             journal.recovery = Some(progress.clone());
         })
         .internal()
+    }
+
+    /// Goes back to ordered startup, which may be what protects the data at the next outage.
+    fn restore_policy(&self) -> Option<Step> {
+        if self.afterward == self.desired {
+            return None;
+        }
+
+        let detail = "recreates the StatefulSet as OrderedReady; the pods keep running";
+        let step = Step::changes(Verb::RESTORE, "ordered startup", detail);
+        Some(statefulset::recreate(self.state, step, &[], &self.afterward))
     }
 
     fn delete_progress(&self) -> Step {
@@ -367,9 +404,6 @@ fn desired_statefulset(input: &RecoveryInput<'_>) -> Result<Value, Failure> {
     };
 
     let mut set = repair_metadata::with_previous_image(input, set)?;
-    if input.strategy != Strategy::Replace {
-        set["spec"]["podManagementPolicy"] = json!("Parallel");
-    }
     set["spec"]["replicas"] = json!(input.state.size());
     Ok(set)
 }

@@ -5,9 +5,9 @@ use anyhow::Result;
 use super::outage::Outage;
 use super::selection::SelectedStrategy;
 use super::start_first::ForceBootMethod;
-use super::{profile_line, volume_reader};
+use super::volume_reader;
 use crate::context::Context;
-use crate::diagnosis::strategy::{Strategy, tried};
+use crate::diagnosis::strategy::tried;
 use crate::engine::{Impact, journal};
 use crate::error::exit_code::ExitCode;
 use crate::helm;
@@ -42,9 +42,6 @@ pub(crate) fn run_recovery(
         credentials::check_against_cluster(local, &outage.release.profile, &mut outage.state)?
             .secrets;
 
-    // A reinstall will use the profile as written, even if this recovery keeps another version.
-    let profile = outage.release.profile.clone();
-
     // The Helm release matters only if the recovery uses the chart's value for a force boot.
     let uses_chart_value = selected.force_boot_method == ForceBootMethod::Chart
         || outage.recovery_in_progress().is_some_and(|note| note.by_chart);
@@ -57,9 +54,6 @@ pub(crate) fn run_recovery(
 
     let timeout = context.timeout_or(outage.release.profile.timeouts.boot);
     let mut plan = outage.plan(selected, command, &outgoing, timeout)?;
-    if selected.strategy != Strategy::Replace {
-        profile_line::add_to(&mut plan, context, &profile)?;
-    }
     plan.begin_with(volume_reader::delete_leftovers(&plan.target, &outage.state));
     require_permissions_for(plan.ops(), &outage.state, &outage.release.target)?;
     if plan.impact() == Impact::Destructive {

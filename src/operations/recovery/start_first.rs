@@ -81,9 +81,9 @@ impl Recovery<'_> {
     fn release_waiting_broker(&self, impact: Impact) -> Step {
         let pod = self.first_pod();
         let detail = "loads its own metadata instead of waiting for its peers; no restart";
-        Step::new(impact, Verb::UNBLOCK, pod, detail)
-            .wait(Condition::WaitingForPeers(self.details.first.clone()))
-            .run(membership::force_load().op(self.target, pod))
+        let step = Step::new(impact, Verb::UNBLOCK, pod, detail)
+            .wait(Condition::WaitingForPeers(self.details.first.clone()));
+        self.pass_gate(step, &[pod.to_owned()]).run(membership::force_load().op(self.target, pod))
     }
 
     /// Lets one Khepri member continue alone. The command is retried until it succeeds, since it

@@ -6,7 +6,6 @@ use serde_json::{Value, json};
 
 use crate::profile::shortcuts::is_version;
 use crate::system::yaml::{self, Document};
-use crate::text::profile_fields;
 
 pub(crate) fn with_replicas(text: &str, replicas: u32) -> Option<String> {
     with_field(text, &["replicas"], replicas.into())
@@ -21,20 +20,6 @@ pub(crate) fn with_tag(text: &str, merged: &str, tag: &str) -> Option<String> {
 
     let version = tag.strip_suffix("-management").filter(|version| is_version(version))?;
     with_field(text, &["version"], version.into())
-}
-
-/// Applies a one-line setting such as `values: {podManagementPolicy: Parallel}`.
-pub(crate) fn with_setting(text: &str, setting: &str) -> Option<String> {
-    let fields = profile_fields(setting)?;
-
-    let mut changed = text.to_owned();
-    for (path, value) in yaml::walk(&fields) {
-        if !value.is_object() {
-            let path: Vec<&str> = path.iter().map(String::as_str).collect();
-            changed = with_field(&changed, &path, value.clone())?;
-        }
-    }
-    Some(changed)
 }
 
 /// Returns `None` if the text is not a profile, or if the change would affect another field.

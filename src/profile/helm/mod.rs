@@ -7,11 +7,12 @@ use serde_json::Value;
 
 use super::Profile;
 use crate::chart::families::BUILTIN;
-use crate::chart::{BUILTIN_VERSION, ChartRef, EmbeddedChart, PARALLEL, POLICY, ProfileField, set};
+use crate::chart::{
+    BUILTIN_VERSION, ChartRef, EmbeddedChart, IN_ORDER, PARALLEL, POLICY, ProfileField, set,
+};
 use crate::helm::ChartSource;
 use crate::system::process::StdinPart;
 use crate::system::secret::{Secret, references};
-use overrides::IN_ORDER;
 
 pub(crate) use builtin::expected_digest;
 
@@ -122,7 +123,7 @@ impl Profile {
         self.policy_setting(IN_ORDER)
     }
 
-    fn policy_setting(&self, policy: &str) -> String {
+    pub(crate) fn policy_setting(&self, policy: &str) -> String {
         if self.chart == ChartRef::Unknown {
             return format!("this chart's equivalent of podManagementPolicy: {policy}");
         }
@@ -182,11 +183,11 @@ impl Profile {
 impl Profile {
     /// The values for a fresh install. They contain no secrets.
     pub fn chart_values(&self) -> Value {
-        self.chart_values_for(None)
+        self.chart_values_for(self.is_parallel())
     }
 
-    /// The values for an existing StatefulSet. `parallel` reflects its pod management policy.
-    pub(crate) fn chart_values_for(&self, parallel: Option<bool>) -> Value {
+    /// The values for an existing release. `parallel` selects the pod management policy.
+    pub(crate) fn chart_values_for(&self, parallel: bool) -> Value {
         match &self.chart {
             ChartRef::Builtin => builtin::values(self),
             ChartRef::External(chart) => values::values(self, chart, parallel),
@@ -222,7 +223,7 @@ impl Profile {
         let key = self.force_boot_key().ok()?;
         let chart = self.chart.external()?;
 
-        let mut values = self.chart_values_for(Some(true));
+        let mut values = self.chart_values_for(true);
         set(&mut values, &[POLICY], PARALLEL.into());
         for (path, field) in chart.profile_values() {
             if field == ProfileField::Replicas {

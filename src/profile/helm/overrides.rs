@@ -6,13 +6,14 @@ use serde_json::Value;
 
 use crate::chart::families::table::Path;
 use crate::chart::version::{Version, VersionRange, from};
-use crate::chart::{self, ChartRef, ExternalChart, PARALLEL, POLICY};
+use crate::chart::{self, ChartRef, ExternalChart, IN_ORDER, PARALLEL, POLICY};
 use crate::profile::Profile;
+use crate::rabbitmq::versions::{Series, can_start_stale};
 use crate::system::yaml;
 use crate::ui::page::{Page, Table};
 
-pub(super) const IN_ORDER: &str = "OrderedReady";
-const IMMUTABLE: &str = "matches the existing StatefulSet, because this field is immutable";
+const EXISTING: &str = "suits the existing release";
+const STALE: &str = "Mnesia brokers that start together can load stale metadata after a crash";
 const DEADLOCK: &str = "pods that start in order wait for each other forever after a full shutdown";
 
 /// The versions in which new brokers that start together form a single cluster, by acquiring a lock
@@ -70,18 +71,18 @@ pub(crate) fn in_lines(overrides: &[Override]) -> Vec<String> {
 }
 
 impl Profile {
-    /// The chart defaults that mqctl overrides. `parallel` is whether the existing StatefulSet
-    /// creates pods in parallel, or `None` for a fresh install.
-    pub(crate) fn overrides(&self, parallel: Option<bool>) -> Vec<Override> {
+    /// The chart defaults that mqctl overrides. `parallel` is whether pods should be created in
+    /// parallel, unless the profile decides that.
+    pub(crate) fn overrides(&self, parallel: bool) -> Vec<Override> {
         let Some(chart) = self.chart.external() else { return Vec::new() };
         let family = chart.family;
         let version = chart.parsed_version();
         let mut overrides = Vec::new();
 
-        let parallel = parallel.unwrap_or(true);
         let is_chart_default = parallel == family.table().parallel.contains(version);
-        if self.parallel_reason().is_some() && !is_chart_default {
-            let (policy, why) = if parallel { (PARALLEL, DEADLOCK) } else { (IN_ORDER, IMMUTABLE) };
+        if self.keeps_existing_policy() && !is_chart_default {
+            let (policy, reason) = if parallel { (PARALLEL, DEADLOCK) } else { (IN_ORDER, STALE) };
+            let why = if parallel == self.is_parallel() { reason } else { EXISTING };
             overrides.push(Override { path: &[POLICY], value: policy.into(), why });
         }
 
@@ -105,50 +106,42 @@ impl Profile {
 
     /// Whether an upgrade replaces both of the chart's probes with ones that don't log in.
     pub(crate) fn replaces_login_probes(&self) -> bool {
-        let overrides = self.overrides(None);
+        let overrides = self.overrides(self.is_parallel());
         ["customLivenessProbe", "customReadinessProbe"]
             .iter()
             .all(|key| overrides.iter().any(|entry| entry.path == [*key]))
     }
 
-    /// Why pods should be created in parallel, unless the profile sets the policy itself.
-    pub(crate) fn parallel_reason(&self) -> Option<&'static str> {
-        let sets_policy = match self.chart {
-            ChartRef::Builtin => false,
-            ChartRef::External(_) => self.values.contains_key(POLICY),
-            ChartRef::Unknown => true,
-        };
-        (!sets_policy && self.is_parallel()).then_some(DEADLOCK)
-    }
-
     /// Whether a fresh install creates pods in parallel. An existing StatefulSet may differ.
     pub fn is_parallel(&self) -> bool {
-        let chart = match &self.chart {
-            ChartRef::Builtin => return true,
-            ChartRef::External(chart) => chart,
-            ChartRef::Unknown => {
-                return self.discovered.as_ref().is_some_and(|it| it.names.parallel);
+        match (&self.chart, self.values.get(POLICY)) {
+            (ChartRef::Builtin, _) => true,
+            (ChartRef::Unknown, _) => self.discovered.as_ref().is_some_and(|it| it.names.parallel),
+            (ChartRef::External(_), Some(policy)) => policy == PARALLEL,
+            (ChartRef::External(_), None) => {
+                let series = Series::parse(&self.image.tag);
+                self.is_parallel_safe(series.is_some_and(Series::defaults_to_khepri))
             }
-        };
-        let table = chart.family.table();
-        if let Some(policy) = self.values.get(POLICY) {
-            return policy == PARALLEL;
         }
+    }
 
+    /// Whether a third-party chart's brokers can start together, both when new and after a crash.
+    pub(crate) fn is_parallel_safe(&self, uses_khepri: bool) -> bool {
+        let is_chart_default = self
+            .chart
+            .external()
+            .is_some_and(|chart| chart.family.table().parallel.contains(chart.parsed_version()));
         let forms_one_cluster =
             Version::parse(&self.image.tag).is_some_and(|broker| FORM_ONE_CLUSTER.contains(broker));
-        table.parallel.contains(chart.parsed_version()) || forms_one_cluster
+
+        (is_chart_default || forms_one_cluster)
+            && !can_start_stale(self.replicas.into(), uses_khepri)
     }
 
     /// Whether the profile leaves the policy to mqctl, which never changes it on an existing
     /// StatefulSet.
     pub(crate) fn keeps_existing_policy(&self) -> bool {
-        self.chart.external().is_some() && self.parallel_reason().is_some()
-    }
-
-    /// Whether recreating an ordered StatefulSet would make it parallel.
-    pub(crate) fn requires_parallel(&self) -> bool {
-        self.is_parallel() && !self.keeps_existing_policy()
+        self.chart.external().is_some() && !self.values.contains_key(POLICY)
     }
 
     /// Whether the chart gives pods no DNS names until they're ready.

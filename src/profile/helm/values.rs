@@ -10,7 +10,7 @@ const BITNAMI_IMAGE: (&str, &str) = ("docker.io", "bitnami/rabbitmq");
 
 /// Combines the profile's `values:`, its other fields, and mqctl's overrides. `parallel` is whether
 /// the existing StatefulSet creates pods in parallel.
-pub(super) fn values(profile: &Profile, chart: &ExternalChart, parallel: Option<bool>) -> Value {
+pub(super) fn values(profile: &Profile, chart: &ExternalChart, parallel: bool) -> Value {
     let secret = &profile.names().secret;
 
     let mut values = Value::Object(profile.values.clone());

@@ -137,7 +137,6 @@ fn passes_values_under_the_keys_of_each_family_without_secrets() {
         json!({
             "image": image,
             "replicas": 5,
-            "podManagementPolicy": "Parallel",
             "resources": {},
             "persistence": volume,
             "livenessProbe": late_probe,
@@ -167,7 +166,6 @@ fn passes_values_under_the_keys_of_each_family_without_secrets() {
                 "existingErlangSecret": OWN,
             },
             "global": {"storageClass": class, "security": {"allowInsecureImages": true}},
-            "podManagementPolicy": "Parallel",
         })
     );
     assert_eq!(
@@ -180,6 +178,7 @@ fn passes_values_under_the_keys_of_each_family_without_secrets() {
             "livenessProbe": late_probe,
             "auth": {"username": "shop", "existingSecret": OWN},
             "peerDiscoveryK8sPlugin": {"enabled": true},
+            "podManagementPolicy": "OrderedReady",
             "serviceAccount": {"automountServiceAccountToken": true},
         })
     );
@@ -198,7 +197,6 @@ fn passes_values_under_the_keys_of_each_family_without_secrets() {
                 "password": {"secretKey": "password"},
                 "erlangCookie": {"secretKey": "erlang-cookie"},
             },
-            "podManagementPolicy": "Parallel",
             "terminationGracePeriodSeconds": 120,
         })
     );
@@ -263,41 +261,30 @@ fn mounts_a_token_only_for_brokers_that_need_it() {
 
 #[test]
 fn creates_pods_in_parallel_if_safe() {
-    let policy = |dialect, version, tag: &str, live| {
-        let profile = with_image(dialect, version, &CHART.replace("4.0.5", tag));
-        let values = profile.chart_values_for(live);
-        (values["podManagementPolicy"].as_str().unwrap_or("-").to_owned(), profile.is_parallel())
-    };
-    let parallel = ("Parallel".to_owned(), true);
-    let left = |desired| ("-".to_owned(), desired);
-    assert_eq!(policy(ChartFamily::Bitnami, "8.24.4", "3.8.18", None), parallel);
-    assert_eq!(
-        policy(ChartFamily::Bitnami, "8.24.4", "3.8.17", None),
-        left(false),
-        "they may form two clusters"
-    );
-    assert_eq!(policy(ChartFamily::Bitnami, "16.0.16", "latest", None), left(false));
-    assert_eq!(policy(ChartFamily::Bitnami, "16.0.16", "4.1.3", Some(true)), parallel);
-    assert_eq!(
-        policy(ChartFamily::Bitnami, "16.0.16", "4.1.3", Some(false)),
-        left(true),
-        "keeps the existing policy"
-    );
-    assert_eq!(policy(ChartFamily::Groundhog2k, "2.3.6", "4.3.3", None), parallel);
-    assert_eq!(policy(ChartFamily::Stable, "6.18.2", "3.10.8", None), parallel);
-    assert_eq!(policy(ChartFamily::Stable, "6.18.2", "3.10.8", Some(false)), left(true));
-    assert_eq!(
-        policy(ChartFamily::CloudPirates, "0.15.11", "latest", None),
-        left(true),
-        "its default"
-    );
-    assert_eq!(policy(ChartFamily::CloudPirates, "0.15.10", "4.2.3", None), parallel);
-    let in_order = ("OrderedReady".to_owned(), true);
-    assert_eq!(
-        policy(ChartFamily::CloudPirates, "0.21.18", "4.3.5", Some(false)),
-        in_order,
-        "installed before 0.15.11"
-    );
+    for (family, chart, tag, replicas, is_parallel, value) in [
+        (ChartFamily::Bitnami, "8.24.4", "3.8.18", 2, true, Some("Parallel")),
+        // These could form two clusters.
+        (ChartFamily::Bitnami, "8.24.4", "3.8.17", 2, false, None),
+        (ChartFamily::Bitnami, "16.0.16", "latest", 2, false, None),
+        // These could load stale metadata.
+        (ChartFamily::Bitnami, "16.0.16", "4.1.3", 3, false, None),
+        (ChartFamily::Stable, "6.18.2", "3.10.8", 5, false, None),
+        (ChartFamily::CloudPirates, "0.15.11", "latest", 3, false, Some("OrderedReady")),
+        // These use Khepri.
+        (ChartFamily::CloudPirates, "0.15.10", "4.2.3", 3, true, Some("Parallel")),
+        (ChartFamily::CloudPirates, "0.21.18", "4.3.5", 3, true, None),
+        (ChartFamily::Groundhog2k, "2.3.6", "4.3.3", 3, true, Some("Parallel")),
+    ] {
+        let mut profile = with_image(family, chart, &CHART.replace("4.0.5", tag));
+        profile.replicas = replicas;
+
+        assert_eq!(profile.is_parallel(), is_parallel, "{chart} with {tag}");
+        assert_eq!(
+            profile.chart_values()["podManagementPolicy"].as_str(),
+            value,
+            "{chart} with {tag}"
+        );
+    }
 }
 
 #[test]
@@ -309,7 +296,7 @@ fn profile_values_override_corrections() {
     assert_eq!(value(&profile, "podManagementPolicy"), "OrderedReady");
     assert_eq!(value(&profile, "startupProbe"), Value::Null);
     assert_eq!(value(&profile, "k8sPeerDiscoveryPlugin.enabled"), false);
-    let texts = overrides::in_lines(&profile.overrides(None));
+    let texts = overrides::in_lines(&profile.overrides(true));
     assert_eq!(
         texts,
         ["terminationGracePeriodSeconds: 120   a stopping broker waits for its queues to \
@@ -329,7 +316,7 @@ fn profile_values_override_corrections() {
 #[test]
 fn uses_the_pod_management_policy_of_the_profile() {
     let parallel = |more: &str| profile_of(ChartFamily::Stable, more).is_parallel();
-    assert!(parallel("") && !parallel("values: {podManagementPolicy: OrderedReady}\n"));
+    assert!(!parallel("") && !parallel("values: {podManagementPolicy: OrderedReady}\n"));
     assert!(parallel(&format!("{}\n", good("").parallel_setting())) && good("").is_parallel());
     assert!(
         !profile_of(

@@ -3,7 +3,9 @@
 use std::fmt;
 
 /// Log fragments and the phases that they indicate.
-const MARKS: [(&str, BootPhase); 10] = [
+const MARKS: [(&str, BootPhase); 12] = [
+    ("start-gate: waiting for a peer", BootPhase::AtGate),
+    ("start-gate: starting, because", BootPhase::Starting),
     ("configured log handlers are now ACTIVE", BootPhase::Starting),
     ("starting Ra system: coordination", BootPhase::MetadataStore),
     ("RabbitMQ metadata store: candidate -> leader", BootPhase::Starting),
@@ -19,6 +21,9 @@ const MARKS: [(&str, BootPhase); 10] = [
 /// How far along a broker's boot is, according to its log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BootPhase {
+    /// The built-in chart won't start RabbitMQ until a peer is serving clients, because Mnesia might
+    /// load stale metadata.
+    AtGate,
     Starting,
     /// Khepri logs nothing while it waits; the last line is the start of its Ra system.
     MetadataStore,
@@ -35,8 +40,14 @@ pub enum BootPhase {
 }
 
 impl BootPhase {
+    /// Whether a Mnesia broker needs a peer before it can go on.
+    pub fn waits_for_tables(&self) -> bool {
+        matches!(self, Self::AtGate | Self::WaitingForTables { .. })
+    }
+
     pub fn progress_tenths(&self) -> u64 {
         match self {
+            Self::AtGate => 3,
             Self::Starting | Self::BootFailed => 4,
             Self::MetadataStore => 5,
             Self::Discovery => 6,
@@ -50,6 +61,7 @@ impl BootPhase {
 impl fmt::Display for BootPhase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::AtGate => f.write_str("waiting at the start gate for a peer"),
             Self::Starting => f.write_str("starting"),
             Self::MetadataStore => f.write_str("starting the metadata store"),
             Self::Discovery => f.write_str("peer discovery"),

@@ -25,7 +25,7 @@ pub(crate) static START: LazyLock<Regex> =
 /// Lines that report a failed boot, most informative first.
 static BOOT_FAILURES: LazyLock<[Regex; 4]> = LazyLock::new(|| {
     [
-        pattern(r"(Error|Exception) during startup|^Error description:"),
+        pattern(r"(Error|Exception) during startup|^Error description:|^start-gate: refusing"),
         pattern(r"required feature flag not enabled|unsupported; aborting"),
         pattern(
             "Application rabbit\\w* exited with reason\

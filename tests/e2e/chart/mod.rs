@@ -1,6 +1,7 @@
 //! The built-in chart.
 
 pub(crate) mod features;
+mod foreign_volume;
 mod ip_families;
 mod load;
 mod monitoring;
@@ -21,6 +22,7 @@ pub(crate) fn tests() -> Vec<Test> {
         strict::tests(),
         mutations::tests(),
         ip_families::tests(),
+        foreign_volume::tests(),
         load::tests(),
     ]
     .into_iter()

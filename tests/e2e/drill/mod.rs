@@ -20,6 +20,7 @@ pub(crate) mod ledger;
 mod release;
 mod remedies;
 pub(crate) mod soak;
+mod start_order;
 mod symptoms;
 mod unmanaged;
 
@@ -45,6 +46,7 @@ pub(crate) fn tests() -> Vec<Test> {
     }
 
     let mut tests = applications::tests();
+    tests.extend(start_order::tests());
     tests.extend(unmanaged::tests());
     tests.push(drain::test());
     for (_, rows) in by_setup {

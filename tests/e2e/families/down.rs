@@ -47,10 +47,9 @@ fn down(world: &mut World) {
         .expect(0);
     drain(world, PASSWORD);
 
-    // A recovery leaves the StatefulSet `Parallel`. Helm 4 cannot remove the fields that `deadlock`
-    // has applied.
+    // Helm 4 cannot remove the fields that `deadlock` has applied.
     let set = world.namespace.object("statefulset", NAME);
-    assert_eq!(set["spec"]["podManagementPolicy"], "Parallel");
+    assert_eq!(set["spec"]["podManagementPolicy"], "OrderedReady");
     world.mqctl(&["upgrade", NAME, "--yes", "--recreate-statefulset"]).expect(0);
     world.mqctl(&["credentials", "show", NAME]).expect(0);
 }

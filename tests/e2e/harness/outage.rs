@@ -44,15 +44,19 @@ pub(crate) fn call_of_run(module: &str, argument: &str) -> String {
 
 /// Kills the Erlang VMs at the same moment, and deletes the pods before their containers restart.
 pub(crate) fn halt(world: &World, pods: &[&str]) {
+    crash(world, pods);
+    world
+        .namespace
+        .kubectl(&[&["delete", "pods", "--force", "--grace-period", "0"], pods].concat());
+}
+
+/// Kills the Erlang VMs at the same moment. Their containers restart in the same pods.
+pub(crate) fn crash(world: &World, pods: &[&str]) {
     let code = call_of_run(include_str!("halt.erl"), &format!("{pods:?}"));
     let mut exec = world.namespace.command(&["exec", pods[0], "--", "timeout", "-k", "2", "40"]);
     exec.args(["rabbitmqctl", "-q", "eval", &code]);
     // The CLI fails when the broker it's talking to dies.
     exec.stdout(Stdio::null()).stderr(Stdio::null()).status().expect("kubectl starts");
-
-    world
-        .namespace
-        .kubectl(&[&["delete", "pods", "--force", "--grace-period", "0"], pods].concat());
 }
 
 /// Makes new pods wait at the start gate of the built-in chart, so that their volumes do not
@@ -94,7 +98,7 @@ pub(crate) fn is_refused(pod: &Value) -> bool {
 
 /// A StatefulSet that was deleted without its pods, so that they aren't recreated when they go
 /// away.
-pub(crate) struct Removed(Value);
+pub(crate) struct Removed(pub(crate) Value);
 
 impl Removed {
     pub(crate) fn new(world: &World, name: &str) -> Self {

@@ -199,7 +199,7 @@ fn skips_an_upgrade_without_changes() {
 }
 
 #[test]
-fn resolves_a_deadlock_of_stable_and_names_the_setting() {
+fn resolves_a_deadlock_of_stable_and_restores_its_policy() {
     let world = locked("stable", ORDERED);
     assert_snapshot!(abbreviate(&story(&world.run(&AUTO).assert_exit(0))), @r#"
     prodmq is back up.
@@ -232,25 +232,19 @@ fn resolves_a_deadlock_of_stable_and_names_the_setting() {
 }
 
 #[test]
-fn suggests_only_settings_that_mqctl_does_not_set_itself() {
-    let run = locked("bitnami", "").run(&AUTO).assert_exit(0);
-    assert!(!story(&run).contains("publishNotReadyAddresses"), "{run}");
-    assert!(!run.stdout.contains("now starts pods in parallel"), "{run}");
-    let other_tag = locked("bitnami", "");
-    let latest = profile("bitnami", "").replace("4.3.8-management", "latest");
-    other_tag.profile("prodmq", &latest);
-    let run = other_tag.run(&AUTO).assert_exit(0);
-    let line = "Commit the change to profiles/prodmq.yaml";
-    assert!(run.stdout.contains(line), "nobody knows which broker that is: {run}");
+fn a_recovery_ends_with_the_original_policy_even_if_it_is_interrupted() {
+    for values in ["", ORDERED] {
+        let world = locked("bitnami", values);
+        world.run_killed("kill/after", "kubectl * apply * --field-manager helm *", &AUTO);
+        let run = world.run(&AUTO).assert_exit(0);
+
+        let read = |file| std::fs::read_to_string(world.path(file)).unwrap();
+        assert!(read("cluster/statefulset.prodmq").contains("OrderedReady"), "{run}");
+        assert_eq!(read("work/profiles/prodmq.yaml"), profile("bitnami", values));
+    }
 }
 
-#[test]
-fn suggests_no_setting_that_the_profile_has() {
-    let run = locked("stable", ", podManagementPolicy: Parallel").run(&AUTO).assert_exit(0);
-    assert!(!run.stdout.contains("now starts pods in parallel"), "{run}");
-}
-
-/// The StatefulSet after a recovery.
+/// A StatefulSet that starts its pods in parallel.
 pub fn drifted(more: &str) -> World {
     let world = World::installed();
     speak(&world, "stable", more);
@@ -262,23 +256,23 @@ pub fn drifted(more: &str) -> World {
 }
 
 #[test]
-fn rejects_an_upgrade_with_another_pod_management_policy() {
-    for verb in ["upgrade", "plan"] {
-        let run = drifted(ORDERED).run(&[verb, "prodmq"]).assert_exit(78);
-        run.assert_unchanged();
-        assert_eq!(
-            run.stderr,
-            "error: the StatefulSet is Parallel, but the profile specifies OrderedReady; \
-             nothing was changed\nhint: values: {podManagementPolicy: Parallel}   # in the \
-             profile\nsee: mqctl explain IMMUTABLE\n"
-        );
-    }
+fn applies_ordered_startup_to_an_existing_release() {
+    let world = drifted(ORDERED);
+    let manifest = |policy| stateful_set(policy, false).to_string();
+    world.write("cluster/manifest", &manifest("Parallel"));
+    world.write("cluster/next", &json!({"manifest": manifest("OrderedReady")}).to_string());
+
+    let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
+    assert!(run.stderr.contains("hint: mqctl upgrade prodmq --recreate-statefulset"), "{run}");
+
+    let run =
+        world.run(&["upgrade", "prodmq", "--recreate-statefulset", "--dry-run"]).assert_exit(0);
+    assert!(run.stdout.contains("Delete StatefulSet prodmq"), "{run}");
 }
 
 #[test]
-fn reports_the_difference_until_the_profile_has_the_setting() {
-    let drift = "the StatefulSet is Parallel, but the profile specifies OrderedReady: values: \
-         {podManagementPolicy: Parallel}   # in the profile";
+fn reports_a_policy_that_has_not_been_applied() {
+    let drift = "the StatefulSet is Parallel, but the profile requires OrderedReady";
     let status = |more: &str| drifted(more).run(&["status", "prodmq"]).stdout;
     assert!(status(ORDERED).contains(drift), "{}", status(ORDERED));
     assert!(!status(", podManagementPolicy: Parallel").contains("OrderedReady"));
@@ -289,15 +283,8 @@ fn reports_the_difference_until_the_profile_has_the_setting() {
     };
     let there = policy(&listed(ORDERED)).unwrap();
     assert_eq!((&there["desired"], &there["actual"]), (&json!("OrderedReady"), &json!("Parallel")));
-    assert_eq!(there["fix"], "values: {podManagementPolicy: Parallel}");
+    assert_eq!(there["fix"], "mqctl upgrade prodmq --recreate-statefulset");
     assert_eq!(policy(&listed(", podManagementPolicy: Parallel")), None);
-    let doctor = |more: &str| drifted(more).run(&["doctor", "prodmq"]).stdout;
-    let found = doctor(ORDERED);
-    assert!(
-        found.contains("IMMUTABLE") && found.contains("values: {podManagementPolicy: Parallel}"),
-        "{found}"
-    );
-    assert!(!doctor(", podManagementPolicy: Parallel").contains("IMMUTABLE"));
 }
 
 /// The last revision says `OrderedReady`, but the StatefulSet is `Parallel`.

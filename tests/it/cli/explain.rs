@@ -50,6 +50,7 @@ fn lists_all_codes() {
     CONTEXT              the kube context is missing or doesn't match the profile
     CONSENT              a change needs confirmation, but mqctl can't prompt for it
     BOOT-MNESIA          brokers are waiting for each other or for a missing peer
+    STALE-START          brokers that start together could load stale metadata
     KHEPRI-LEADER        too few members are running to elect a leader
     COOKIE               a broker has the wrong Erlang cookie or can't read it
     CRED-PVC             the brokers reject the profile's password
@@ -344,6 +345,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
             );
         }
         ErrorCode::BootMnesia
+        | ErrorCode::StaleStart
         | ErrorCode::KhepriLeader
         | ErrorCode::BlankVolume
         | ErrorCode::Cookie

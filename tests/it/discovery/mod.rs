@@ -159,7 +159,7 @@ fn finds_the_release_while_a_recovery_has_deleted_its_statefulset() {
     assert!(!world.path("cluster/statefulset.prodmq").exists());
 
     let run = world.run(&recover).assert_exit(0);
-    assert!(run.stdout.contains("podManagementPolicy to Parallel in its manifests"), "{run}");
+    assert!(run.stderr.contains("Restored ordered startup"), "{run}");
 }
 
 #[test]

@@ -34,6 +34,7 @@ pub fn objects(family: &str) -> Vec<Value> {
 }
 
 pub const ASKED: Manifests<'_> = Manifests {
+    uses_khepri: None,
     objects: &[],
     name: "prodmq",
     container: "rabbitmq",
@@ -71,6 +72,39 @@ fn built_in_chart_has_no_risks() {
     let page = world.run(&["inspect", "prodmq", "-o", "json"]).assert_exit(0).json();
     assert_eq!((&page["rendered"], &page["forecast"]), (&json!(true), &json!([])));
     assert!(!world.run(&["inspect", "prodmq"]).assert_exit(0).stdout.contains("Risks"));
+}
+
+#[test]
+fn gives_the_real_risk_of_each_startup_policy() {
+    const PARALLEL: &str = "values: {podManagementPolicy: Parallel}";
+    const ORDERED: &str = "values: {podManagementPolicy: OrderedReady}";
+    const NEITHER: &str = "to start unaided, move to Khepri or the built-in chart";
+
+    for (policy, replicas, uses_khepri, expected) in [
+        ("Parallel", 3, false, Some((ErrorCode::StaleStart, ORDERED))),
+        ("Parallel", 2, false, None),
+        ("Parallel", 3, true, None),
+        ("OrderedReady", 3, false, Some((ErrorCode::BootMnesia, NEITHER))),
+        ("OrderedReady", 2, false, Some((ErrorCode::BootMnesia, PARALLEL))),
+        ("OrderedReady", 3, true, Some((ErrorCode::KhepriLeader, PARALLEL))),
+    ] {
+        let mut objects = objects("bitnami");
+        let set = objects.iter_mut().find(|object| object["kind"] == "StatefulSet").unwrap();
+        set["spec"]["podManagementPolicy"] = policy.into();
+        set["spec"]["replicas"] = replicas.into();
+        broker(set)["image"] = "rabbitmq:4.2.5".into();
+
+        let uses_khepri = Some(uses_khepri);
+        let manifests = Manifests { objects: &objects, family: "bitnami", uses_khepri, ..ASKED };
+        let startup = [ErrorCode::StaleStart, ErrorCode::BootMnesia, ErrorCode::KhepriLeader];
+        let mut risks = forecast(&manifests, &Target::default()).into_iter();
+
+        assert_eq!(
+            risks.find(|it| startup.contains(&it.code)).map(|it| (it.code, it.fix.to_string())),
+            expected.map(|(code, fix)| (code, fix.to_owned())),
+            "{policy}, {replicas} brokers"
+        );
+    }
 }
 
 #[test]

@@ -37,33 +37,6 @@ fn counts_the_restarts_after_the_force_boot() {
 }
 
 #[test]
-fn writes_the_policy_into_the_profile_and_keeps_its_layout() {
-    let cases = [
-        ("values: {fullnameOverride: prodmq}\n", "{podManagementPolicy: Parallel, fullname"),
-        (
-            "values:\n  # why\n  fullnameOverride: prodmq\n",
-            "  # why\n  podManagementPolicy: Parallel\n  fullnameOverride:",
-        ),
-        (
-            "values:\n  fullnameOverride: prodmq\n  podManagementPolicy: OrderedReady # why\n",
-            "Policy: Parallel # why\n",
-        ),
-    ];
-    for (values, expected) in cases {
-        let world = stopped("stable");
-        let file = "work/profiles/prodmq.yaml";
-        let old = std::fs::read_to_string(world.path(file)).unwrap();
-        // With a known version, mqctl sets the policy itself.
-        let old = old.replace(Image::TAG, "latest");
-        world.write(file, &format!("{}{values}", old.split_once("values:").unwrap().0));
-        let run = world.run(&FORCE).assert_exit(0);
-
-        let profile = std::fs::read_to_string(world.path(file)).unwrap();
-        assert!(profile.contains(expected), "{profile}\n{run}");
-    }
-}
-
-#[test]
 fn keeps_the_version_of_the_pods() {
     let world = stopped("stable");
     for name in objects::PODS {

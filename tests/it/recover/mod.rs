@@ -19,6 +19,7 @@ pub mod repair;
 pub mod replace;
 pub mod resume;
 mod sidecars;
+mod stale_start;
 pub mod stop_order;
 mod strategies;
 mod together;

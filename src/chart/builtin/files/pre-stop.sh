@@ -5,6 +5,9 @@
 set -u
 limit=$1
 
+# A broker at the start gate isn't running. Removing this file keeps it that way; see start-broker.sh.
+if rm /tmp/gate 2>/dev/null; then exit 0; fi
+
 # A SIGTERM in the container's first few seconds gets lost: the server script hasn't set its trap yet, and then the Erlang VM drops the
 # signal until its signal server is up. The broker would boot and keep running until the grace period expires. Wait for the Erlang
 # distribution port (25672, hex 6448), which opens after both.

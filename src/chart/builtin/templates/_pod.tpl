@@ -136,6 +136,7 @@ volumes:
 - name: rabbitmq
   image: {{ include "mqctl-rabbitmq.image" . | quote }}
   imagePullPolicy: {{ .Values.image.pullPolicy }}
+  args: [sh, /mqctl/scripts/start-broker.sh, rabbitmq-server]
   {{- with .Values.extraEnvFrom }}
   envFrom:
     {{- toYaml . | nindent 4 }}
@@ -241,6 +242,8 @@ volumes:
       - {key: start-gate.sh, path: start-gate.sh}
       - {key: peer-check.sh, path: peer-check.sh}
       - {key: peer-check.erl, path: peer-check.erl}
+      - {key: start-broker.sh, path: start-broker.sh}
+      - {key: stale-start.erl, path: stale-start.erl}
       - {key: brokers, path: brokers}
       - {key: pre-stop.sh, path: pre-stop.sh}
       - {key: pre-stop.erl, path: pre-stop.erl}

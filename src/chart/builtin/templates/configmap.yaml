@@ -17,7 +17,7 @@ data:
   enabled_plugins: |
     {{ include "mqctl-rabbitmq.config.plugins" . }}
   brokers: {{ include "mqctl-rabbitmq.config.brokers" . | quote }}
-  {{- range list "start-gate.sh" "peer-check.sh" "peer-check.erl" "pre-stop.sh" "pre-stop.erl" }}
+  {{- range list "start-gate.sh" "peer-check.sh" "peer-check.erl" "start-broker.sh" "stale-start.erl" "pre-stop.sh" "pre-stop.erl" }}
   {{ . }}: |
     {{- $.Files.Get (printf "files/%s" .) | trimSuffix "\n" | nindent 4 }}
   {{- end }}

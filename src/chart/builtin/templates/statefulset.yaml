@@ -11,7 +11,7 @@ metadata:
 spec:
   serviceName: {{ .Release.Name }}-headless
   replicas: {{ int .Values.replicas }}
-  # After a full shutdown, brokers wait for each other, so they all have to start together.
+  # After a full shutdown, brokers wait for each other, so they all have to start together. start-broker.sh makes that safe.
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate

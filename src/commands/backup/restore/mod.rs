@@ -127,6 +127,7 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     // Plan the installation as if the old release were already deleted.
     let old = state.take_release(&Rebuild::default(), &release.profile.image.tag);
     state.restored_annotations = Some(backup.manifest.claim_annotations.clone());
+    state.restores_khepri = Some(backup.manifest.newest().khepri);
     let replaces_release = old.release.is_present() || old.has_existing_data();
     let mut install =
         reinstall::plan_installation(context, release, state, &credentials, replaces_release)?;

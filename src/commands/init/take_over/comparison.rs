@@ -16,7 +16,7 @@ use crate::chart::{self, POLICY};
 use crate::context::Context;
 use crate::helm::manifest_diff::{ChangeKind, ManifestDiff, ObjectChange};
 use crate::helm::{self, hooks};
-use crate::live::preview::render::{chart_values, template_call};
+use crate::live::preview::render::{chart_values, starts_in_parallel, template_call};
 use crate::live::state::ClusterState;
 use crate::profile::{Profile, Release, remove};
 use crate::system::process::{CommandSpec, StdinPart};
@@ -147,7 +147,7 @@ impl ComparisonInput<'_> {
             format!("the pods read the Erlang cookie and password from Secret {}", names.secret);
         changes.push((reason, credentials));
 
-        for entry in profile.overrides(self.state.stateful_set.as_ref().map(|set| set.parallel)) {
+        for entry in profile.overrides(starts_in_parallel(profile, self.state)) {
             let reason = format!("mqctl sets `{}`: {}", entry.path.join("."), entry.why);
             changes.push((reason, vec![entry.path.to_vec()]));
         }

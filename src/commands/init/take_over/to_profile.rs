@@ -7,6 +7,7 @@ use serde_json::{Map, Value};
 
 use super::helm_release::ReleaseSnapshot;
 use super::refusals::refusal;
+use crate::chart::POLICY;
 use crate::chart::{self, ChartFamily};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
@@ -61,11 +62,9 @@ pub(super) fn to_profile(
     let mut warnings = release_warnings(snapshot);
     warnings.extend(remove_ignored_values(&mut values, &bare));
 
-    // If the StatefulSet was recreated as `Parallel` outside Helm, keep it that way.
-    let was_made_parallel =
-        snapshot.live.spec.is_parallel() && !snapshot.rendered.spec.is_parallel();
-    if was_made_parallel && !bare.is_parallel() {
-        values.insert("podManagementPolicy".to_owned(), "Parallel".into());
+    // The running StatefulSet may have been recreated with another policy than the values give.
+    if snapshot.live.spec.is_parallel() != snapshot.rendered.spec.is_parallel() {
+        values.remove(POLICY);
     }
 
     let known: Vec<&SecretStore> = known.iter().copied().chain([&secrets]).collect();

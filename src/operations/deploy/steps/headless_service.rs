@@ -1,15 +1,15 @@
-//! Brokers that start in parallel need DNS names before they're ready, and older charts have no
+//! Brokers that start together need DNS names before they're ready, and older charts have no
 //! value for that. Without the names, new brokers form separate clusters and existing ones wait for
 //! each other forever.
 
 use serde_json::json;
 
-use crate::chart::{PARALLEL, POLICY};
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;
 use crate::kube::op::Op;
 use crate::kube::recovery::publish_not_ready_addresses;
 use crate::live::ownership::add_helm_metadata;
+use crate::live::preview::render::starts_in_parallel;
 use crate::operations::deploy::release_change::ReleaseChange;
 use crate::profile::Release;
 use crate::system::process::StdinPart;
@@ -19,7 +19,8 @@ use crate::system::process::StdinPart;
 pub(crate) fn publish(change: &ReleaseChange<'_>) -> Option<Op> {
     let ReleaseChange { release, state, .. } = *change;
     let Release { profile, target, names } = release;
-    if !profile.hides_unready_pods() || change.values()[POLICY] != PARALLEL {
+    let stays_ordered = state.stateful_set.is_some() && !starts_in_parallel(profile, state);
+    if !profile.hides_unready_pods() || stays_ordered {
         return None;
     }
 

@@ -1,0 +1,83 @@
+//! Recoveries in which Mnesia could load, or has just loaded, the lowest name's stale metadata.
+
+use serde_json::json;
+
+use crate::harness::objects::PODS;
+use crate::harness::world::World;
+use crate::recover::evidence::{RUNS, WAITS, logged, probe};
+use crate::recover::{AUTO, stateful_set, story, trap};
+
+const FIRST_STOPPED: [(&str, u32); 1] = [("prodmq-0", 1_795_337_600)];
+
+/// The start gate is holding the two brokers that outlived `prodmq-0`.
+fn at_the_gate() -> World {
+    let world = trap();
+    let mut set = stateful_set("Parallel", true);
+    set["spec"]["template"]["spec"]["containers"][0]["args"] =
+        json!(["sh", "/mqctl/scripts/start-broker.sh", "rabbitmq-server"]);
+    world.object("statefulset.prodmq", &set);
+
+    for pod in &PODS[1..] {
+        world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS[1..], &FIRST_STOPPED, ""));
+        let log = logged(pod, "start-gate: waiting for a peer to serve clients");
+        world.write(&format!("cluster/log.{pod}"), &log);
+    }
+    world
+}
+
+#[test]
+fn opens_the_gate_for_one_broker_once_the_stale_one_is_held() {
+    let story = story(&at_the_gate().run(&AUTO).assert_exit(0));
+
+    let steps = ["'--wait=false' pod/prodmq-0", "echo open >/tmp/gate", "mqctl_cluster:force_load"];
+    let positions = steps.map(|step| story.find(step).expect(&story));
+    assert!(positions.is_sorted(), "{story}");
+    assert_eq!(story.matches(steps[1]).count(), 1, "{story}");
+}
+
+#[test]
+fn trusts_the_gate_if_the_files_show_a_tie() {
+    let world = at_the_gate();
+    for pod in PODS {
+        world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS, &[], ""));
+    }
+
+    let run = world.run(&AUTO).assert_exit(0);
+    assert!(run.stderr.contains("start prodmq-1 and prodmq-2 first"), "{run}");
+}
+
+#[test]
+fn leaves_the_choice_to_the_user_after_a_partition() {
+    let world = at_the_gate();
+    let alone = RUNS.replace("[]", r#"["rabbit@prodmq-1","rabbit@prodmq-2"]"#);
+    world.write("cluster/probe.prodmq-0", &probe("prodmq-0", &PODS[..1], &[], &alone));
+
+    let run = world.run(&AUTO).assert_exit(78);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("mqctl force-boot prodmq --broker prodmq-1"), "{run}");
+}
+
+/// RabbitMQ's list says that `prodmq-2` was last, but Mnesia never saw `prodmq-1` stop.
+#[test]
+fn does_not_start_together_unless_mnesia_knows_who_was_last() {
+    let world = trap();
+    world.write("cluster/probe.prodmq-2", &probe("prodmq-2", &PODS[2..], &FIRST_STOPPED, ""));
+
+    let run = world.run(&AUTO).assert_exit(0);
+    assert!(run.stderr.contains("Recovery: start the newest broker first"), "{run}");
+}
+
+#[test]
+fn reports_a_boot_that_got_ahead_of_the_recovery() {
+    let world = trap();
+    for pod in &PODS[1..] {
+        let booted = probe(pod, &PODS, &[], WAITS)
+            .replace("1795337000 rabbit_serial", "1795345201 rabbit_durable_queue.DCD");
+        let reread = format!("* exec --stdin {pod} *vm=no*");
+        world.respond(&reread, 0, &booted, "");
+    }
+
+    let run = world.run(&AUTO).assert_exit(3);
+    assert!(run.stderr.contains("loaded the older metadata of `prodmq-0`"), "{run}");
+    world.run(&AUTO).assert_exit(0);
+}
