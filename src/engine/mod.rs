@@ -44,6 +44,7 @@ pub(crate) mod health;
 mod helm_change;
 mod hooks;
 pub(crate) mod journal;
+pub(crate) mod kept_secrets;
 pub(crate) mod lease;
 mod local;
 pub(crate) mod lost_messages;

@@ -12,7 +12,9 @@ use super::journal::Journals;
 use super::lease::{self, ReleaseLease};
 use super::report::{ExecutionReport, TaskOutput, ready_line, recovered_line};
 use super::roll_call::RollCall;
-use super::{Impact, Plan, StepId, chart_review, dead_letters, guard, outdated, ownership, run};
+use super::{
+    Impact, Plan, StepId, chart_review, dead_letters, guard, kept_secrets, outdated, ownership, run,
+};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, kind_of};
@@ -189,7 +191,10 @@ impl Context {
     /// # Errors
     /// A guard refuses the plan.
     pub(crate) fn check_plan(&self, plan: &Plan, secrets: &SecretStore) -> Result<Plan> {
-        let mut plan = ownership::protect_others(self, plan)?;
+        let mut plan = plan.clone();
+        kept_secrets::protect_from_uninstall(self, &mut plan)?;
+
+        let mut plan = ownership::protect_others(self, &plan)?;
         plan.suspend_controllers();
         if let Some(timeout) = self.globals.timeout {
             plan.request_timeout(timeout);

@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 use zeroize::{Zeroize as _, Zeroizing};
 
 use super::HelmRelease;
+use super::manifest_diff::RESOURCE_POLICY;
 use crate::kube::objects;
 use crate::system::process::StdinPart;
 use crate::system::yaml;
@@ -101,6 +102,16 @@ impl ReleaseRecord {
         StdinPart::hidden("Helm release record", patch.to_string())
     }
 
+    /// The merge patch that makes `helm uninstall` leave these Secrets in place.
+    pub(crate) fn keep_secrets_patch(mut self, secrets: &[String]) -> StdinPart {
+        let documents = self.manifest().split("\n---\n");
+        let documents: Vec<String> = documents.map(|it| with_keep_policy(it, secrets)).collect();
+        self.release["manifest"] = documents.join("\n---\n").into();
+
+        let patch = json!({"data": {"release": pack(&self.release)}});
+        StdinPart::hidden("Helm release record", patch.to_string())
+    }
+
     /// Returns the revision as Helm writes it, with all its secrets.
     pub(crate) fn reveal(&self) -> &Value {
         &self.release
@@ -119,6 +130,26 @@ impl Drop for ReleaseRecord {
     fn drop(&mut self) {
         wipe(&mut self.release);
     }
+}
+
+/// Annotates a manifest's document if it's one of these Secrets.
+fn with_keep_policy(document: &str, secrets: &[String]) -> String {
+    let mut parsed = yaml::parse_documents(document);
+    let [object] = parsed.as_mut_slice() else { return document.to_owned() };
+    if objects::kind(object) != "Secret" || !secrets.iter().any(|it| it == objects::name(object)) {
+        return document.to_owned();
+    }
+
+    let annotations = &mut object["metadata"]["annotations"];
+    if !annotations.is_object() {
+        *annotations = json!({});
+    }
+    annotations[RESOURCE_POLICY] = "keep".into();
+
+    // JSON means the same in every version of YAML. The header names the template.
+    let header: Vec<&str> =
+        document.lines().take_while(|line| line.starts_with(['#', '-'])).collect();
+    format!("{}\n{object}\n", header.join("\n"))
 }
 
 fn wipe(value: &mut Value) {

@@ -84,7 +84,7 @@ fn report_outdated(release: &Release, outdated: &[PasswordCopy]) {
             "Secret `{secret}` has an old password in `{key}`, so applications that read it \
              cannot log in"
         ));
-        if copy.is_plain() {
+        if copy.can_be_patched() {
             output::print_hint(copy.update_command(release));
         }
     }

@@ -24,6 +24,7 @@ pub struct ConfigMap {
 #[serde(default)]
 pub struct SecretObject {
     pub metadata: Metadata,
+    pub(crate) immutable: bool,
     /// The values are encoded as base64.
     pub(crate) data: BTreeMap<String, String>,
     /// Plain values, which only a manifest can have.

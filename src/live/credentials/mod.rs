@@ -31,6 +31,7 @@ mod advice;
 pub(crate) mod approval;
 pub(crate) mod binding_secret;
 pub(crate) mod broker_check;
+pub(crate) mod chart_secrets;
 mod commands;
 pub mod compare;
 pub(crate) mod generated_passwords;

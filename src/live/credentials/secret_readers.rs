@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Result;
 use serde_json::Value;
 
-use crate::helm::manifest_diff::object_name;
 use crate::kube::objects::Metadata;
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::target::Target;
@@ -19,30 +18,6 @@ const WORKLOADS: &str = "deployments,statefulsets,daemonsets,cronjobs,pods";
 /// The path to the pod spec in a `CronJob`, in other workloads and in a pod.
 const POD_SPECS: [&str; 3] =
     ["/spec/jobTemplate/spec/template/spec", "/spec/template/spec", "/spec"];
-
-/// Returns each of these Secrets that something other than the brokers uses, along with the first
-/// such object. Skips kinds that the user isn't allowed to list.
-///
-/// # Errors
-/// The cluster is unreachable.
-pub(crate) fn fetch(
-    tools: &Tools,
-    release: &Release,
-    secrets: &[String],
-) -> Result<Vec<(String, String)>> {
-    if secrets.is_empty() {
-        return Ok(Vec::new());
-    }
-
-    let applications = applications(tools, release, &release.target.namespace)?;
-    let mut readers = Vec::new();
-    for secret in secrets {
-        if let Some((reader, _)) = applications.iter().find(|(_, pod)| pod.uses_secret(secret)) {
-            readers.push((secret.clone(), object_name(reader)));
-        }
-    }
-    Ok(readers)
-}
 
 pub(crate) struct SecretKey {
     namespace: String,

@@ -52,7 +52,7 @@ pub struct Journal {
     /// Set while a rollout that can be rolled back hasn't succeeded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_good: Option<LastGood>,
-    /// The chart's own Secrets, which are deleted once every pod has been replaced.
+    /// The chart's Secrets that are kept until a purge. Check each with `chart_secrets::is_kept`.
     pub replaced_secrets: Vec<String>,
     /// Set from the start of a change until its data check is done.
     #[serde(skip_serializing_if = "Option::is_none")]

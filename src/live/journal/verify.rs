@@ -5,10 +5,8 @@ use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::{Journal, Problem, StoredJournal};
-use crate::helm::manifest_diff::RESOURCE_POLICY;
 use crate::kube::tools::Tools;
 use crate::kube::{kubectl, objects};
-use crate::live::ownership;
 use crate::live::state::ClusterState;
 use crate::live::state::pod::image_parts;
 use crate::profile::Release;
@@ -26,9 +24,6 @@ pub(crate) fn verify(tools: &Tools, release: &Release, state: &mut ClusterState)
         return Ok(());
     }
 
-    if !state.journal.replaced_secrets.is_empty() {
-        state.journal.replaced_secrets = kept_secrets(tools, release, &state.journal)?;
-    }
     if let Some(current) = &state.stateful_set {
         let Journal { recovery, saved_stateful_set, .. } = &mut state.journal;
         let from_recovery = recovery.iter_mut().map(|recovery| &mut recovery.stateful_set);
@@ -109,18 +104,4 @@ fn remove_image_tags(pod_spec: &mut Value) {
             }
         }
     }
-}
-
-/// The replaced Secrets that mqctl marked for Helm to keep. Without this check, a forged list could
-/// get any Secret in the namespace deleted.
-fn kept_secrets(tools: &Tools, release: &Release, journal: &Journal) -> Result<Vec<String>> {
-    let names: Vec<String> =
-        journal.replaced_secrets.iter().map(|name| format!("secret/{name}")).collect();
-
-    let mut secrets = tools.read(&kubectl::get(&release.target, &names)).permitted()?;
-    secrets.retain(|secret| {
-        objects::annotation(secret, RESOURCE_POLICY) == Some("keep")
-            && ownership::release_of(secret).is_none_or(|owner| owner == release.name())
-    });
-    Ok(secrets.iter().map(|secret| objects::name(secret).to_owned()).collect())
 }

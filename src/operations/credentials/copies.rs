@@ -10,6 +10,7 @@ use crate::kube::kubectl;
 use crate::kube::objects::SecretObject;
 use crate::kube::read::Query;
 use crate::kube::tools::Tools;
+use crate::live::credentials::chart_secrets;
 use crate::live::state::ClusterState;
 use crate::profile::Release;
 use crate::system::secret::references::reference;
@@ -21,8 +22,43 @@ pub struct PasswordCopy {
     pub secret: String,
     pub key: String,
     pub content: Secret,
-    /// Whether Helm created the Secret for this release.
-    pub is_from_chart: bool,
+    pub(crate) maintainer: Maintainer,
+}
+
+/// Who has to put a new password into a Secret.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Maintainer {
+    /// The chart or operator created it for the default user, or mqctl kept it for applications.
+    Mqctl,
+    /// It's one of the release's other Secrets.
+    Helm,
+    /// A controller, such as External Secrets, would undo an edit.
+    Controller,
+    /// It's immutable, so it would have to be recreated.
+    Nobody,
+    User,
+}
+
+impl Maintainer {
+    fn of(secret: &SecretObject, release: &Release, is_kept: bool) -> Self {
+        let Release { target, names, .. } = release;
+        let name = &secret.metadata.name;
+        let is_from_chart = chart_secrets::is_from_chart(&secret.metadata, target);
+        let is_for_default_user = (is_from_chart && *name == names.stateful_set)
+            || (target.has_operator && *name == format!("{}-default-user", target.release));
+
+        if chart_secrets::has_other_controller(&secret.metadata) {
+            Self::Controller
+        } else if secret.immutable {
+            Self::Nobody
+        } else if is_kept || is_for_default_user {
+            Self::Mqctl
+        } else if is_from_chart {
+            Self::Helm
+        } else {
+            Self::User
+        }
+    }
 }
 
 impl PasswordCopy {
@@ -37,9 +73,17 @@ impl PasswordCopy {
     }
 
     /// Whether the value is a bare password, rather than a URL or file that contains one.
-    pub(crate) fn is_plain(&self) -> bool {
+    fn is_plain(&self) -> bool {
+        self.has_password_key() || !self.content.reveal().contains([':', '=', '\n'])
+    }
+
+    fn has_password_key(&self) -> bool {
         KEYS.contains(&(self.key.as_str(), SecretKind::Password))
-            || !self.content.reveal().contains([':', '=', '\n'])
+    }
+
+    /// Whether [`Self::update_command`] would work, and its result would last.
+    pub(crate) fn can_be_patched(&self) -> bool {
+        self.is_plain() && !matches!(self.maintainer, Maintainer::Controller | Maintainer::Nobody)
     }
 
     /// Returns the content with a reference in place of the password. `None` if the password cannot
@@ -82,9 +126,18 @@ pub(crate) fn find(
         })
     };
 
-    let mut copies = fetch_keys(tools, release, &kubectl::list_secrets(&release.target))?;
+    // The chart's own Secret has to be updated even if the old password is lost.
+    let is_chart_password = |copy: &PasswordCopy| {
+        copy.maintainer == Maintainer::Mqctl
+            && copy.secret == release.names.stateful_set
+            && copy.has_password_key()
+    };
+
+    let mut copies = fetch_keys(tools, release, state, &kubectl::list_secrets(&release.target))?;
     copies.retain(|copy| {
-        has_password(copy) || state.secret_annotations.password_copies.contains(&copy.id())
+        has_password(copy)
+            || is_chart_password(copy)
+            || state.secret_annotations.password_copies.contains(&copy.id())
     });
     Ok(copies)
 }
@@ -107,13 +160,18 @@ pub(crate) fn outdated(
         return Ok(Vec::new());
     }
 
-    let mut copies = fetch_keys(tools, release, &kubectl::get(&release.target, &names))?;
+    let mut copies = fetch_keys(tools, release, state, &kubectl::get(&release.target, &names))?;
     copies.retain(|copy| ids.contains(&copy.id()) && !copy.has(password));
     Ok(copies)
 }
 
 /// Fetches all keys of these Secrets, except for the Secrets that mqctl maintains.
-fn fetch_keys(tools: &Tools, release: &Release, query: &Query) -> Result<Vec<PasswordCopy>> {
+fn fetch_keys(
+    tools: &Tools,
+    release: &Release,
+    state: &ClusterState,
+    query: &Query,
+) -> Result<Vec<PasswordCopy>> {
     let mut keys = Vec::new();
     for object in tools.read(query).parse::<SecretObject>()? {
         let metadata = &object.metadata;
@@ -121,16 +179,16 @@ fn fetch_keys(tools: &Tools, release: &Release, query: &Query) -> Result<Vec<Pas
             .labels
             .get("app.kubernetes.io/managed-by")
             .is_some_and(|manager| manager == "mqctl");
-        if is_mqctl || metadata.name == release.names.secret {
+        let is_kept = chart_secrets::is_kept(metadata, &release.target, &state.journal);
+        if (is_mqctl && !is_kept) || metadata.name == release.names.secret {
             continue;
         }
 
-        let is_from_chart =
-            metadata.annotations.get("meta.helm.sh/release-name") == Some(&release.target.release);
+        let maintainer = Maintainer::of(&object, release, is_kept);
         for key in object.data.keys() {
             let Some(content) = object.decode(key) else { continue };
             let secret = metadata.name.clone();
-            keys.push(PasswordCopy { secret, key: key.clone(), content, is_from_chart });
+            keys.push(PasswordCopy { secret, key: key.clone(), content, maintainer });
         }
     }
     Ok(keys)

@@ -13,7 +13,7 @@ use crate::definitions::Definitions;
 use crate::diagnosis::drift;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
-use crate::live::credentials::{self, secret_readers};
+use crate::live::credentials;
 use crate::live::preview::render::render_chart;
 use crate::live::preview::{UpgradePreview, preview};
 use crate::operations::definitions::backup;
@@ -91,9 +91,8 @@ fn fetch_next_revision(
     credentials::check_against_brokers(change.credentials, release, &answers, known)?;
 
     let backup = backup::file(context, target)?;
-    let outgoing = replaced_secrets::outgoing(preview.as_ref(), state);
-    let read_by_others = secret_readers::fetch(&context.tools, release, &outgoing)?;
-    Ok(Some(NextRevision { preview, answers, cannot_grow, read_by_others, backup }))
+    let secrets_to_keep = replaced_secrets::fetch(&context.tools, change, preview.as_ref())?;
+    Ok(Some(NextRevision { preview, answers, cannot_grow, secrets_to_keep, backup }))
 }
 
 /// Returns the next revision if Helm can compare it with the last one. Always returns the replies

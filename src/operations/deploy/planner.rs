@@ -20,7 +20,7 @@ use crate::chart::ChartRef;
 use crate::diagnosis::compatibility::Compatibility;
 use crate::diagnosis::drift::{self, Difference};
 use crate::engine::report::ready_line;
-use crate::engine::{Condition, ExpectedHealth, Impact, Plan, Step, Verb};
+use crate::engine::{Condition, ExpectedHealth, Impact, Plan, Step, Verb, kept_secrets};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::helm::{self, HelmRelease};
@@ -122,7 +122,6 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
     phases.configure.extend(users::delete(change));
 
     // Steps that have to wait until all brokers are running the new revision.
-    phases.configure.extend(replaced_secrets::delete(change));
     phases.configure.extend(upgrade_path::later_steps(change));
     phases.configure.extend(upgrade::enable_feature_flags(change, !phases.is_empty()));
     phases.configure.extend(recreate_statefulset::enlarge_older_claims(change));
@@ -237,7 +236,6 @@ fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
     warnings.extend(rollout::hook_warning(change));
     warnings.extend(preconditions::password_warning(change));
     warnings.extend(masked_removal(change));
-    warnings.extend(replaced_secrets::warnings(change));
     warnings.extend(users::warning(change));
     warnings.extend(protection::warning(release, state));
     if let Some(import) = change.import {
@@ -310,11 +308,12 @@ fn change_release(change: &ReleaseChange<'_>) -> Result<Phases, Failure> {
         return Ok(Phases::default());
     }
 
+    // Secrets come first, because clearing an interrupted revision can already delete them.
     let mut prepare = Vec::new();
+    prepare.extend(kept_secrets::keep(replaced_secrets::to_keep(change), &change.release.target));
     prepare.extend(pending_release::clear(change.state, change.removes_brokers())?);
     prepare.extend(store_credentials::store(change));
     prepare.extend(upgrade::before_helm(change)?);
-    prepare.extend(replaced_secrets::keep_until_rollout(change));
     prepare.extend(reconfigure::record_outdated_pods(change));
     prepare.extend(recreate_statefulset::before_helm(change));
 

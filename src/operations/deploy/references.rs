@@ -82,9 +82,9 @@ fn find_missing(
     let set = if runs_helm { rendered.as_ref() } else { state.stateful_set_spec() };
     let Some(set) = set else { return Ok(ReferenceReport::default()) };
 
-    // A Secret that is dropped from the release is kept for as long as pods use it.
+    // A Secret that is dropped from the release stays in the cluster.
     let mut changes = change.preview().map(|it| it.changes.objects.clone()).unwrap_or_default();
-    let kept = replaced_secrets::outgoing(change.preview(), state);
+    let kept = replaced_secrets::to_keep(change);
     changes.retain(|it| kept.iter().all(|secret| it.object != format!("Secret/{secret}")));
 
     let planned = Planned::by_deploy(release, if runs_helm { objects } else { &[] }, &changes);

@@ -121,9 +121,8 @@ pub struct NextRevision {
     pub answers: Vec<(String, Result<BrokerStatus, String>)>,
     /// Why the API server won't let the volumes grow.
     pub cannot_grow: Option<String>,
-    /// The chart's own Secrets that applications read, each with one example reader, such as
-    /// `Deployment/shop`.
-    pub read_by_others: Vec<(String, String)>,
+    /// The chart's Secrets that Helm might otherwise delete.
+    pub secrets_to_keep: Vec<String>,
     /// The file that the definitions are saved to.
     pub backup: PathBuf,
 }

@@ -100,7 +100,7 @@ fn destination(change: &ReleaseChange<'_>) -> Result<LastGood, &'static str> {
     }
 
     let values = &change.credentials.secrets.values;
-    if !replaced_secrets::outgoing(change.preview(), state).is_empty()
+    if !replaced_secrets::leaving(change).is_empty()
         || !values.conflicts_with(&state.secret_values).is_empty()
     {
         return Err("secrets are replaced too");

@@ -14,6 +14,7 @@ use crate::kube::kubectl;
 use crate::kube::objects::{Kind, ObjectName};
 use crate::kube::target::Target;
 use crate::live::Live;
+use crate::live::credentials::chart_secrets;
 use crate::live::observe::permissions::{DELETE_PERMISSIONS, PURGE_PERMISSIONS};
 use crate::live::observe::{StateQuery, require_permissions};
 use crate::live::refusals::refusal;
@@ -173,7 +174,27 @@ pub(crate) fn plan(context: &Context, release: &Release, purge: bool) -> Result<
     let timeout = context.timeout_or(profile.timeouts.boot);
     let mut plan = delete(&state, purge, timeout)?;
     plan.begin_with(schedule::delete(release, &state));
+    if purge {
+        plan.steps.extend(delete_kept_secrets(context, &state)?);
+    }
     Ok((plan, state))
+}
+
+fn delete_kept_secrets(context: &Context, live: &Live) -> Result<Vec<Step>> {
+    let target = live.target();
+
+    let mut secrets = chart_secrets::fetch(&context.tools, target, &live.journal.replaced_secrets)?;
+    secrets.retain(|secret| {
+        chart_secrets::is_kept(&secret.metadata, target, &live.journal)
+            && !chart_secrets::has_other_controller(&secret.metadata)
+    });
+
+    let steps = chart_secrets::names(&secrets).into_iter().map(|name| {
+        let detail = "created by the chart; applications may still read it";
+        Step::destroys(Verb::DELETE, format!("Secret {name}"), detail)
+            .run(kubectl::delete(target, &[Kind::Secret.named(&name)]).or_of_chart())
+    });
+    Ok(steps.collect())
 }
 
 /// Starting the brokers is what resumes Argo CD or Flux, and that never happens after a deletion.

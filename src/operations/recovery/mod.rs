@@ -163,7 +163,6 @@ impl<'a> Recovery<'a> {
         }
         steps.push(self.verify_brokers());
         steps.push(self.verify_queues());
-        steps.extend(self.delete_outgoing_secrets());
         if self.is_resumed() || steps.iter().any(|step| step.is(SAVE_PROGRESS)) {
             steps.push(self.delete_progress());
         }

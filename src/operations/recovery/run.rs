@@ -100,7 +100,7 @@ fn fetch_helm_release(context: &Context, outage: &mut Outage) -> Result<()> {
     Ok(())
 }
 
-/// Returns the Secrets that the next Helm revision would delete while pods still refer to them.
+/// Returns the Secrets that the next Helm revision would delete.
 fn fetch_outgoing_secrets(
     context: &Context,
     outage: &Outage,
@@ -115,7 +115,7 @@ fn fetch_outgoing_secrets(
     let render = helm::dry_run(target, &chart, Profile::values_for_stdin(&values));
     let (changes, ..) =
         preview::compare(&context.tools, target, (render, false), Vec::new(), secrets)?;
-    Ok(replaced_secrets::deleted_while_in_use(&changes.objects, &outage.state))
+    replaced_secrets::fetch_removed(&context.tools, target, &changes.objects)
 }
 
 /// Records a strategy that timed out, so that the next run knows. Success clears the record.

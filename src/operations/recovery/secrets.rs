@@ -1,15 +1,14 @@
 //! Restores missing Secrets that pods cannot start without. Also keeps Helm from deleting Secrets
-//! that pods still refer to when a recovery creates a revision.
+//! when a recovery creates a revision.
 
 use super::Recovery;
-use crate::engine::{Step, Verb};
+use crate::engine::{Step, Verb, kept_secrets};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;
 use crate::kube::target::Target;
 use crate::live::references;
 use crate::operations::credentials::credentials_secret::CredentialsSecret;
-use crate::operations::deploy::steps::replaced_secrets;
 use crate::system::process::StdinPart;
 use crate::text::text;
 
@@ -42,8 +41,7 @@ impl Recovery<'_> {
         Ok(Some(step))
     }
 
-    /// Records the chart's restored Secrets as outgoing. The next upgrade switches to mqctl's own
-    /// Secret and then deletes them.
+    /// Records the chart's restored Secrets as kept, so that a rotation and a purge find them.
     fn record_restored_secrets(&self) -> Option<Step> {
         let missing = self.input.missing_secrets;
         let annotations = &self.state.secret_annotations;
@@ -55,7 +53,7 @@ impl Recovery<'_> {
             return None;
         }
 
-        replaced_secrets::keep_these(&chart_secrets, self.input.release)
+        kept_secrets::keep(&chart_secrets, self.target)
     }
 
     fn knows_keys_of(&self, secret: &str) -> bool {
@@ -75,19 +73,7 @@ impl Recovery<'_> {
 
     /// Returns the step that keeps Helm from deleting Secrets. It comes before the first revision.
     pub(super) fn keep_outgoing_secrets(&self) -> Option<Step> {
-        replaced_secrets::keep_these(self.input.outgoing, self.input.release)
-    }
-
-    /// Returns the step that deletes replaced Secrets. It comes after the last revision, when every
-    /// pod has been replaced.
-    pub(super) fn delete_outgoing_secrets(&self) -> Option<Step> {
-        if !self.uses_chart_value() {
-            return None;
-        }
-
-        let outgoing =
-            [self.state.journal.replaced_secrets.as_slice(), self.input.outgoing].concat();
-        replaced_secrets::delete_secrets(outgoing, self.input.release)
+        kept_secrets::keep(self.input.outgoing, self.target)
     }
 }
 

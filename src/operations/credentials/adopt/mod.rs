@@ -76,7 +76,7 @@ impl AdoptionRequest<'_> {
             backup: if adoption.replaces_in_file { secrets_file::backup_path(file) } else { None },
             timeout: context.timeout_or(profile.timeouts.boot),
         })?;
-        if adoption.password == ChosenSecret::New && adoption.booted {
+        if adoption.password == ChosenSecret::New {
             dependents::add_for_lost_password(context, release, state, &mut plan, &mut secrets)?;
         }
         Ok((plan, secrets))

@@ -9,7 +9,7 @@ use crate::kube::op::Op;
 use crate::live::Live;
 use crate::live::state::COPIES_ANNOTATION;
 use crate::operations::brokers::roll;
-use crate::operations::credentials::copies::PasswordCopy;
+use crate::operations::credentials::copies::{Maintainer, PasswordCopy};
 use crate::operations::credentials::credentials_secret;
 use crate::profile::Release;
 use crate::system::process::StdinPart;
@@ -33,11 +33,11 @@ impl Dependents {
         let mut steps = Vec::from_iter(self.upgrade.clone().map(|op| render_again(live, op)));
         let mut ids = Vec::new();
         for copy in &self.copies {
-            if is_own(copy, release)
+            if copy.maintainer == Maintainer::Mqctl
                 && let Some(content) = copy.with_reference(secrets.get(SecretKind::Password))
             {
                 steps.push(update(copy, release, &secrets.values.add(&copy.id(), &content)));
-            } else if copy.is_from_chart && self.upgrade.is_some() {
+            } else if copy.maintainer == Maintainer::Helm && self.upgrade.is_some() {
                 // Helm will re-render this Secret.
                 continue;
             } else if !secrets.get(SecretKind::NextPassword).is_some_and(|next| copy.has(next)) {
@@ -68,14 +68,6 @@ impl Dependents {
     }
 }
 
-/// Whether the chart or operator created this Secret for the default user. mqctl leaves all others
-/// alone, because another release or a secret sync tool may depend on their contents.
-fn is_own(copy: &PasswordCopy, release: &Release) -> bool {
-    (copy.is_from_chart && copy.secret == release.names.stateful_set)
-        || (release.target.has_operator
-            && copy.secret == format!("{}-default-user", release.name()))
-}
-
 fn update(copy: &PasswordCopy, release: &Release, content: &str) -> Step {
     let PasswordCopy { secret, key, .. } = copy;
     let patch = StdinPart::JsonWithReferences(json!({"stringData": {key: content}}).to_string());
@@ -94,9 +86,13 @@ fn warn_of_old_password(plan: &mut Plan, copy: &PasswordCopy, release: &Release)
     );
     plan.warnings.push(warning.into());
 
-    if copy.is_plain() {
-        plan.next_steps.push(text!["Update Secret ", secret, ": ", copy.update_command(release)]);
-    }
+    let advice = match copy.maintainer {
+        Maintainer::Controller => "another controller manages it, so change its source".into(),
+        Maintainer::Nobody => "it's immutable, so recreate it with the new password".into(),
+        _ if copy.can_be_patched() => copy.update_command(release),
+        _ => return,
+    };
+    plan.next_steps.push(text!["Update Secret ", secret, ": ", advice]);
 }
 
 fn render_again(live: &Live, upgrade: Op) -> Step {
