@@ -9,6 +9,7 @@ use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::chart::refusal;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
+use crate::kube::kubeconfig;
 use crate::profile::{self, LoadError, NameClash, Profile, Release, SearchPath, secret_variables};
 use crate::system::process;
 use crate::ui::output;
@@ -62,12 +63,22 @@ impl Context {
     }
 
     /// If the cluster rejected an object and said what it would accept, replaces the error's hints
-    /// with the setting to change. Also points to a profile's `context` that doesn't exist here.
+    /// with the setting to change. Also points to a profile's `context` that doesn't exist here,
+    /// and to a kube context that seems to be the wrong one.
     pub(crate) fn advise(&self, mut error: anyhow::Error) -> anyhow::Error {
         if let (Some(keys), Some(failure)) =
             (self.profile_keys.get(), error.downcast_mut::<Failure>())
         {
             refusal::advise(failure, *keys);
+
+            let check_context = kubeconfig::check_context_hint();
+            if let Some(evidence) = self.wrong_context_evidence.get()
+                && failure.kind == ErrorKind::Mismatch
+                && !failure.hints.contains(&check_context)
+            {
+                failure.message += &format!("\n  {evidence}");
+                failure.hints.insert(0, check_context);
+            }
 
             if failure.code == Some(ErrorCode::Context)
                 && let Some(name) = self.missing_pinned_context()

@@ -42,6 +42,8 @@ pub(crate) struct Context {
     pub(crate) known: OnceLock<KnownCluster>,
     /// The loaded profile's target.
     pub(crate) loaded: OnceLock<Target>,
+    /// Why the kube context may be wrong. That would also explain any refusal.
+    pub(crate) wrong_context_evidence: OnceLock<String>,
     profile_keys: OnceLock<ProfileKeys>,
 }
 
@@ -85,6 +87,7 @@ impl Context {
             home: variable("HOME").map(PathBuf::from),
             known: OnceLock::new(),
             loaded: OnceLock::new(),
+            wrong_context_evidence: OnceLock::new(),
             profile_keys: OnceLock::new(),
         })
     }

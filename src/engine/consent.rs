@@ -7,7 +7,8 @@ use crate::context::Context;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::annotations::PROTECTED;
-use crate::kube::kubectl;
+use crate::kube::{kubeconfig, kubectl};
+use crate::live::state::ProfileMismatch;
 use crate::text::{Command, Text, text};
 use crate::ui::prompt::{self, Interactivity};
 
@@ -28,6 +29,15 @@ pub(crate) enum Consent {
 pub(crate) fn require_consent(context: &Context, plan: &Plan) -> Result<Consent> {
     let confirm = context.globals.confirm.as_deref();
 
+    if let Some(mismatch) = plan.other_profile()
+        && changes_release(plan)
+    {
+        if confirm.is_none() && context.interactivity == Interactivity::NonInteractive {
+            return Err(other_profile_refusal(plan, mismatch).into());
+        }
+        return confirm_by_name(context.interactivity, plan, confirm, "this uses another profile");
+    }
+
     // `--confirm RELEASE` implies `--yes`, because what's left of an interrupted plan may no longer
     // be destructive.
     let may_modify = context.globals.yes || confirm == Some(plan.target.release.as_str());
@@ -45,6 +55,20 @@ pub(crate) fn require_consent(context: &Context, plan: &Plan) -> Result<Consent>
             confirm_by_name(context.interactivity, plan, confirm, destructive_reason(plan))
         }
     }
+}
+
+/// Without a Lease, a plan may only be writing local files or saving evidence.
+fn changes_release(plan: &Plan) -> bool {
+    plan.lease_request().is_some()
+        || (plan.impact() > Impact::Additive && plan.ops().next().is_some())
+}
+
+fn other_profile_refusal(plan: &Plan, mismatch: &ProfileMismatch) -> Failure {
+    let release = &plan.target.release;
+    Failure::before_changes(ErrorKind::Usage, mismatch.to_string())
+        .hint(kubeconfig::check_context_hint())
+        .hint(format!("if you renamed the profile, confirm with --confirm {release}"))
+        .code(ErrorCode::Context)
 }
 
 /// A destructive step deletes data unless it gives another reason. Data loss outranks any other

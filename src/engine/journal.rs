@@ -166,7 +166,14 @@ impl<'a> Journals<'a> {
             }
         };
         for writer in &mut self.writers {
-            writer.write(&begin, confirm_lock)?;
+            let request = writer.request;
+            let begin_and_claim = |journal: &mut Journal| {
+                begin(journal);
+                if journal.profile.is_none() {
+                    journal.profile.clone_from(&request.owning_profile);
+                }
+            };
+            writer.write(&begin_and_claim, confirm_lock)?;
         }
         self.has_begun = true;
         Ok(())

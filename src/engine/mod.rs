@@ -12,7 +12,7 @@ use crate::kube::gitops::GitSync;
 use crate::kube::op::Op;
 use crate::kube::owner::Owners;
 use crate::kube::target::Target;
-use crate::live::state::{ClusterState, PodState};
+use crate::live::state::{ClusterState, PodState, ProfileMismatch};
 use crate::profile::Release;
 use crate::text::Text;
 use crate::ui::page::Page;
@@ -104,6 +104,7 @@ pub struct Plan {
     /// Whether the profile sets `protected: true`, or the cluster records that another profile did.
     /// If so, destructive steps must be confirmed in a terminal, and `--confirm` isn't enough.
     pub protected: bool,
+    pub(crate) profile_mismatch: Option<ProfileMismatch>,
     /// The Lease that locks the release. `None` if the plan needs no lock.
     pub lease: Option<LeaseRequest>,
     /// The operation to record in the journal, if this isn't the command's main plan.
@@ -161,6 +162,7 @@ impl Plan {
             fails_on_stuck_pods: false,
             fallback: None,
             protected: profile.protected || state.secret_annotations.is_protected,
+            profile_mismatch: state.profile_mismatch(profile),
             lease: Some(LeaseRequest::on(release, state)),
             operation: None,
             starts_from_outage: false,
@@ -269,7 +271,17 @@ impl Plan {
             );
             warnings.push(remark.into());
         }
+        if let Some(mismatch) = self.other_profile() {
+            let context = self.target.context_name();
+            warnings.push(format!("{mismatch}; is `{context}` the right kube context?").into());
+        }
         warnings
+    }
+
+    /// Set if any of the plan's releases belongs to another profile.
+    fn other_profile(&self) -> Option<&ProfileMismatch> {
+        let of_additional = || self.lease.as_ref()?.additional.as_ref()?.profile_mismatch.as_ref();
+        self.profile_mismatch.as_ref().or_else(of_additional)
     }
 
     /// The Lease to acquire. A plan that changes nothing needs none.

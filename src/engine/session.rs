@@ -111,7 +111,7 @@ impl Context {
         }
 
         let plan = &self.check_plan(plan, secrets)?;
-        if plan.impact() > Impact::Additive {
+        if plan.impact() > Impact::Additive || plan.other_profile().is_some() {
             self.announce(plan);
         }
         require_consent(self, plan)?;

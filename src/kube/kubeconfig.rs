@@ -14,6 +14,7 @@ use super::objects;
 use crate::error::{ErrorKind, Failure};
 use crate::system::input_file::{self, Kind};
 use crate::system::{digest, yaml};
+use crate::text::{Command, Text, text};
 
 /// The lists of named entries in a kubeconfig.
 const LISTS: [&str; 3] = ["clusters", "contexts", "users"];
@@ -251,6 +252,15 @@ fn resolve_path(entry: &mut Value, pointer: &str, dir: &Path) {
     {
         *path = dir.join(&*path).to_string_lossy().into_owned();
     }
+}
+
+pub(crate) fn list_contexts() -> Command {
+    Command::new(["kubectl", "config", "get-contexts"])
+}
+
+/// The first hint whenever a release doesn't seem to be the one that the profile describes.
+pub(crate) fn check_context_hint() -> Text {
+    text!["check that you're using the right kube context: ", list_contexts()]
 }
 
 #[cfg(test)]

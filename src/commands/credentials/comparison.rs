@@ -4,6 +4,7 @@ use anyhow::Result;
 
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
+use crate::kube::kubeconfig;
 use crate::live::credentials::compare::{self, CredentialView};
 use crate::live::credentials::{ResolvedCredentials, broker_check};
 use crate::live::state::{COPIES_ANNOTATION, ClusterState};
@@ -17,11 +18,15 @@ pub(super) struct CredentialComparison {
     /// `None` if no mismatch was found but a broker didn't respond.
     pub(super) agree: Option<bool>,
     outdated: Vec<PasswordCopy>,
+    differs_from_secret: bool,
 }
 
 impl CredentialComparison {
     /// Warns about outdated copies of the password and returns the exit code.
     pub(super) fn conclude(&self, release: &Release) -> ExitCode {
+        if self.differs_from_secret {
+            output::print_hint(kubeconfig::check_context_hint());
+        }
         report_outdated(release, &self.outdated);
         match self.agree {
             Some(true) => ExitCode::Success,
@@ -43,6 +48,8 @@ pub(super) fn fetch(
 
     let mut views = vec![compare::local(local, profile)];
     views.extend(state.secret.as_ref().map(compare::cluster));
+    let differs_from_secret = !compare::mismatches(&views).is_empty();
+
     for (pod, answer) in &answers {
         match answer {
             Ok(answer) => views.extend(compare::pod(pod, answer)),
@@ -70,7 +77,7 @@ pub(super) fn fetch(
         None
     };
 
-    Ok(CredentialComparison { views, agree, outdated })
+    Ok(CredentialComparison { views, agree, outdated, differs_from_secret })
 }
 
 fn report_outdated(release: &Release, outdated: &[PasswordCopy]) {

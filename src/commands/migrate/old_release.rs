@@ -118,6 +118,7 @@ impl<'a> SourceRelease<'a> {
             target: self.release.target.clone(),
             lease: self.release.names.lease.clone(),
             claim,
+            profile_mismatch: self.state.profile_mismatch(&self.release.profile),
         }
     }
 }

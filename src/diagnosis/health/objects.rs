@@ -7,6 +7,7 @@ use crate::diagnosis::finding::{Finding, pods_do};
 use crate::diagnosis::fix::Fix;
 use crate::diagnosis::rules::journal;
 use crate::error::code::ErrorCode;
+use crate::kube::kubeconfig;
 use crate::kube::objects::{Service, ServicePort};
 use crate::live::state::{BrokerPod, PodState};
 use crate::system::secret::SecretKind;
@@ -54,7 +55,10 @@ impl Health<'_> {
 
         let title = "the profile and mqctl's Secret have different credentials";
         let verify = mqctl!["credentials", "show", self.expected.profile];
-        differs.then(|| Finding::error(ErrorCode::CredMismatch, title).fix(Fix::inspect(verify)))
+        let fix = Fix::inspect(kubeconfig::list_contexts()).then(Fix::inspect(verify));
+        let finding = Finding::error(ErrorCode::CredMismatch, title)
+            .possible_causes(["the kube context points to another cluster"]);
+        differs.then(|| finding.fix(fix))
     }
 
     /// One finding per pod on an unresponsive node. Force-deleting the pod lets it start on another

@@ -18,7 +18,7 @@ use crate::kube::target::Target;
 use crate::live::Live;
 use crate::live::journal::{Journal, StoredJournal};
 use crate::live::observe::StateQuery;
-use crate::live::state::{Baseline, ClusterState, Unfinished};
+use crate::live::state::{Baseline, ClusterState, ProfileMismatch, Unfinished};
 use crate::profile::Release;
 use crate::system::clock::interruptible_sleep;
 use crate::system::machine;
@@ -36,6 +36,8 @@ const READ_INTERVAL: Duration = Duration::from_secs(1);
 pub struct LeaseRequest {
     /// The profile name, for hints.
     pub profile: String,
+    /// The profile to record if the journal has none yet.
+    pub owning_profile: Option<String>,
     /// The existing Lease to take over, as it was last read. `None` if mqctl has to create it.
     pub from: Option<Lease>,
     /// The state that the plan is based on. It must still be the same once the Lease is acquired.
@@ -59,6 +61,7 @@ pub struct AdditionalLease {
     /// The Lease's name.
     pub lease: String,
     pub claim: LeaseRequest,
+    pub profile_mismatch: Option<ProfileMismatch>,
 }
 
 impl LeaseRequest {
@@ -67,6 +70,7 @@ impl LeaseRequest {
         let Release { profile, names, .. } = release;
         Self {
             profile: profile.name.clone(),
+            owning_profile: state.owning_profile(profile),
             from: state.lease.clone().filter(|lease| lease.is_expired),
             baseline: state.baseline.clone(),
             unfinished: state.unfinished(profile),
@@ -118,6 +122,10 @@ pub(crate) fn refresh(context: &Context, live: &mut Live) -> Result<()> {
 /// changed.
 pub(crate) fn require_allowed(context: &Context, live: &Live) -> Result<(), Failure> {
     let Release { profile, target, names } = live.release();
+    if let Some(mismatch) = live.profile_mismatch(profile) {
+        context.wrong_context_evidence.set(mismatch.to_string()).ok();
+    }
+
     if let Some(problem) = live.stored_journal.problem() {
         return Err(problem.refusal(target, &names.journal, &profile.name));
     }

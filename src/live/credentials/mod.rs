@@ -13,6 +13,7 @@ use super::state::ClusterState;
 use crate::context::Context;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
+use crate::kube::kubeconfig;
 use crate::profile::{Profile, Release, SecretSource};
 use crate::system::secret::{Secret, SecretKind, SecretStore};
 use crate::system::{process, secrets_file};
@@ -446,7 +447,7 @@ pub(crate) fn check_against_cluster(
 
     if let Some(mut secret) = state.secret.take() {
         require_no_rotation(state, profile)?;
-        require_same_secrets(&credentials, &secret, profile)?;
+        require_same_secrets(&credentials, &secret, profile, state)?;
 
         // The brokers won't get this password until they have booted.
         if let Some(next) = secret.remove(SecretKind::NextPassword) {
@@ -469,6 +470,7 @@ fn require_same_secrets(
     credentials: &ResolvedCredentials,
     cluster: &SecretStore,
     profile: &Profile,
+    state: &ClusterState,
 ) -> Result<()> {
     let views = [compare::local(credentials, profile), compare::cluster(cluster)];
     let wrong = compare::mismatches(&views);
@@ -483,10 +485,20 @@ fn require_same_secrets(
         profile.release,
         compare::table(&views)
     );
-    Err(Failure::before_changes(ErrorKind::Mismatch, message)
+    let mut failure = Failure::before_changes(ErrorKind::Mismatch, message)
+        .hint(kubeconfig::check_context_hint())
+        .code(ErrorCode::CredMismatch);
+
+    // Never suggest rotating what are probably another environment's credentials.
+    if let Some(mismatch) = state.profile_mismatch(profile) {
+        failure.message += &format!("\n  {mismatch}");
+        let adopt = text!["if you renamed the profile: ", adopt_command(profile)];
+        return Err(failure.hint(adopt).into());
+    }
+
+    Err(failure
         .hint(text!["use the cluster's credentials: ", adopt_command(profile)])
         .hint(text!["or change the cluster to match: ", rotate_command(profile, &wrong)])
-        .code(ErrorCode::CredMismatch)
         .into())
 }
 
@@ -568,8 +580,13 @@ pub(crate) fn check_against_brokers(
         profile.release,
         compare::table(&views)
     );
-    let failure =
+    let mut failure =
         Failure::before_changes(ErrorKind::Mismatch, message).code(ErrorCode::CredMismatch);
+
+    // If mqctl's Secret agrees with the profile, another cluster can't be the explanation.
+    if !credentials.in_cluster {
+        failure = failure.hint(kubeconfig::check_context_hint());
+    }
     Err(AdviceInput { credentials, profile, target, answers }.advise(failure, &wrong).into())
 }
 

@@ -30,6 +30,9 @@ mod saved_stateful_set;
 mod stored;
 mod verify;
 
+/// A profile is named after its file.
+const MAX_FILE_NAME: usize = 255;
+
 /// The journal's contents. Bump `FORMAT` in `stored.rs` when these fields change between releases.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
@@ -61,6 +64,8 @@ pub struct Journal {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub clients_before: Option<SavedClients>,
 
+    /// The name of the profile that the release belongs to.
+    pub profile: Option<String>,
     /// Set from `mqctl stop` until the next start.
     pub stop: Option<Stop>,
     /// Set during and after a migration to another release.
@@ -130,6 +135,8 @@ impl Journal {
     pub(crate) fn without_history(&self) -> Self {
         Self {
             history: Vec::new(),
+            // An earlier plan of the same command may have been the first to record it.
+            profile: None,
             timed_out_strategy: None,
             data_before: None,
             clients_before: None,
@@ -149,6 +156,7 @@ impl Journal {
             ("lastGood", self.last_good.as_ref().is_none_or(LastGood::is_valid)),
             ("dataBefore", self.data_before.as_ref().is_none_or(SavedData::is_valid)),
             ("clientsBefore", self.clients_before.as_ref().is_none_or(SavedClients::is_valid)),
+            ("profile", self.profile.as_ref().is_none_or(|name| name.len() <= MAX_FILE_NAME)),
             ("stop", self.stop.as_ref().is_none_or(|stop| is_size(stop.replicas))),
             ("lastBackup", self.last_backup.as_ref().is_none_or(|note| note.lineage.is_valid())),
             ("migration", self.migration.as_ref().is_none_or(Migration::is_valid)),

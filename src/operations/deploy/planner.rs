@@ -128,6 +128,7 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
     phases.configure.extend(expose_input.as_ref().and_then(expose::planner::reach));
     phases.configure.extend(pruning.deletion);
     phases.configure.extend(schedule);
+    phases.configure.extend(record_profile::switch(release, state));
 
     // Steps that go before all of the above. The profile is recorded early, because the run after
     // an interruption may have nothing left to change.

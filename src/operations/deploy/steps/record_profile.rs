@@ -5,7 +5,7 @@ use serde_json::json;
 use crate::engine::{Action, Impact, Step, Verb};
 use crate::kube::annotations::PROFILE;
 use crate::kube::kubectl;
-use crate::live::state::ClusterState;
+use crate::live::state::{ClusterState, ProfileMismatch};
 use crate::operations::deploy::release_change::ReleaseChange;
 use crate::profile::{Release, record};
 use crate::system::process::StdinPart;
@@ -27,6 +27,17 @@ pub(crate) fn update(release: &Release, state: &ClusterState) -> Option<Step> {
     )
     .run(kubectl::patch_secret(&release.target, &release.names.secret, StdinPart::Text(patch)))
     .internal();
+    Some(step)
+}
+
+/// Hands the release over to a profile with another name. Only a deploy does this, and only once it
+/// has worked, so that confirming one command in the wrong cluster doesn't clear the way for more.
+pub(crate) fn switch(release: &Release, state: &ClusterState) -> Option<Step> {
+    let ProfileMismatch { owner, used, .. } = state.profile_mismatch(&release.profile)?;
+
+    let detail = format!("the release will no longer belong to `{owner}`");
+    let step = Step::changes(Verb::SWITCH, format!("to profile `{used}`"), detail)
+        .record(&release.target, move |journal| journal.profile = Some(used.clone()));
     Some(step)
 }
 
