@@ -293,7 +293,8 @@ fn add_helm_release(
             if release.profile.discovered.is_some() {
                 state.chart_source = records.chart;
             }
-            state.lost_release(&release.target)
+            let unread_services = || state.chart_source.as_ref()?.unread_services.clone();
+            state.lost_release(&release.target).or_else(unread_services)
         }
         Err(failed) => Some(failed),
     }

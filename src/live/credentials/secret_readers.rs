@@ -36,23 +36,33 @@ impl SecretKey {
     }
 }
 
-/// Maps each workload that reads one of these keys to the Secret name. Skips mqctl's own workloads.
+#[derive(Default)]
+pub(crate) struct Readers {
+    /// Each workload, with the name of the Secret that it reads.
+    pub(crate) found: BTreeMap<Workload, String>,
+    /// The namespaces where the user isn't allowed to list every kind of workload.
+    pub(crate) unchecked: Vec<String>,
+}
+
+/// Finds the workloads that read one of these keys. Skips mqctl's own workloads.
 ///
 /// # Errors
 /// The cluster is unreachable.
-pub(crate) fn workloads(
-    tools: &Tools,
-    release: &Release,
-    keys: &[SecretKey],
-) -> Result<BTreeMap<Workload, String>> {
+pub(crate) fn workloads(tools: &Tools, release: &Release, keys: &[SecretKey]) -> Result<Readers> {
     let namespaces: BTreeSet<&str> = keys.iter().map(|key| key.namespace.as_str()).collect();
 
-    let mut readers = BTreeMap::new();
+    let mut readers = Readers::default();
     for namespace in namespaces {
-        for (object, pod) in applications(tools, release, namespace)? {
+        let target = Target { namespace: namespace.to_owned(), ..release.target.clone() };
+        let listed = tools.read(&kubectl::list_all(&target, WORKLOADS));
+        if WORKLOADS.split(',').any(|kind| listed.is_forbidden(kind)) {
+            readers.unchecked.push(namespace.to_owned());
+        }
+
+        for (object, pod) in applications(listed.permitted()?, release, namespace) {
             let read = keys.iter().find(|key| key.namespace == namespace && key.is_read_by(&pod));
             if let Some((workload, key)) = workload_of(&object).zip(read) {
-                readers.insert(workload, key.secret.clone());
+                readers.found.insert(workload, key.secret.clone());
             }
         }
     }
@@ -75,13 +85,10 @@ fn workload_of(object: &Value) -> Option<Workload> {
 
 /// The objects in a namespace that have a pod spec, except for the brokers.
 fn applications(
-    tools: &Tools,
+    workloads: Vec<Value>,
     release: &Release,
     namespace: &str,
-) -> Result<Vec<(Value, PodSpec)>> {
-    let target = Target { namespace: namespace.to_owned(), ..release.target.clone() };
-    let workloads = tools.read(&kubectl::list_all(&target, WORKLOADS)).permitted()?;
-
+) -> Vec<(Value, PodSpec)> {
     let mut applications = Vec::new();
     for object in workloads {
         let is_broker = match objects::kind(&object) {
@@ -97,5 +104,5 @@ fn applications(
             applications.push((object, pod));
         }
     }
-    Ok(applications)
+    applications
 }

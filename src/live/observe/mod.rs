@@ -53,7 +53,10 @@ impl Live {
         // These only make API calls in the rare states where they matter.
         live.git_sync = git_sync::fetch(tools, &desired.target, &live)?;
         live.rollback_may_scale = rollback_may_scale(tools, &live)?;
-        live.former_claims = former_claims(tools, &live)?;
+        match former_claims(tools, &live)? {
+            Some(claims) => live.former_claims = claims,
+            None => live.are_former_claims_hidden = true,
+        }
         live.renamed_from = renamed_from(tools, &live)?;
         data_location::require_deployed_names(desired, &live)?;
         Ok(live)
@@ -99,17 +102,20 @@ fn replicas_in_manifest(manifest: &str, release: &Release) -> Option<u64> {
 }
 
 /// The volume claims left behind by another chart, if the release once had brokers but none of the
-/// profile's claims exist. Empty if the user isn't allowed to list claims.
-fn former_claims(tools: &Tools, live: &Live) -> Result<Vec<String>> {
+/// profile's claims exist. `None` if the user isn't allowed to list claims.
+fn former_claims(tools: &Tools, live: &Live) -> Result<Option<Vec<String>>> {
     let Release { profile, target, names } = live.release();
     let is_deleted = live.release.is_missing() && live.stateful_set.is_none();
     let had_brokers = live.secret_annotations.booted.is_some();
     if !is_deleted || !had_brokers || !live.claims.is_empty() {
-        return Ok(Vec::new());
+        return Ok(Some(Vec::new()));
     }
 
-    let list = kubectl::list_all(target, "persistentvolumeclaims");
-    let claims: Vec<VolumeClaim> = objects::read_all(&tools.read(&list).permitted()?)?;
+    let listed = tools.read(&kubectl::list_all(target, "persistentvolumeclaims"));
+    if listed.is_forbidden("persistentvolumeclaims") {
+        return Ok(None);
+    }
+    let claims: Vec<VolumeClaim> = listed.parse()?;
 
     let is_own = |claim: &str| match profile.chart.external() {
         // An external chart's values can rename its volume claim template.
@@ -118,7 +124,7 @@ fn former_claims(tools: &Tools, live: &Live) -> Result<Vec<String>> {
     };
     let mut former = volume_claim::of_release(&claims, &target.release);
     former.retain(|claim| !is_own(claim));
-    Ok(former)
+    Ok(Some(former))
 }
 
 /// Fetches mqctl's own Secret. Returns `None` if it doesn't exist or the user can't read it.

@@ -13,8 +13,10 @@ use crate::helm::review;
 use crate::kube::kubectl;
 use crate::kube::objects::stateful_set::{StatefulSet, StatefulSetSpec};
 use crate::kube::objects::{self, Service};
+use crate::kube::read::Reason;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
+use crate::live::failed_read::FailedRead;
 use crate::live::state::pod::image_parts;
 use crate::profile::discovered::ConfText;
 use crate::rabbitmq::versions::Series;
@@ -36,6 +38,8 @@ pub struct ChartSource {
     pub(crate) reuse_concern: Option<String>,
     /// The Services that Helm deployed for the brokers' clients, but that no longer exist.
     pub(crate) deleted_services: Vec<String>,
+    /// Why mqctl couldn't check for deleted Services.
+    pub(crate) unread_services: Option<FailedRead>,
     /// The brokers' workload in Helm's manifest.
     pub(crate) workload: StatefulSetSpec,
     /// Helm 4 uses server-side apply, so fields set by kubectl cause conflicts.
@@ -93,7 +97,6 @@ impl ChartSource {
             applies_server_side: release["apply_method"] == "ssa",
             regenerates_secrets,
             reuse_concern,
-            deleted_services: deleted_services(tools, record, &workload.spec, target),
             workload: workload.spec.clone(),
             changed_values: paths_where(&values, |value| !chart::is_empty(value)),
             turned_off: paths_where(&values, |value| *value == false),
@@ -101,6 +104,10 @@ impl ChartSource {
             prefix,
             ..Self::default()
         };
+        match deleted_services(tools, record, &workload.spec, target) {
+            Ok(names) => source.deleted_services = names,
+            Err(reason) => source.unread_services = Some(FailedRead::of_list("services", &reason)),
+        }
         source.read_history(&workload, earlier, target);
         Some(source)
     }
@@ -191,13 +198,12 @@ impl RenderedWorkload {
     }
 }
 
-/// Returns nothing if the Services can't be read.
 fn deleted_services(
     tools: &Tools,
     record: &ReleaseRecord,
     brokers: &StatefulSetSpec,
     target: &Target,
-) -> Vec<String> {
+) -> Result<Vec<String>, Reason> {
     let is_for_clients = |Service { metadata, spec, .. }: Service| {
         let pod = &brokers.template.metadata;
         brokers.service_name != Some(metadata.name)
@@ -209,13 +215,12 @@ fn deleted_services(
 
     // A failed or pending revision may never have created them.
     if declared.is_empty() || record.status() != "deployed" {
-        return Vec::new();
+        return Ok(Vec::new());
     }
 
-    let Ok(live) = tools.read_large::<Service>(&kubectl::list_all(target, "services")) else {
-        return Vec::new();
-    };
-    declared.into_keys().filter(|name| live.iter().all(|it| it.metadata.name != *name)).collect()
+    let live = tools.read_large::<Service>(&kubectl::list_all(target, "services"))?;
+    declared.retain(|name, _| live.iter().all(|service| service.metadata.name != *name));
+    Ok(declared.into_keys().collect())
 }
 
 fn paths_where(values: &Map<String, Value>, condition: fn(&Value) -> bool) -> BTreeSet<String> {

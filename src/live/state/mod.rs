@@ -128,6 +128,8 @@ pub struct ClusterState {
     pub helper_pods: Vec<String>,
     /// Claims left over from a deleted release that used another chart.
     pub former_claims: Vec<String>,
+    /// There may be such claims, but the user isn't allowed to look for them.
+    pub are_former_claims_hidden: bool,
     /// The StatefulSet's name in the deployed release, if the profile has a different one.
     pub renamed_from: Option<String>,
     /// The Argo CD or Flux object that would revert changes to the StatefulSet.

@@ -120,7 +120,7 @@ impl Guard for ReferenceGuard {
         let report = references::check(&context.tools, &self.release.target, spec, &self.planned)?;
         match report.refusal(&self.release) {
             Some(failure) => Err(failure.into()),
-            None => Ok(Vec::new()),
+            None => Ok(Vec::from_iter(report.warning().map(Text::from))),
         }
     }
 }

@@ -29,9 +29,25 @@ pub(crate) fn announce(
     plan: &mut Plan,
 ) -> Result<()> {
     let readers = secret_readers::workloads(&context.tools, live.release(), places)?;
-    let (mut others, has_unknown_clients) = connected_as(context, live, user);
+    for namespace in &readers.unchecked {
+        let warning = format!(
+            "you aren't allowed to list all workloads in `{namespace}`, so more applications may \
+             need the new password"
+        );
+        plan.warnings.push(warning.into());
+    }
 
-    for (workload, secret) in &readers {
+    // Unresponsive brokers must not block a rotation.
+    let connected = fetch_clients(context, live);
+    if let Some(pod) = live.ready().find(|pod| !connected.brokers.iter().any(|it| it == pod)) {
+        let warning = format!(
+            "{pod} didn't report its clients, so more applications may need the new password"
+        );
+        plan.warnings.push(warning.into());
+    }
+    let (mut others, has_unknown_clients) = connected_as(context, live, &connected, user);
+
+    for (workload, secret) in &readers.found {
         others.remove(workload);
         let name = one_line(&workload.to_string());
         let need = if workload.is_job() {
@@ -71,19 +87,24 @@ fn restart(live: &Live, workload: &Workload, task: &str) -> Text {
     }
 }
 
-/// Returns the workloads connected as `user`, and whether there are other clients too. Unresponsive
-/// brokers must not block a rotation, so they count as having no clients.
-fn connected_as(context: &Context, live: &Live, user: &str) -> (BTreeSet<Workload>, bool) {
+fn fetch_clients(context: &Context, live: &Live) -> Applications {
     let query = TrafficQuery {
         window: Duration::ZERO,
         queues: QueueSelection::None,
         parts: &[Part::Connections],
     };
     let pods: Vec<String> = live.ready().map(str::to_owned).collect();
-    let clients = Applications::ask(context, live.target(), &pods, &query)
-        .map(|applications| applications.traffic.clients)
-        .unwrap_or_default();
+    Applications::ask(context, live.target(), &pods, &query).unwrap_or_default()
+}
 
+/// Returns the workloads connected as `user`, and whether there are other clients too.
+fn connected_as(
+    context: &Context,
+    live: &Live,
+    connected: &Applications,
+    user: &str,
+) -> (BTreeSet<Workload>, bool) {
+    let clients = &connected.traffic.clients;
     let user_clients: Vec<_> = clients.keys().filter(|client| client.user == user).collect();
     if user_clients.is_empty() {
         return (BTreeSet::new(), false);

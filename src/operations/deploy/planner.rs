@@ -415,6 +415,13 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Result<Step, Failure>
         step.needs_release_name = Some("this can break applications");
     }
 
+    if change.state.are_former_claims_hidden {
+        let effect = "The brokers will start empty. Their earlier data may be on other volumes, but \
+                      you aren't allowed to list PVCs";
+        step.effects.push(effect.into());
+        step.needs_release_name = Some("this may leave data behind");
+    }
+
     if let Some(publish) = headless_service::publish(change) {
         step = step.run(publish);
     }
