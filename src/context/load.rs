@@ -71,13 +71,14 @@ impl Context {
         {
             refusal::advise(failure, *keys);
 
-            let check_context = kubeconfig::check_context_hint();
+            // Errors about credentials already cover this.
             if let Some(evidence) = self.wrong_context_evidence.get()
                 && failure.kind == ErrorKind::Mismatch
-                && !failure.hints.contains(&check_context)
+                && failure.unchanged
+                && failure.code != Some(ErrorCode::CredMismatch)
             {
                 failure.message += &format!("\n  {evidence}");
-                failure.hints.insert(0, check_context);
+                kubeconfig::suspect_context(failure);
             }
 
             if failure.code == Some(ErrorCode::Context)

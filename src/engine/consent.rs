@@ -32,7 +32,10 @@ pub(crate) fn require_consent(context: &Context, plan: &Plan) -> Result<Consent>
     if let Some(mismatch) = plan.other_profile()
         && changes_release(plan)
     {
-        if confirm.is_none() && context.interactivity == Interactivity::NonInteractive {
+        // `--confirm` wouldn't be a way forward if the release's protection applies.
+        let is_protected = plan.protected && plan.impact() == Impact::Destructive;
+        let can_confirm = confirm.is_some() || context.interactivity == Interactivity::Interactive;
+        if !can_confirm && !is_protected {
             return Err(other_profile_refusal(plan, mismatch).into());
         }
         return confirm_by_name(context.interactivity, plan, confirm, "this uses another profile");

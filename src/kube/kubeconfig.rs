@@ -263,6 +263,15 @@ pub(crate) fn check_context_hint() -> Text {
     text!["check that you're using the right kube context: ", list_contexts()]
 }
 
+/// Puts that hint before the others. An error has at most two, so it may have to go in the message.
+pub(crate) fn suspect_context(failure: &mut Failure) {
+    if failure.hints.len() < 2 {
+        failure.hints.insert(0, check_context_hint());
+    } else {
+        failure.message += &format!("\n  first, {}", check_context_hint());
+    }
+}
+
 #[cfg(test)]
 #[expect(clippy::disallowed_methods, reason = "tests create their own fixture files")]
 mod tests {

@@ -486,20 +486,20 @@ fn require_same_secrets(
         compare::table(&views)
     );
     let mut failure = Failure::before_changes(ErrorKind::Mismatch, message)
-        .hint(kubeconfig::check_context_hint())
+        .hint(text!["use the cluster's credentials: ", adopt_command(profile)])
         .code(ErrorCode::CredMismatch);
 
-    // Never suggest rotating what are probably another environment's credentials.
+    // Never suggest rotating what may be another environment's credentials. If one of the two
+    // matches, the user has probably changed the other on purpose.
     if let Some(mismatch) = state.profile_mismatch(profile) {
         failure.message += &format!("\n  {mismatch}");
-        let adopt = text!["if you renamed the profile: ", adopt_command(profile)];
-        return Err(failure.hint(adopt).into());
+    } else if wrong.len() == 1 {
+        let rotate = rotate_command(profile, &wrong);
+        failure = failure.hint(text!["or change the cluster to match: ", rotate]);
     }
 
-    Err(failure
-        .hint(text!["use the cluster's credentials: ", adopt_command(profile)])
-        .hint(text!["or change the cluster to match: ", rotate_command(profile, &wrong)])
-        .into())
+    kubeconfig::suspect_context(&mut failure);
+    Err(failure.into())
 }
 
 fn not_found_error(
@@ -580,14 +580,15 @@ pub(crate) fn check_against_brokers(
         profile.release,
         compare::table(&views)
     );
-    let mut failure =
+    let failure =
         Failure::before_changes(ErrorKind::Mismatch, message).code(ErrorCode::CredMismatch);
+    let mut failure = AdviceInput { credentials, profile, target, answers }.advise(failure, &wrong);
 
     // If mqctl's Secret agrees with the profile, another cluster can't be the explanation.
     if !credentials.in_cluster {
-        failure = failure.hint(kubeconfig::check_context_hint());
+        kubeconfig::suspect_context(&mut failure);
     }
-    Err(AdviceInput { credentials, profile, target, answers }.advise(failure, &wrong).into())
+    Err(failure.into())
 }
 
 /// Prints a warning for commands that only compare the secrets.
