@@ -65,7 +65,7 @@ fn take_over(world: &World, family: Family) {
 fn first_plan(family: Family) -> &'static [&'static str] {
     match family {
         Family::Stable | Family::Bitnami | Family::Bitnami8 => {
-            &["Keep Secret mq", "The pods will restart to read", "Delete Secret mq"]
+            &["Keep Secret mq", "The pods will restart to read"]
         }
         Family::CloudPirates => &["secretKeyRef.name: mq -> mq-mqctl-credentials"],
         // The old manifest has the secrets in plain text.
@@ -97,9 +97,8 @@ fn first_upgrade(world: &World, family: Family) {
     assert_hidden(&run.wait(STEP).expect(0).everything());
 
     assert_all_replaced(&before, &world.namespace.pods());
-    let own_secret = world.namespace.object("secret", NAME);
-    // The CloudPirates chart tells Helm to keep its Secret.
-    assert_eq!(own_secret.is_null(), family != Family::CloudPirates, "{own_secret:#}");
+    // The groundhog2k chart has no such Secret.
+    assert_eq!(world.namespace.object("secret", NAME).is_null(), family == Family::Groundhog2k);
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
     world.mqctl(&["doctor", NAME]).expect(0);
 }

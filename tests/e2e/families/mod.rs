@@ -1,6 +1,7 @@
 //! Third-party charts. If `MQCTL_E2E_CHARTS` is set, every test with a family in its name runs the
 //! public chart.
 
+mod chart_secret;
 mod down;
 mod first_boot;
 mod full_shutdown;
@@ -14,6 +15,7 @@ use crate::harness::runner::Test;
 pub(crate) fn tests() -> Vec<Test> {
     [
         journey::tests(),
+        chart_secret::tests(),
         down::tests(),
         first_boot::tests(),
         full_shutdown::tests(),

@@ -224,6 +224,11 @@ fn refuses_to_start_empty_beside_the_volumes_of_another_chart() {
     hint: after that, use `mqctl migrate prodmq` to move the data, or `mqctl delete prodmq --purge` to delete it
     see: mqctl explain VOLUMES
     ");
+
+    let forbidden = "Error from server (Forbidden): persistentvolumeclaims is forbidden";
+    world.respond("kubectl * get persistentvolumeclaims *", 1, "", forbidden);
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(64);
+    assert!(run.stderr.contains("you aren't allowed to list PVCs"), "{run}");
 }
 
 #[test]

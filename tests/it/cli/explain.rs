@@ -173,9 +173,9 @@ fn prints_pages_as_json() {
       "code": "CONTEXT",
       "kind": "Explanation",
       "sections": {
-        "evidence": "It compares the profile's `context` with --context and MQCTL_CONTEXT before contacting the\ncluster. kubectl and helm report whether the context exists.",
-        "meaning": "A profile that sets `context` is pinned to that cluster, but a flag or environment variable\nselects a different one. You also get this error if the context isn't in your kubeconfig.",
-        "remedy": "List your contexts and environment variables:\n  kubectl config get-contexts\n  env | grep MQCTL_\nDrop the flag and unset the variable, or correct the name in the profile:\n  context: prod-eu1\nThen check the plan:\n  mqctl plan prodmq",
+        "evidence": "It compares the profile's `context` with --context and MQCTL_CONTEXT before contacting the\ncluster. kubectl and helm report whether the context exists. The release's journal records the\nname of its profile.",
+        "meaning": "A profile that sets `context` is pinned to that cluster, but a flag or environment variable\nselects a different one. You also get this error if the context isn't in your kubeconfig, or if\nthe release belongs to a profile with another name.",
+        "remedy": "List your contexts and environment variables:\n  kubectl config get-contexts\n  env | grep MQCTL_\nDrop the flag and unset the variable, or correct the name in the profile:\n  context: prod-eu1\nThen check the plan:\n  mqctl plan prodmq\nIf you renamed the profile, apply it once and confirm with the release name:\n  mqctl upgrade prodmq --confirm prodmq",
         "risk": "This keeps you from changing the wrong cluster, for example after switching contexts in another\nterminal. mqctl reads the context once, prints it up front, and uses it for every call.",
         "source": "Kubernetes documentation: Configure Access to Multiple Clusters"
       },

@@ -183,10 +183,10 @@ fn replaces_a_secret_that_differs_from_the_brokers() {
                                     cookie      password
       prodmq.secrets.yaml           e79a…46     set
       Secret in the cluster         deb8…55     another     <- differs
+    hint: check that you're using the right kube context:
+          kubectl config get-contexts
     hint: use the cluster's credentials:
           mqctl credentials adopt prodmq
-    hint: or change the cluster to match:
-          mqctl credentials rotate prodmq --cookie
     see: mqctl explain CRED-MISMATCH
     ");
     assert_snapshot!(world.run(&DRY).assert_exit(0).output(), @"

@@ -79,3 +79,59 @@ fn rotate_updates_the_secret_that_the_chart_has_left() {
     assert_eq!(serde_json::from_str::<Value>(&patch.stdin).unwrap(), expected);
     assert!(!run.output().contains(&password(&world)) && !run.output().contains(PASSWORD), "{run}");
 }
+
+fn with_kept_secret(name: &str, content: &str, owners: &Value) -> World {
+    let world = World::installed();
+    let annotations =
+        json!({"meta.helm.sh/release-name": "prodmq", "helm.sh/resource-policy": "keep"});
+    let metadata = json!({"name": name, "annotations": annotations, "ownerReferences": owners});
+    add_secret(&world, &metadata, "rabbitmq-password", content);
+    world.record("replacedSecrets", &json!([name]));
+    world
+}
+
+#[test]
+fn rotate_updates_a_kept_secret_only_if_it_is_for_this_password() {
+    for (name, content, is_updated) in [
+        ("prodmq-binding", PASSWORD, true),
+        ("prodmq", "an-outdated-password", true),
+        ("prodmq-upstream", "another-brokers-password", false),
+    ] {
+        let run = with_kept_secret(name, content, &json!([])).run(&ROTATE).assert_exit(0);
+        assert_eq!(run.stderr.contains(&format!("Update Secret {name} ")), is_updated, "{run}");
+    }
+}
+
+#[test]
+fn rotate_does_not_recreate_a_kept_secret() {
+    let world = with_kept_secret("prodmq", PASSWORD, &json!([]));
+    world.remove("cluster/secret.prodmq");
+
+    world.run(&ROTATE).assert_exit(0);
+    assert!(!world.path("cluster/secret.prodmq").exists());
+}
+
+#[test]
+fn a_kept_secret_with_another_controller_is_left_alone() {
+    let owners = json!([{"kind": "ExternalSecret", "name": "mq"}]);
+    let world = with_kept_secret("prodmq", PASSWORD, &owners);
+
+    let run = world.run(&ROTATE).assert_exit(0);
+    assert!(run.stdout.contains("another controller manages it"), "{run}");
+    assert!(!run.changing_verbs().contains(&"patch"), "{run}");
+
+    world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);
+    assert!(world.path("cluster/secret.prodmq").exists());
+}
+
+#[test]
+fn rotate_says_if_it_could_not_look_for_applications() {
+    let world = World::installed();
+    let forbidden = "Error from server (Forbidden): deployments.apps is forbidden";
+    world.respond("kubectl * get deployments*", 1, "", forbidden);
+    world.refuse("*mqctl_traffic:*", "timeout");
+
+    let run = world.run(&ROTATE).assert_exit(0);
+    assert!(run.stderr.contains("aren't allowed to list all workloads"), "{run}");
+    assert!(run.stderr.contains("prodmq-0 didn't report its clients"), "{run}");
+}

@@ -43,6 +43,8 @@ fn show_marks_differences() {
       broker prodmq-0               e79a…46     refused     <- differs
       broker prodmq-1               e79a…46     refused     <- differs
       broker prodmq-2               e79a…46     refused     <- differs
+    hint: check that you're using the right kube context:
+          kubectl config get-contexts
     ");
     assert_snapshot!(World::with_secrets().run(&SHOW).assert_exit(0).output(), @"
     $ mqctl credentials show prodmq   [exit 0]

@@ -371,6 +371,19 @@ fn helm_is_avoided_if_it_would_overwrite_an_edited_secret() {
 }
 
 #[test]
+fn says_if_it_could_not_check_for_deleted_services() {
+    let world = from_chart_named("shop");
+
+    // The first list is for discovery, which can't do without it.
+    let list = "kubectl * get services *";
+    world.respond_once(list, &json!({"kind": "List", "items": []}).to_string());
+    world.respond(list, 1, "", "Error from server (BadRequest): no Services today");
+
+    let run = world.run(&["doctor"]);
+    assert!(run.output().contains("read failed: kubectl get services"), "{run}");
+}
+
+#[test]
 fn reports_a_service_that_was_deleted_from_the_release() {
     let world = from_chart_named("shop");
     let doctor = || world.run(&["doctor", "--only", "NO-ENDPOINTS"]).stdout;

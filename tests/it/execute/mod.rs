@@ -6,6 +6,7 @@ mod comparison;
 pub mod history;
 mod killed;
 mod lock;
+mod other_profile;
 mod outdated;
 mod planned_calls;
 mod pod_tools;

@@ -23,7 +23,7 @@ fn a_copy_of_the_profile_cannot_purge_the_release() {
     assert!(plan.stdout.contains("warning: `prodmq` is protected"), "{plan}");
     world.run(&PURGE).assert_exit(64).assert_unchanged();
 
-    world.run(&["delete", "copy", "--yes"]).assert_exit(0);
+    world.run(&["delete", "copy", "--confirm", "prodmq"]).assert_exit(0);
     world.run(&PURGE).assert_exit(64).assert_unchanged();
 }
 
@@ -31,8 +31,8 @@ fn a_copy_of_the_profile_cannot_purge_the_release() {
 fn an_upgrade_with_the_copy_keeps_the_protection() {
     let world = with_unprotected_copy();
 
-    let run = world.run(&["upgrade", "copy", "--yes"]).assert_exit(0);
-    assert!(run.stdout.contains("is protected, even though this profile doesn't say so"), "{run}");
+    let run = world.run(&["upgrade", "copy", "--confirm", "prodmq"]).assert_exit(0);
+    assert!(run.stderr.contains("is protected, even though this profile doesn't say so"), "{run}");
     world.run(&PURGE).assert_exit(64).assert_unchanged();
 }
 

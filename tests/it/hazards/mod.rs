@@ -41,6 +41,7 @@ columns![
     argo_cd,
     operator,
     protected_release,
+    release_of_another_profile,
     broker_down,
     alarm,
     queue_without_a_majority,

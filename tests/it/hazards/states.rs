@@ -256,6 +256,16 @@ pub(super) fn protected_release() -> Hazard {
     }
 }
 
+pub(super) fn release_of_another_profile() -> Hazard {
+    Hazard {
+        cause: |world| world.record("profile", &json!("production")),
+        is_harmful: |call| !calls::saves_evidence(call),
+        // It works on a copy in its own namespace.
+        exempt: &["backup verify"],
+        ..Hazard::default()
+    }
+}
+
 pub(super) fn broker_down() -> Hazard {
     let cause = |world: &World| {
         let pod = objects::pod(PODS[1], &objects::unscheduled());

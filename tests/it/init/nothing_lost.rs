@@ -354,19 +354,6 @@ fn brokers_keep_requests_without_the_preset() {
 }
 
 #[test]
-fn keeps_the_secret_of_the_chart_while_an_application_reads_it() {
-    let world = imported(&bitnami());
-    let pod =
-        json!({"containers": [{"name": "shop", "envFrom": [{"secretRef": {"name": "prodmq"}}]}]});
-    let shop = json!({"kind": "Deployment", "metadata": {"name": "shop"}, "spec": {"template": {"spec": pod}}});
-    world.object("deployment.shop", &shop);
-
-    let run = world.run(&UPGRADE).assert_exit(0);
-    assert!(run.stderr.contains("will be kept because Deployment/shop reads it"), "{run}");
-    assert!(world.path("cluster/secret.prodmq").exists(), "{run}");
-}
-
-#[test]
 fn colors_the_differences() {
     let family = bitnami();
     let world = plain(&family);

@@ -186,6 +186,7 @@ fn rejects_contradicting_secrets() {
                                     cookie      password
       prodmq.secrets.yaml           deb8…55     set
       Secret in the cluster         e79a…46     same        <- the cookie differs
+      first, check that you're using the right kube context: kubectl config get-contexts
     hint: use the cluster's credentials:
           mqctl credentials adopt prodmq
     hint: or change the cluster to match:
@@ -199,10 +200,10 @@ fn rejects_contradicting_secrets() {
                                     cookie      password
       prodmq.secrets.yaml           deb8…55     set
       Secret in the cluster         e79a…46     another     <- differs
+    hint: check that you're using the right kube context:
+          kubectl config get-contexts
     hint: use the cluster's credentials:
           mqctl credentials adopt prodmq
-    hint: or change the cluster to match:
-          mqctl credentials rotate prodmq --cookie
     see: mqctl explain CRED-MISMATCH
     ");
 }

@@ -119,7 +119,7 @@ fn a_forged_list_of_replaced_secrets_deletes_none() {
     world.object("secret.database", &objects::named("Secret", "database"));
     world.record("replacedSecrets", &json!(["database"]));
 
-    run(&world, &["upgrade", "prodmq"]).assert_exit(0);
+    world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);
     assert!(world.path("cluster/secret.database").exists());
 }
 

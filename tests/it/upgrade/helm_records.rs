@@ -29,7 +29,7 @@ pub fn packed(text: &str) -> String {
     STANDARD.encode(STANDARD.encode(gzip.finish().unwrap()))
 }
 
-fn record(number: u32, manifest: &str, status: &str) -> Value {
+pub fn record(number: u32, manifest: &str, status: &str) -> Value {
     let labels =
         json!({"name": "prodmq", "owner": "helm", "status": status, "version": number.to_string()});
     let name = format!("sh.helm.release.v1.prodmq.v{number}");

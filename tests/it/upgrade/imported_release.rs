@@ -1,7 +1,8 @@
 //! The first upgrade of a plain Helm release. The pods switch to mqctl's Secret, and the old Secret
-//! is deleted once no pod uses it.
+//! is kept for applications.
 
 use insta::assert_snapshot;
+use mqctl::helm::record::ReleaseRecord;
 use serde_json::json;
 
 use crate::credentials::leaks::nowhere;
@@ -10,6 +11,7 @@ use crate::harness::objects::{COOKIE, PASSWORD};
 use crate::harness::plain_helm::{Family, bitnami, plain, stable, text};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
+use crate::upgrade::helm_records::record;
 
 const MINE: &str = "prodmq-mqctl-credentials";
 const UPGRADE: [&str; 3] = ["upgrade", "prodmq", "--yes"];
@@ -50,7 +52,7 @@ fn plan_explains_the_change_of_the_secret() {
     test / rabbitmq / prodmq     Upgrade: stable rabbitmq-6.18.2 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ·  Save the definitions           to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
-      ~  Keep Secret prodmq             until all pods have been replaced
+      ~  Keep Secret prodmq             for applications, until `delete --purge`
       ~  Upgrade the Helm release       1 object changed, 1 object removed
            ~ StatefulSet/prodmq
                spec.template.spec.containers[rabbitmq].env[RABBITMQ_DEFAULT_PASS].valueFrom.secretKeyRef.name: prodmq -> prodmq-mqctl-credentials
@@ -59,7 +61,6 @@ fn plan_explains_the_change_of_the_secret() {
            livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s
            The pods will restart to read the cookie and password from Secret prodmq-mqctl-credentials instead of prodmq
       ·  Wait for 3 brokers to restart  prodmq-2, prodmq-1, prodmq-0: one at a time, even if a queue loses quorum
-      -  Delete Secret prodmq           created by the chart and no longer used
 
       Restarts   3 brokers, one at a time
       Clients    None are connected
@@ -71,12 +72,12 @@ fn plan_explains_the_change_of_the_secret() {
       GRACE  a broker that takes more than 30 s to stop is killed and loses unconfirmed messages
              fix: use a chart that sets terminationGracePeriodSeconds to 120 or more
 
-    Use -v to see all 8 steps.
+    Use -v to see all 7 steps.
     ");
     let run = taken_over(&bitnami())
         .run(&["plan", "prodmq", "--detailed-exitcode", "-vv"])
         .assert_exit(2);
-    assert!(run.stdout.contains("Delete Secret prodmq"), "{run}");
+    assert!(run.stdout.contains("Keep Secret prodmq"), "{run}");
     [PASSWORD, COOKIE].iter().for_each(|secret| nowhere(secret, &run));
 }
 
@@ -90,13 +91,13 @@ fn takes_ownership_of_changed_fields_for_helm_4() {
     );
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     let order =
-        ["Save the definitions", "Reset 1 field", "Keep Secret prodmq", "Upgrade the Helm release"];
+        ["Save the definitions", "Keep Secret prodmq", "Reset 1 field", "Upgrade the Helm release"];
     let places = order.map(|step| run.stdout.find(step).unwrap_or_else(|| panic!("{step}: {run}")));
     assert!(places.is_sorted(), "{run}");
 }
 
 #[test]
-fn deletes_the_secret_of_the_chart_when_no_pod_uses_it() {
+fn keeps_the_secret_of_the_chart_even_if_no_pod_uses_it() {
     let world = taken_over(&stable());
     let run = world.run(&UPGRADE).assert_exit(0);
     [PASSWORD, COOKIE].iter().for_each(|secret| nowhere(secret, &run));
@@ -106,7 +107,7 @@ fn deletes_the_secret_of_the_chart_when_no_pod_uses_it() {
     test / rabbitmq / prodmq     Upgrade: stable rabbitmq-6.18.2 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ·  Save the definitions           to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
-      ~  Keep Secret prodmq             until all pods have been replaced
+      ~  Keep Secret prodmq             for applications, until `delete --purge`
       ~  Upgrade the Helm release       1 object changed, 1 object removed
            ~ StatefulSet/prodmq
                spec.template.spec.containers[rabbitmq].env[RABBITMQ_DEFAULT_PASS].valueFrom.secretKeyRef.name: prodmq -> prodmq-mqctl-credentials
@@ -115,7 +116,6 @@ fn deletes_the_secret_of_the_chart_when_no_pod_uses_it() {
            livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s
            The pods will restart to read the cookie and password from Secret prodmq-mqctl-credentials instead of prodmq
       ·  Wait for 3 brokers to restart  prodmq-2, prodmq-1, prodmq-0: one at a time, even if a queue loses quorum
-      -  Delete Secret prodmq           created by the chart and no longer used
 
       Restarts   3 brokers, one at a time
       Queues     Classic queues are unavailable while their broker restarts
@@ -128,13 +128,12 @@ fn deletes_the_secret_of_the_chart_when_no_pod_uses_it() {
       GRACE  a broker that takes more than 30 s to stop is killed and loses unconfirmed messages
              fix: use a chart that sets terminationGracePeriodSeconds to 120 or more
 
-    Use -v to see all 8 steps.
+    Use -v to see all 7 steps.
 
        0.0s Kept Secret prodmq
        0.0s Upgraded the Helm release
        0.0s (3 brokers become ready)
        0.0s The cluster is healthy, and `user` can log in
-       0.0s Deleted Secret prodmq
        0.0s The release matches the profile
     ");
     let lines: Vec<String> = run
@@ -142,20 +141,19 @@ fn deletes_the_secret_of_the_chart_when_no_pod_uses_it() {
         .iter()
         .map(|call| call.to_string().lines().next().unwrap().to_owned())
         .collect();
-    assert_snapshot!(lines.join("\n"), @r"
+    assert_snapshot!(lines.join("\n"), @"
     kubectl --context test --namespace rabbitmq patch secret prodmq-mqctl-credentials --type merge --patch-file /dev/stdin
     kubectl --context test --namespace rabbitmq annotate secret prodmq --overwrite 'helm.sh/resource-policy=keep'
     helm upgrade --install prodmq profiles/../charts/stable-like --disable-openapi-validation --values - --history-max 10 --timeout 600s --namespace rabbitmq --kube-context test
-    kubectl --context test --namespace rabbitmq delete --ignore-not-found '--wait=false' secret/prodmq
     ");
-    assert!(!world.path("cluster/secret.prodmq").exists(), "{run}");
+    assert!(text(&world, "cluster/secret.prodmq").contains("keep"), "{run}");
     assert!(!text(&world, &format!("cluster/secret.{MINE}")).contains("outgoing"), "{run}");
     world.write("cluster/manifest", &stable().manifest(MINE));
     world.run(&UPGRADE).assert_exit(0).assert_unchanged();
 }
 
 #[test]
-fn next_run_deletes_the_secret_after_an_interrupted_upgrade() {
+fn the_secret_survives_an_interrupted_upgrade() {
     World::after_each_kill(
         || taken_over(&stable()),
         &UPGRADE,
@@ -166,7 +164,7 @@ fn next_run_deletes_the_secret_after_an_interrupted_upgrade() {
             }
 
             let run = world.run(&UPGRADE).assert_exit(0);
-            assert!(!world.path("cluster/secret.prodmq").exists(), "{run}");
+            assert!(text(world, "cluster/secret.prodmq").contains("keep"), "{run}");
 
             world.write("cluster/manifest", &stable().manifest(MINE));
             world.run(&UPGRADE).assert_exit(0).assert_unchanged();
@@ -181,7 +179,7 @@ fn keeps_a_secret_that_the_chart_did_not_create() {
     world.write("cluster/manifest", &family.manifest("mine"));
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(
-        !run.stdout.contains("Delete Secret")
+        !run.stdout.contains("Keep Secret")
             && run.stdout.contains("secretKeyRef.name: mine -> prodmq-mqctl-credentials"),
         "{run}"
     );
@@ -195,7 +193,60 @@ fn keeps_a_secret_with_the_resource_policy_keep() {
     world.write("cluster/manifest", &kept);
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(
-        !run.stdout.contains("Delete Secret") && !run.stdout.contains("- Secret/prodmq"),
+        !run.stdout.contains("Keep Secret") && !run.stdout.contains("- Secret/prodmq"),
         "{run}"
     );
+}
+
+fn upgraded() -> World {
+    let world = taken_over(&stable());
+    world.run(&UPGRADE).assert_exit(0);
+    world.write("cluster/manifest", &stable().manifest(MINE));
+    world
+}
+
+#[test]
+fn only_a_purge_deletes_the_kept_secret() {
+    let world = upgraded();
+    for command in ["delete", "install", "delete"] {
+        let run = world.run(&[command, "prodmq", "--yes"]).assert_exit(0);
+        assert!(world.path("cluster/secret.prodmq").exists(), "{run}");
+    }
+
+    let run = world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);
+    assert!(!world.path("cluster/secret.prodmq").exists(), "{run}");
+}
+
+#[test]
+fn a_kept_secret_does_not_prevent_a_rollback() {
+    let world = upgraded();
+    let mut set = stable().stateful_set(MINE);
+    set["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] = 200.into();
+    world.write("cluster/next", &json!({"manifest": format!("---\n{set}\n")}).to_string());
+
+    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
+    assert!(run.stdout.contains("Automatic if the first broker fails"), "{run}");
+}
+
+#[test]
+fn an_uninstall_before_the_first_upgrade_keeps_the_secret() {
+    const RECORD: &str = "secret.sh.helm.release.v1.prodmq.v1";
+    let world = taken_over(&stable());
+    world.object(RECORD, &record(1, &stable().manifest("prodmq"), "deployed"));
+
+    let run = world.run(&["delete", "prodmq", "--yes", "-vv"]).assert_exit(0);
+    assert_eq!(world.journal()["replacedSecrets"], json!(["prodmq"]), "{run}");
+
+    let patched = serde_json::from_str(&text(&world, &format!("cluster/{RECORD}"))).unwrap();
+    let manifest = ReleaseRecord::read(&patched).unwrap().manifest().to_owned();
+    assert_eq!(manifest.matches(r#""helm.sh/resource-policy":"keep""#).count(), 1, "{manifest}");
+    assert!(!run.output().contains(patched["data"]["release"].as_str().unwrap()), "{run}");
+}
+
+#[test]
+fn with_another_helm_driver_that_uninstall_needs_the_release_name() {
+    let world = taken_over(&stable());
+    let run = world.run_with(("HELM_DRIVER", "configmap"), &["delete", "prodmq", "--yes"]);
+    assert!(run.stderr.contains("Helm will delete Secret prodmq"), "{run}");
+    run.assert_exit(64).assert_unchanged();
 }

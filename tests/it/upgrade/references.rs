@@ -279,3 +279,16 @@ fn doctor_creates_a_secret_with_all_of_its_keys() {
     assert!(finding["steps"][0]["command"].as_str().unwrap().ends_with(files), "{finding:#}");
     assert!(!finding["evidence"].to_string().contains("also: "), "{finding:#}");
 }
+
+#[test]
+fn a_restart_warns_of_a_forbidden_read_too() {
+    let world = World::installed();
+    let mut set = objects::stateful_set(3, &world.digest());
+    set["spec"]["template"]["spec"]["priorityClassName"] = "high".into();
+    world.object("statefulset.prodmq", &set);
+    let forbidden = "Error from server (Forbidden): priorityclasses \"high\" is forbidden";
+    world.respond("kubectl * get *priorityclass/high*", 1, "", forbidden);
+
+    let run = world.run(&["restart", "prodmq", "--dry-run"]).assert_exit(0);
+    assert!(run.stdout.contains("permission to check: PriorityClass/high"), "{run}");
+}
