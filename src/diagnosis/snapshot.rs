@@ -19,6 +19,7 @@ use super::strategy::{self, StrategyOption};
 use super::symptoms::{Details, Observed};
 use crate::chart::ResourceNames;
 use crate::diagnosis::fix::Fix;
+use crate::kube::kubeconfig;
 use crate::kube::lease::Lease;
 use crate::kube::objects::Event;
 use crate::kube::objects::container::Container;
@@ -528,13 +529,19 @@ fn find_object(objects: &[Value], kind: &str, name: &str) -> Value {
 /// profile specifies a password source, or the chart takes the password as a value, `mqctl plan`
 /// shows what to change first.
 fn password_fix(profile: &Profile, cluster: &ClusterState, local: &SecretStore) -> Fix {
+    if let Some(mismatch) = cluster.profile_mismatch(profile) {
+        let note = format!("{mismatch}, so check the kube context");
+        return Fix::inspect(kubeconfig::list_contexts()).note(note);
+    }
+
     let in_profile = fingerprint(Some(local), SecretKind::Password);
     let in_secret = fingerprint(cluster.secret.as_ref(), SecretKind::Password);
 
     let name = &profile.name;
     if in_profile.is_some() && in_secret.is_some() && in_profile != in_secret {
         let adopt = mqctl!["credentials", "adopt", name];
-        Fix::operation(adopt).note("adopts the password that the brokers accept")
+        Fix::operation(adopt)
+            .note("check the kube context first; this adopts the password that the brokers accept")
     } else if profile.credentials.password.is_none() {
         Fix::operation(mqctl!["credentials", "rotate", name]).note("sets a new password")
     } else {

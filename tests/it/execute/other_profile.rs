@@ -3,8 +3,8 @@
 use insta::assert_snapshot;
 use serde_json::json;
 
-use crate::harness::objects::{self, COOKIE, PASSWORD, base64};
-use crate::harness::plain_helm::{STABLE, plain, stable};
+use crate::harness::objects::{self, COOKIE, PASSWORD, PODS, base64};
+use crate::harness::plain_helm::{STABLE, plain, stable, text};
 use crate::harness::world::{PROFILE, World};
 
 const MISMATCH: &str = "release `prodmq` belongs to profile `prodmq`, not `dev`";
@@ -120,4 +120,17 @@ fn any_other_mismatch_points_to_the_context_too() {
     let run = world.run(&["plan", "dev"]).assert_exit(78);
     assert!(run.stderr.contains(MISMATCH), "{run}");
     assert!(run.stderr.contains("kubectl config get-contexts"), "{run}");
+}
+
+#[test]
+fn doctor_points_to_the_context_if_the_password_is_rejected() {
+    let world = crate::doctor::probed(production());
+    for file in PODS.map(|pod| format!("cluster/probe.{pod}")) {
+        world.write(&file, &text(&world, &file).replace(r#""login":true"#, r#""login":false"#));
+    }
+    add_dev_profile(&world, "credentials: {password: {env: DEV_PASSWORD}}\n");
+
+    let run = world.run_with(("DEV_PASSWORD", "the-password-for-dev"), &["doctor", "dev"]);
+    assert!(run.stdout.contains("fix:   kubectl config get-contexts"), "{run}");
+    assert!(!run.stdout.contains("credentials adopt"), "{run}");
 }
