@@ -1,5 +1,6 @@
 //! The pages whose commands run on a real cluster.
 
+mod deleted_namespace;
 mod extensions;
 mod makefile;
 mod throughput;
@@ -8,8 +9,14 @@ mod tour;
 use crate::harness::runner::Test;
 
 pub(crate) fn tests() -> Vec<Test> {
-    [makefile::tests(), tour::tests(), throughput::tests(), extensions::tests()]
-        .into_iter()
-        .flatten()
-        .collect()
+    [
+        makefile::tests(),
+        tour::tests(),
+        throughput::tests(),
+        extensions::tests(),
+        deleted_namespace::tests(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
