@@ -115,6 +115,7 @@ error_codes! {
     Dns = "DNS",
     QqLeaderless = "QQ-LEADERLESS",
     QqMembers = "QQ-MEMBERS",
+    QqOrphaned = "QQ-ORPHANED",
     StoppedQ = "STOPPED-Q",
     Mem = "MEM",
     CliHung = "CLI-HUNG",

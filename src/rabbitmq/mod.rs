@@ -66,6 +66,8 @@ pub enum Detail {
     /// Queues that are missing a leader or member, as seen by each queried broker.
     Impaired,
     BrokenExchanges,
+    /// Takes a second if there are any.
+    OrphanedQueues,
     Listeners,
     Accounts,
     DeclaredPlugins,
@@ -239,6 +241,10 @@ pub struct BrokerStatus {
     #[serde(skip_serializing)]
     #[schemars(skip)]
     pub broken_exchanges: Option<BTreeMap<String, Vec<queues::QueueName>>>,
+    /// Only with [`Detail::OrphanedQueues`].
+    #[serde(skip_serializing)]
+    #[schemars(skip)]
+    pub orphaned_queues: Option<Vec<serving::OrphanedMember>>,
     /// Only with [`Detail::Listeners`].
     #[serde(skip_serializing)]
     #[schemars(skip)]

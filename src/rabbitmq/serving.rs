@@ -4,6 +4,7 @@ use std::path::Path;
 
 use serde::Deserialize;
 
+use super::queues::QueueName;
 use crate::text::printable::one_line;
 
 /// Only a broker that has booted reports this.
@@ -85,11 +86,44 @@ pub enum RaftRole {
     Down,
 }
 
-/// A data directory on this broker's volume that belongs to another node name.
+/// A data directory on this broker's volume that it doesn't use.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct OtherData {
     pub path: String,
     pub bytes: u64,
+    #[serde(default)]
+    pub place: DataPlace,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum DataPlace {
+    /// Next to the broker's own directory, so only the node name differs.
+    #[default]
+    Beside,
+    /// Where another chart would look for it.
+    OtherLayout,
+    /// Possibly a copy that someone made on purpose.
+    Elsewhere,
+}
+
+impl Serving {
+    /// The directories that the broker would use if it had another node name.
+    pub(crate) fn data_of_other_names(&self) -> impl Iterator<Item = &OtherData> {
+        self.other_data.iter().filter(|data| data.place == DataPlace::Beside)
+    }
+}
+
+/// The directory of a quorum queue member that no queue refers to.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct OrphanedMember {
+    pub queue: QueueName,
+    pub path: String,
+    pub bytes: u64,
+    /// How many members the queue had when this one was created.
+    pub members: usize,
+    /// In Unix milliseconds, by the clock of the broker that declared the queue.
+    pub created: u64,
 }
 
 /// An omitted field means there's nothing to report, whereas a broker that can't tell sends `null`.

@@ -8,15 +8,17 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 /// No change depends on these facts, so their absence doesn't block one.
-const INFORMATIONAL: [&str; 11] = [
+const INFORMATIONAL: [&str; 13] = [
     "activity",
     "counters",
+    "database",
     "disk",
     "diskFree",
     "diskLimit",
     "largest",
     "memory",
     "memoryLimit",
+    "orphanedQueues",
     "shortConnections",
     "wal",
     "watermark",

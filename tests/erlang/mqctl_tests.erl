@@ -264,3 +264,18 @@ a_missing_function_costs_one_fact_test() ->
     Facts = #{alarms => call('mqctl_errors:optional', [alarms, fun rabbit:alarms/0, null]), uptime => 1},
     Reason = <<"this RabbitMQ version lacks the internal function `rabbit:alarms/0`">>,
     ?assertEqual(#{alarms => null, uptime => 1, unavailable => #{alarms => Reason}}, call('mqctl_errors:with_unavailable', [Facts])).
+
+
+unused_databases_test() ->
+    Volume = filename:absname(<<"target/erlang/volume">>),
+    Copies = ["mnesia/mqctl-copy-of-mq-0.1/rabbit@a", "mnesia/rabbit@a-upgrade-backup", ".snapshot/daily/rabbit@a"],
+    [ ok = filelib:ensure_dir(filename:join([Volume, Dir, "msg_stores", "file"]))
+      || Dir <- ["mnesia/rabbit@a", "mnesia/rabbit@b", "rabbit@c", "old/mnesia/rabbit@d" | Copies] ],
+
+    Places = fun(Own, Mount) ->
+                     Found = call('mqctl_unused:databases', [filename:join(Volume, Own), [<<"/">>, Mount]]),
+                     lists:sort([ {binary:last(Path), Place} || #{path := Path, place := Place} <- Found ])
+             end,
+    ?assertEqual([{$b, beside}, {$c, otherLayout}, {$d, elsewhere}], Places("mnesia/rabbit@a", Volume)),
+    ?assertEqual([{$a, otherLayout}, {$b, otherLayout}, {$d, elsewhere}], Places("rabbit@c", Volume)),
+    ?assertEqual([{$b, beside}], Places("mnesia/rabbit@a", filename:join(Volume, "mnesia"))).

@@ -205,7 +205,12 @@ pub(crate) fn doctor_script(
 ) -> Vec<StdinPart> {
     let status = StatusQuery::default()
         .with([Detail::Impaired, Detail::BrokenExchanges, Detail::Applications])
-        .with([Detail::Listeners, Detail::Accounts, Detail::DeclaredPlugins])
+        .with([
+            Detail::Listeners,
+            Detail::Accounts,
+            Detail::DeclaredPlugins,
+            Detail::OrphanedQueues,
+        ])
         .call(username, secrets);
     with_calls(pod, variables(pod, names, "yes", &names.pods), Some(status))
 }

@@ -28,7 +28,10 @@ pub(crate) fn needed(snapshot: &Snapshot) -> Option<&str> {
 /// The largest data directory on the volume that belongs to an earlier pod.
 pub(crate) fn left_behind(snapshot: &Snapshot) -> Option<&OtherData> {
     let serving = snapshot.running().next()?.probe.answer.as_ref()?.serving.as_ref()?;
-    serving.other_data.iter().filter(|data| host_of(data).is_some()).max_by_key(|data| data.bytes)
+    serving
+        .data_of_other_names()
+        .filter(|data| host_of(data).is_some())
+        .max_by_key(|data| data.bytes)
 }
 
 pub(crate) fn host_of(data: &OtherData) -> Option<&str> {

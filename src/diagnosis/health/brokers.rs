@@ -8,7 +8,7 @@ use crate::diagnosis::fix::{Fix, Risk};
 use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
 use crate::live::state::PodState;
-use crate::rabbitmq::serving::{DamagedFile, OtherData, Serving};
+use crate::rabbitmq::serving::{DamagedFile, DataPlace, OtherData, Serving};
 use crate::rabbitmq::{BrokerStatus, alarm};
 use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
 use crate::system::units::named;
@@ -187,33 +187,11 @@ impl<'a> Health<'a> {
     pub(super) fn other_data(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
         for (pod, serving) in self.serving() {
-            for OtherData { path, bytes } in &serving.other_data {
-                let (parent, name) = path.rsplit_once('/').unwrap_or((".", path));
-                let aside = format!("{parent}/mqctl-ignored-{name}");
-                let set_aside = self.target.exec(pod, &["mv", "--", path, &aside]);
-
-                let title = format!(
-                    "{pod} is ignoring {} of queues and messages on its volume",
-                    format_bytes(*bytes)
-                );
-                let risk = "this gives up those queues and messages: their files stay on the \
-                     volume, but no broker will deliver them";
-                let restore = Fix::manual(format!(
-                    "to get the messages back, give the broker its old node name, `{}`",
-                    one_line(name)
-                ));
-                let fix = Fix::in_place(set_aside).note("only sets the data aside").or_risking(
-                    restore,
-                    "the broker leaves behind what it has stored under its current name",
-                );
-                let finding = Finding::error(ErrorCode::OtherData, title)
-                    .subjects([pod])
-                    .evidence(format!("the data belongs to the node name `{}`", one_line(name)))
-                    .fix(fix)
-                    .risk(risk);
-                findings.push(finding);
-            }
+            findings.extend(
+                serving.other_data.iter().map(|data| unused_database(self.target, pod, data)),
+            );
         }
+        findings.retain(Finding::is_error);
         findings
     }
 
@@ -227,6 +205,46 @@ impl<'a> Health<'a> {
             .filter(|(pod, _)| self.pod(pod).is_none_or(|pod| pod.state != PodState::Terminating))
             .filter_map(|(pod, answer)| Some((pod, answer.serving.as_ref()?)))
     }
+}
+
+/// The finding for a database that the broker ignores. It's only a warning if no chart would have
+/// put it there.
+pub(crate) fn unused_database(target: &Target, pod: &str, data: &OtherData) -> Finding {
+    let OtherData { path, bytes, place } = data;
+    let (parent, name) = path.rsplit_once('/').unwrap_or((".", path));
+    let aside = format!("{parent}/mqctl-ignored-{name}");
+    let set_aside = target.exec(pod, &["mv", "--", path, &aside]);
+
+    let (name, path) = (one_line(name), one_line(path));
+    let (evidence, way_back, left_behind) = match place {
+        DataPlace::Beside => (
+            format!("the data belongs to the node name `{name}`"),
+            format!("give the broker its old node name, `{name}`"),
+            "under its current name",
+        ),
+        DataPlace::OtherLayout | DataPlace::Elsewhere => (
+            format!("the data is in `{path}`, where this chart doesn't look for it"),
+            "delete the release without --purge, and install it with the chart and values that \
+             wrote the data"
+                .to_owned(),
+            "since",
+        ),
+    };
+    let fix = Fix::in_place(set_aside).note("only sets the data aside").or_risking(
+        Fix::manual(format!("to get the messages back, {way_back}")),
+        format!("the broker leaves behind what it has stored {left_behind}"),
+    );
+
+    let title =
+        format!("{pod} is ignoring {} of queues and messages on its volume", format_bytes(*bytes));
+    let risk = "this gives up those queues and messages: their files stay on the volume, but no \
+         broker will deliver them";
+    Finding::error(ErrorCode::OtherData, title)
+        .warning_if(*place == DataPlace::Elsewhere)
+        .subjects([pod])
+        .evidence(evidence)
+        .fix(fix)
+        .risk(risk)
 }
 
 /// The finding for virtual hosts that accept no connections. It's only a warning as long as others

@@ -14,7 +14,7 @@ use crate::profile::Release;
 use crate::rabbitmq::BrokerStatus;
 use crate::system::secret::SecretStore;
 
-pub(crate) use brokers::closed_vhosts;
+pub(crate) use brokers::{closed_vhosts, unused_database};
 pub(crate) use cluster::frozen;
 
 mod brokers;

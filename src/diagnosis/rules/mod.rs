@@ -46,6 +46,7 @@ mod release;
 mod replaced;
 mod scheduling;
 mod serving;
+mod unused_data;
 mod variables;
 
 /// A rule, classified by what it examines.
@@ -137,6 +138,8 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Broker, Verdict(&[ErrorCode::Listener, ErrorCode::Loopback])),
     (Layer::Broker, Release(node_name::changing)),
     (Layer::Broker, Verdict(&[ErrorCode::DamagedData, ErrorCode::OtherData])),
+    (Layer::Broker, Several(unused_data::databases)),
+    (Layer::Broker, Release(unused_data::quorum_queues)),
     (Layer::Broker, Verdict(&[ErrorCode::StreamCoordinator])),
     (Layer::Broker, Several(alarms::raised)),
     (Layer::Broker, Several(memory::shortage)),

@@ -22,6 +22,7 @@ use crate::live::applications::Applications;
 use crate::live::data_location::Separation;
 use crate::live::failed_read::Read;
 use crate::live::refusals::refusal;
+use crate::rabbitmq::serving::Serving;
 use crate::system::yaml;
 use crate::text::{Text, mqctl, text};
 
@@ -195,7 +196,9 @@ fn without_domain(node: &str) -> (&str, bool) {
 /// Whether a broker's volume has a data directory for this node name.
 fn has_earlier_data(change: &ReleaseChange<'_>, node: &str) -> bool {
     let reports = change.statuses().filter_map(|status| status.serving.as_ref());
-    reports.flat_map(|it| &it.other_data).any(|data| data.path.rsplit('/').next() == Some(node))
+    reports
+        .flat_map(Serving::data_of_other_names)
+        .any(|data| data.path.rsplit('/').next() == Some(node))
 }
 
 /// Copies what the operator, a webhook or a person added to the live StatefulSet, because Helm

@@ -1,7 +1,7 @@
 %% Whether a broker is actually serving clients, and not just running.
 -module(mqctl_health).
 
--export([serving/0, is_paused/0, is_stopped/0, peers/0, closed_ports/0, raft_role/1, unknown_queues/0, is_other_data/2]).
+-export([serving/0, is_paused/0, is_stopped/0, peers/0, closed_ports/0, raft_role/1, unknown_queues/0]).
 
 
 -spec serving() -> map().
@@ -17,7 +17,7 @@ serving() ->
       streamCoordinator => raft_role(rabbit_stream_coordinator),
       unknownQueues => unknown_queues(),
       damagedFiles => mqctl_errors:optional(damagedFiles, fun() -> mqctl_files:damaged() end, []),
-      otherData => mqctl_errors:optional(otherData, fun() -> other_data() end, [])
+      otherData => mqctl_errors:optional(otherData, fun() -> mqctl_unused:databases() end, [])
      }.
 
 
@@ -115,21 +115,3 @@ unknown_queues() ->
 
 not_in_memory(Queues) ->
     Queues -- mnesia:dirty_all_keys(rabbit_queue).
-
-
-%% A broker ignores directories that belong to other node names, for example on a volume restored
-%% into another namespace.
-other_data() ->
-    Own = mqctl_versions:data_dir(),
-    Parent = filename:dirname(Own),
-    [ #{path => mqctl_text:from_bytes(unicode:characters_to_binary(Dir)), bytes => mqctl_files:dir_size(Dir)}
-      || Name <- filelib:wildcard("*@*", Parent),
-         is_other_data(Name, filename:basename(Own)),
-         Dir <- [filename:join(Parent, Name)],
-         filelib:is_dir(filename:join(Dir, "msg_stores")) ].
-
-
-%% RabbitMQ and mqctl keep copies next to the broker's own directory.
--spec is_other_data(string(), string()) -> boolean().
-is_other_data(Name, Own) ->
-    Name =/= Own andalso not lists:prefix("mqctl-", Name) andalso not lists:suffix("-upgrade-backup", Name).

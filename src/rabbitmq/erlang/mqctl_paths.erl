@@ -1,7 +1,7 @@
 %% Maps a broker's paths to its volume. Bitnami's image reaches the volume through a symbolic link.
 -module(mqctl_paths).
 
--export([on_volume/2]).
+-export([on_volume/2, resolve/1]).
 
 
 %% Resolves the links in an absolute path. If it leads to the volume, the result starts with `Mount`,
@@ -16,6 +16,7 @@ on_volume(Path, Mount) ->
     end.
 
 
+-spec resolve(binary()) -> binary().
 resolve(Path) ->
     lists:foldl(fun(Name, Dir) -> follow(Name, Dir) end, <<"/">>, filename:split(Path)).
 

@@ -112,6 +112,8 @@ fact(largest, #{<<"largest">> := Count}) ->
       || {Size, Vhost, Name} <- lists:sublist(lists:reverse(lists:sort(Sizes)), Count) ];
 fact(brokenExchanges, _) ->
     mqctl_exchanges:broken();
+fact(orphanedQueues, _) ->
+    mqctl_unused:quorum_queues();
 fact(listeners, _) ->
     mqctl_setup:listeners();
 fact(accounts, #{<<"username">> := Username}) ->

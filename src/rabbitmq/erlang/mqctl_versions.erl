@@ -7,7 +7,7 @@
 -export([members/0, members_known_to/1, running_members/0, uses_khepri/0, data_dir/0, forget/2, join/1]).
 -export([queues/0, durable_queues/0, durable_queues/1, member_brokers/1, mirrors/1, renew_member_id/1, start_queue_process/1, add_voter/3, delete_stream_member/2]).
 -export([can_shrink_raft_cluster/0, register_projections/0, setting_aliases/1, sessions/1, global_counters/1, stream_counters/1]).
--export([write_ahead_log/0, member_dirs/1, restart_member/1, force_delete_member/1, recover_member/1, add_user/4, pending_acks/1, transfer_stream/2]).
+-export([write_ahead_log/0, quorum_dir/0, member_ids/1, member_dirs/1, restart_member/1, force_delete_member/1, recover_member/1, add_user/4, pending_acks/1, transfer_stream/2]).
 
 
 %% Returns `New()`, or `Old()` if the broker lacks a function because it predates this series.
@@ -249,6 +249,24 @@ write_ahead_log() ->
         false ->
             {ok, Limit} = application:get_env(ra, wal_max_size_bytes),
             {application:get_env(ra, wal_data_dir, ra_env:data_dir()), Limit}
+    end.
+
+
+-spec quorum_dir() -> file:filename().
+quorum_dir() ->
+    case has_raft_systems() of
+        true -> map_get(data_dir, ra_system:fetch(quorum_queues));
+        false -> ra_env:data_dir()
+    end.
+
+
+%% A member's ID is also the name of its directory.
+-spec member_ids([atom()]) -> [binary() | undefined].
+member_ids(Names) ->
+    Systems = lists:duplicate(length(Names), quorum_queues),
+    case has_raft_systems() of
+        true -> lists:zipwith(fun ra_directory:uid_of/2, Systems, Names);
+        false -> lists:map(fun ra_directory:uid_of/1, Names)
     end.
 
 

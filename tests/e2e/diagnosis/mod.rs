@@ -9,6 +9,7 @@ mod logs;
 mod long_stream;
 mod replaced_volume;
 pub(crate) mod status;
+mod unused_data;
 
 use crate::harness::runner::Test;
 
@@ -22,6 +23,7 @@ pub(crate) fn tests() -> Vec<Test> {
         logs::tests(),
         bundle::tests(),
         status::tests(),
+        unused_data::tests(),
     ]
     .into_iter()
     .flatten()

@@ -72,7 +72,7 @@ fn lists_all_codes() {
     METADATA-STORE       brokers are running, but the metadata store is incomplete
     STREAM-COORDINATOR   the stream coordinator has no leader or is missing a member
     VOLUME-REPLACED      a broker's volume was replaced with a blank one
-    OTHER-DATA           a volume contains data for a different node name
+    OTHER-DATA           a volume contains a database that its broker doesn't use
     BLANK-VOLUME         a member with a blank volume must be removed to rejoin
     EMPTY-BROKER         an empty broker is serving clients but isn't in the cluster
     METADATA-LOST        a failed 4.3 upgrade left running brokers without metadata
@@ -105,6 +105,7 @@ fn lists_all_codes() {
     DNS                  a broker can't resolve a hostname that it needs
     QQ-LEADERLESS        quorum queues or streams have no leader
     QQ-MEMBERS           quorum queues or streams have too few running members
+    QQ-ORPHANED          the volumes contain quorum queue data that has no queue
     STOPPED-Q            classic queues or virtual hosts are down
     MEM                  a memory alarm is active, or a broker ran out of memory
     CLI-HUNG             hung commands are using up a broker container's memory
@@ -401,6 +402,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         | ErrorCode::Dns
         | ErrorCode::QqLeaderless
         | ErrorCode::QqMembers
+        | ErrorCode::QqOrphaned
         | ErrorCode::StoppedQ
         | ErrorCode::Mem
         | ErrorCode::CliHung

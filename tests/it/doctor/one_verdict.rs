@@ -136,3 +136,36 @@ fn an_exchange_without_its_plugin_is_a_warning() {
         assert!(page.contains(words), "{page}");
     }
 }
+
+#[test]
+fn an_unused_database_is_only_a_warning_if_it_may_be_a_copy() {
+    for (place, verdict) in [("otherLayout", "unhealthy"), ("elsewhere", "healthy")] {
+        let data = json!({"path": "/data/rabbit@old", "bytes": 4096, "place": place});
+        let world = serving(&json!({"otherData": [data]}));
+        assert_eq!(verdicts(&world), [verdict; 4]);
+
+        let page = world.run(&["doctor", "prodmq"]).stdout;
+        assert_eq!(page.matches("the data is in `/data/rabbit@old`").count(), 1, "{page}");
+    }
+}
+
+#[test]
+fn quorum_data_without_a_queue_is_reported_unless_a_minority_missed_the_deletion() {
+    let cases: [(&[u64], u32, bool); 4] =
+        [(&[0], 3, false), (&[0, 2], 3, true), (&[0, 30_000], 3, false), (&[0], 1, true)];
+    for (creations, members, is_reported) in cases {
+        let world = probed(World::installed());
+        for (pod, created) in PODS.iter().zip(creations) {
+            let orphan = json!({
+                "queue": ["/", "late"], "path": "/q", "bytes": 9,
+                "members": members, "created": created,
+            });
+            let field = format!(r#""login":true,"orphanedQueues":[{orphan}]"#);
+            let output = probe(pod, true).replace(r#""login":true"#, &field);
+            world.write(&format!("cluster/probe.{pod}"), &output);
+        }
+
+        let page = world.run(&["doctor", "prodmq"]).stdout;
+        assert_eq!(page.contains("QQ-ORPHANED"), is_reported, "{page}");
+    }
+}
