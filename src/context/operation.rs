@@ -98,6 +98,11 @@ impl OperationKind {
         )
     }
 
+    /// Whether the operation leaves the brokers down and their data in place.
+    pub(crate) fn shuts_down(&self) -> bool {
+        matches!(self, Self::Stop | Self::Delete)
+    }
+
     pub(crate) fn may_move_volumes(&self) -> bool {
         matches!(self, Self::Install | Self::Upgrade | Self::RecreateStatefulSet)
     }

@@ -87,7 +87,9 @@ pub(crate) struct Journals<'a> {
     /// The operation that the plan runs.
     pub(super) operation: Option<OperationKind>,
     /// What to leave for a rerun. `None` leaves the journal's baselines as they are.
-    pub(super) baselines: Option<Baselines>,
+    baselines: Option<Baselines>,
+    /// Whether this plan's checks settle the baselines in the journal.
+    checks_baselines: bool,
     /// The plan's history entry. `None` for a plan that only gathers evidence.
     entry: Option<Entry>,
     has_begun: bool,
@@ -122,16 +124,30 @@ impl<'a> Journals<'a> {
         // A later run mustn't report what this plan removes on purpose.
         let moves_on =
             own.ends_operation(operation) && !Baselines::apply_to(context.operation.as_ref());
-        let outdates_baselines = moves_on || plan.steps.iter().any(|step| !step.losses.is_empty());
+        let baselines = if plan.steps.iter().any(|step| !step.losses.is_empty()) {
+            Some(Baselines::default())
+        } else {
+            moves_on.then(|| Baselines::outlasting(plan, context.operation.as_ref()))
+        };
+
+        let operation = plan.operation.as_ref().or(operation);
         Self {
-            baselines: outdates_baselines.then(Baselines::default),
+            baselines,
+            checks_baselines: Baselines::apply_to(operation),
             writers: writers
                 .map(|(target, request)| Writer::new(context, target, request))
                 .collect(),
-            operation: plan.operation.as_ref().or(operation).cloned(),
+            operation: operation.cloned(),
             entry: Some(entry.sanitized(|text| secrets.redact(text))),
             has_begun: false,
         }
+    }
+
+    /// Makes this plan responsible for the baselines: they're saved before its first step, and
+    /// removed once it has checked them.
+    pub(super) fn take_over(&mut self, baselines: Baselines) {
+        self.baselines = Some(baselines);
+        self.checks_baselines = true;
     }
 
     /// Records the operation and its history entry, if that hasn't happened yet. `confirm_lock`
@@ -187,7 +203,8 @@ impl<'a> Journals<'a> {
         let operation = self.operation.as_ref();
         let is_final = |it: &Comparison| it.is_conclusive() || report.failed.is_none();
         let has_checked_data =
-            Baselines::apply_to(operation) && report.comparison.as_ref().is_some_and(is_final);
+            self.checks_baselines && report.comparison.as_ref().is_some_and(is_final);
+        let postponed = report.comparison.as_ref().and_then(Comparison::postponed);
 
         for writer in &mut self.writers {
             // A plan without changes writes nothing, unless it finds that a recorded operation is
@@ -196,7 +213,11 @@ impl<'a> Journals<'a> {
             let finds_complete = request.record.is_some()
                 && request.ends_operation(operation)
                 && report.failed.is_none();
-            if !(self.has_begun || finds_complete) {
+
+            // A purge gives up the data even if someone else has already deleted it.
+            let purges_baseline = operation == Some(&OperationKind::Purge)
+                && writer.stored.content().is_some_and(|it| it.data_before.is_some());
+            if !(self.has_begun || finds_complete || purges_baseline) {
                 continue;
             }
 
@@ -205,8 +226,8 @@ impl<'a> Journals<'a> {
                     Some(own) => own.clone_from(&ended),
                     None => journal.add_entry(ended.clone()),
                 }
-                if has_checked_data {
-                    journal.data_before = None;
+                if has_checked_data || postponed.is_some() {
+                    journal.data_before = postponed.cloned();
                 }
                 if request.ends_operation(operation) {
                     end_operation(journal, request, operation, report);
@@ -222,13 +243,15 @@ impl<'a> Journals<'a> {
 
     /// Removes the baselines once both checks are done. The lock is gone by then, so this doesn't
     /// insist: a conflict means that another run has taken them over.
-    pub(super) fn forget_baselines(&mut self) {
+    pub(super) fn forget_baselines(&mut self, report: &ExecutionReport) {
+        if report.comparison.as_ref().and_then(Comparison::postponed).is_some() {
+            return;
+        }
+
         let Some(writer) = self.writers.first_mut() else { return };
         let has_baseline = |it: &Journal| it.data_before.is_some() || it.clients_before.is_some();
 
-        if Baselines::apply_to(self.operation.as_ref())
-            && writer.stored.content().is_some_and(has_baseline)
-        {
+        if self.checks_baselines && writer.stored.content().is_some_and(has_baseline) {
             let forget = |journal: &mut Journal| {
                 journal.data_before = None;
                 journal.clients_before = None;

@@ -16,6 +16,7 @@ use super::{
     Impact, Plan, StepId, chart_review, dead_letters, guard, kept_secrets, outdated, ownership, run,
 };
 use crate::context::Context;
+use crate::context::operation::OperationKind;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, kind_of};
 use crate::system::parallel;
@@ -54,8 +55,10 @@ impl Context {
         let plan = &self.check_plan(plan, secrets)?;
         lease::warn_of_unfinished(self, plan);
 
-        // An interrupted run may have finished everything except its checks.
-        let has_checks_left = !Baselines::left_for(plan, self.operation.as_ref()).is_empty();
+        // An interrupted run may have finished everything except its checks. A shutdown leaves
+        // those to the next start.
+        let has_checks_left = !self.operation.as_ref().is_some_and(OperationKind::shuts_down)
+            && !Baselines::left_for(plan, self.operation.as_ref()).is_empty();
         if plan.steps.is_empty() && has_checks_left && !self.globals.dry_run {
             if !self.json() {
                 self.print_plan(plan);
@@ -252,20 +255,28 @@ impl Context {
         }
 
         // This can take a while, so it comes before the final state check.
-        let earlier = Baselines::left_for(plan, journals.operation.as_ref()).without_outdated(self);
-        let should_save = plan.stops_running_broker() || !earlier.is_empty();
+        let operation = journals.operation.as_ref();
+        let earlier = Baselines::left_for(plan, operation).without_outdated(self);
+        let shuts_down = operation.is_some_and(OperationKind::shuts_down);
+        let keeps_clients = Baselines::apply_to(operation);
+        let should_save =
+            shuts_down || !earlier.is_empty() || (keeps_clients && plan.stops_running_broker());
         let (baseline, roll_call) = lock.with_renewal(|| {
             parallel::both(
-                || DataBaseline::read(self, plan, earlier.data),
+                || DataBaseline::read(self, plan, earlier.data, shuts_down),
                 || RollCall::begin(self, plan, earlier.clients),
             )
         });
         outdated::require_same_state(self, plan).inspect_err(|_| lock.release_unused())?;
 
-        if should_save && Baselines::apply_to(journals.operation.as_ref()) {
-            journals.baselines = Some(Baselines {
+        if should_save {
+            journals.take_over(Baselines {
                 data: baseline.as_ref().and_then(DataBaseline::save),
-                clients: roll_call.as_ref().and_then(RollCall::save),
+                clients: if keeps_clients {
+                    roll_call.as_ref().and_then(RollCall::save)
+                } else {
+                    None
+                },
             });
         }
 
@@ -298,7 +309,7 @@ impl Context {
             let roll_call = run.roll_call.filter(|_| !self.interrupted());
             report.reconnections = roll_call.and_then(|it| it.finish(self, plan, &progress));
             if !self.interrupted() {
-                run.journals.forget_baselines();
+                run.journals.forget_baselines(&report);
             }
         }
         Ok(report)

@@ -18,6 +18,17 @@ pub(crate) struct Contents {
     pub(crate) vhosts: Vec<String>,
     pub(crate) queues: BTreeMap<QueueName, DurableQueue>,
     pub(crate) activity: Vec<BrokerActivity>,
+    pub(crate) database: Database,
+}
+
+/// What the volumes say about their own history.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[serde(default)]
+pub(crate) struct Database {
+    /// A hash of the ID that RabbitMQ generates when it creates a cluster.
+    id: Option<u64>,
+    /// How many times each broker has booted from its volume.
+    boots: BTreeMap<String, u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
@@ -93,6 +104,20 @@ pub(crate) fn sample_activity() -> Call<Vec<BrokerActivity>> {
     Function::SampleActivity.without_input().within(Duration::from_secs(8))
 }
 
+impl Database {
+    /// False if either ID is unknown.
+    pub(crate) fn differs_from(&self, earlier: &Self) -> bool {
+        self.id.zip(earlier.id).is_some_and(|(id, earlier)| id != earlier)
+    }
+
+    /// Whether a broker has been through a whole run between the two readings.
+    pub(crate) fn has_booted_twice_since(&self, earlier: &Self) -> bool {
+        self.boots.iter().any(|(broker, boots)| {
+            earlier.boots.get(broker).is_some_and(|earlier| boots.saturating_sub(*earlier) > 1)
+        })
+    }
+}
+
 impl QueueTraits {
     /// The pod that hosts a classic queue. `None` for the other types, which are replicated.
     pub(crate) fn only_pod(&self) -> Option<String> {
@@ -111,6 +136,8 @@ struct Answer {
     #[serde(default)]
     expiries: Vec<(QueueName, u64)>,
     activity: Vec<BrokerActivity>,
+    #[serde(default)]
+    database: Database,
 }
 
 #[derive(Deserialize)]
@@ -148,7 +175,13 @@ impl From<Answer> for Contents {
         }
 
         let pods = answer.brokers.iter().map(|broker| pod_of(broker)).collect();
-        Self { pods, vhosts: answer.vhosts, queues, activity: answer.activity }
+        Self {
+            pods,
+            vhosts: answer.vhosts,
+            queues,
+            activity: answer.activity,
+            database: answer.database,
+        }
     }
 }
 

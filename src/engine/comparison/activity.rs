@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
+use crate::live::journal::baselines::{SavedShutdown, ShutdownStage};
 use crate::rabbitmq::contents::{BrokerActivity, Contents, QueueTraits};
 use crate::rabbitmq::queues::QueueName;
 
@@ -59,6 +60,37 @@ impl ClientActivity {
             let pace = self.deliveries_of(queue).saturating_sub(so_far).div_ceil(seconds);
             let highest = self.paces.entry(queue.clone()).or_default();
             *highest = pace.max(*highest);
+        }
+    }
+
+    /// What the next start needs to know about the time in which the brokers were stopping.
+    pub(super) fn save_shutdown(&self, stage: ShutdownStage, now: Timestamp) -> SavedShutdown {
+        let mut unseen_seconds = self.unseen_seconds;
+        if !self.running.is_empty() {
+            unseen_seconds += now.duration_since(self.sampled).as_secs().unsigned_abs().max(1);
+        }
+
+        SavedShutdown {
+            stage,
+            activity: self.last.values().cloned().collect(),
+            unseen_seconds: u32::try_from(unseen_seconds).unwrap_or(u32::MAX),
+        }
+    }
+
+    pub(super) fn restore_shutdown(&mut self, shutdown: &SavedShutdown, now: Timestamp) {
+        self.update_counters(&shutdown.activity);
+        self.unseen_seconds = shutdown.unseen_seconds.into();
+
+        // Messages expire while the brokers are down, but nobody can consume them. Counting that
+        // time as unseen would let a slow consumer excuse any loss.
+        match shutdown.stage {
+            ShutdownStage::InProgress(since) => {
+                self.sampled = Timestamp::from_second(since.0).unwrap_or(now);
+            }
+            ShutdownStage::Down | ShutdownStage::Unwatched => {
+                self.sampled = now;
+                self.running.clear();
+            }
         }
     }
 

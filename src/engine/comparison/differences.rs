@@ -2,10 +2,12 @@
 //! there is an ordinary explanation.
 
 use std::cmp::Reverse;
+use std::mem::take;
 
 use super::activity::ClientActivity;
 use super::loss::{Announced, Loss};
 use super::outcome::{Comparison, InconclusiveReason, Missing, VolumeStatus};
+use super::reading::{Coverage, Reading};
 use super::snapshot::{Brokers, DataSnapshot};
 use crate::live::state::VolumeClaim;
 use crate::rabbitmq::contents::{Contents, DurableQueue};
@@ -21,24 +23,84 @@ enum Balance {
 }
 
 pub(super) struct Differences<'a> {
-    pub(super) before: &'a DataSnapshot,
-    pub(super) after: &'a DataSnapshot,
-    pub(super) announced: &'a Announced<'a>,
-    pub(super) activity: &'a ClientActivity,
-    /// Whether `before` comes from an earlier run, whose later samples are lost.
-    pub(super) is_resumed: bool,
+    before: &'a DataSnapshot,
+    after: &'a DataSnapshot,
+    announced: &'a Announced<'a>,
+    activity: &'a ClientActivity,
+    coverage: Coverage,
+    has_other_database: bool,
 }
 
-impl Differences<'_> {
+impl<'a> Differences<'a> {
+    pub(super) fn new(
+        reading: &'a Reading,
+        after: &'a DataSnapshot,
+        announced: &'a Announced<'a>,
+    ) -> Self {
+        Self {
+            before: &reading.snapshot,
+            after,
+            announced,
+            activity: &reading.activity,
+            coverage: reading.coverage,
+            has_other_database: false,
+        }
+    }
+
     pub(super) fn find(&self) -> Comparison {
         let mut comparison = Comparison::default();
         self.compare_volumes(&mut comparison);
+        self.compare_contents(&mut comparison);
+        comparison
+    }
 
+    /// Like `find`, but allows for what people do with a release while it's shut down.
+    pub(super) fn find_after_shutdown(mut self) -> Comparison {
+        let mut comparison = Comparison::default();
+
+        match (self.before.contents(), self.after.contents()) {
+            (Some(before), Some(after)) => {
+                self.has_other_database = after.database.differs_from(&before.database);
+                if after.database.has_booted_twice_since(&before.database) {
+                    self.coverage = Coverage::Unwatched;
+                }
+            }
+            (Some(_), None) => {}
+            (None, _) => {
+                let warning = "the messages were not compared, because the journal has no usable \
+                     counts from before the brokers stopped";
+                comparison.unread.push(warning.to_owned());
+            }
+        }
+        self.compare_contents(&mut comparison);
+
+        // A new claim may hold the old data, if its volume was bound again or restored from a
+        // snapshot. So it can explain a loss, but doesn't prove one.
+        let lost = take(&mut comparison.missing);
+        self.compare_volumes(&mut comparison);
+        if lost.is_empty() {
+            comparison.unread.extend(comparison.missing.drain(..).map(|it| it.to_string()));
+        }
+        comparison.missing.extend(lost);
+
+        if self.has_other_database {
+            let warning = "the brokers have a different database than before the shutdown";
+            comparison.unread.push(warning.to_owned());
+        }
+        comparison
+    }
+
+    /// Whether anything that is missing could have been removed on purpose.
+    fn is_stale(&self) -> bool {
+        self.coverage == Coverage::Unwatched && !self.has_other_database
+    }
+
+    fn compare_contents(&self, comparison: &mut Comparison) {
         match (&self.before.brokers, &self.after.brokers) {
             (Brokers::Answered(before), _) if self.announced.covers_cluster(before) => {}
             (Brokers::Answered(before), Brokers::Answered(after)) => {
-                self.compare_vhosts(before, after, &mut comparison);
-                self.compare_queues(before, after, &mut comparison);
+                self.compare_vhosts(before, after, comparison);
+                self.compare_queues(before, after, comparison);
             }
             (Brokers::Unreadable(reason), _)
             | (Brokers::Answered(_), Brokers::Unreadable(reason)) => {
@@ -48,7 +110,6 @@ impl Differences<'_> {
             }
             (Brokers::Down, _) | (_, Brokers::Down) => comparison.were_brokers_down = true,
         }
-        comparison
     }
 
     fn compare_volumes(&self, comparison: &mut Comparison) {
@@ -81,14 +142,19 @@ impl Differences<'_> {
     fn compare_vhosts(&self, before: &Contents, after: &Contents, comparison: &mut Comparison) {
         for name in &before.vhosts {
             if !after.vhosts.contains(name) && !self.announced.has(&Loss::Vhost(name.clone())) {
-                comparison.missing.push(Missing::Vhost { name: name.clone() });
+                let missing = Missing::Vhost { name: name.clone() };
+                if self.is_stale() {
+                    comparison.unread.push(missing.to_string());
+                } else {
+                    comparison.missing.push(missing);
+                }
             }
         }
     }
 
     fn compare_queues(&self, before: &Contents, after: &Contents, comparison: &mut Comparison) {
         // Once a volume or a virtual host is lost, that is the likely cause of everything else.
-        let is_storage_intact = comparison.missing.is_empty();
+        let is_storage_intact = comparison.missing.is_empty() && !self.has_other_database;
 
         let mut compared = 0;
         let mut gone = Vec::new();
@@ -123,6 +189,8 @@ impl Differences<'_> {
             let is_small = old.messages.map_or(is_for_one_job, |messages| messages <= excused);
             if may_be_clients && (is_small || is_drained) {
                 comparison.mark_inconclusive(InconclusiveReason::DeletedByClient, name);
+            } else if self.is_stale() {
+                comparison.mark_inconclusive(InconclusiveReason::Unwatched, name);
             } else {
                 let queue = name.clone();
                 comparison.missing.push(Missing::Queue { queue, messages: old.messages });
@@ -149,6 +217,7 @@ impl Differences<'_> {
             }
         };
 
+        comparison.has_shrunk |= after < before;
         let balance = match before.saturating_sub(after) {
             0 => Balance::AddsUp,
             // A stream's count doesn't drop when it's read or trimmed.
@@ -159,6 +228,9 @@ impl Differences<'_> {
             Balance::AddsUp => comparison.messages = comparison.messages.saturating_add(before),
             Balance::Unclear(reason) if is_storage_intact => {
                 comparison.mark_inconclusive(reason, name);
+            }
+            Balance::Short if self.is_stale() => {
+                comparison.mark_inconclusive(InconclusiveReason::Unwatched, name);
             }
             Balance::Unclear(_) | Balance::Short => {
                 comparison.missing.push(Missing::Messages { queue: name.clone(), before, after });
@@ -205,7 +277,8 @@ impl Differences<'_> {
         // A reader's pace is unknown if it comes and goes, or if RabbitMQ doesn't count for it.
         let has_unknown_reader =
             if activity.was_ever_read(name) { has_gaps && !old.has_consumers } else { is_consumed };
-        let may_have_expired_unseen = has_gaps && (may_expire || (self.is_resumed && expired > 0));
+        let is_resumed = self.coverage != Coverage::Watched;
+        let may_have_expired_unseen = has_gaps && (may_expire || (is_resumed && expired > 0));
 
         if has_unknown_reader || activity.anonymous_deliveries() >= needed {
             Balance::Unclear(InconclusiveReason::Consumed)

@@ -11,13 +11,14 @@ use std::time::Duration;
 use super::report::ExecutionReport;
 use super::{Impact, Plan};
 use crate::context::Context;
-use crate::live::journal::SavedData;
+use crate::live::journal::baselines::{SavedData, ShutdownStage};
 use crate::rabbitmq::contents::{self, BrokerActivity, DurableQueue};
 use crate::system::clock;
+use crate::system::timestamp::Timestamp;
 use crate::ui::progress::Progress;
 use differences::Differences;
 use loss::Announced;
-use reading::Reading;
+use reading::{Coverage, Reading};
 use snapshot::{Brokers, DataSnapshot};
 
 pub(crate) use loss::Loss;
@@ -45,10 +46,12 @@ pub(super) struct DataBaseline<'a> {
     plan: &'a Plan,
     announced: Announced<'a>,
     before: Reading,
-    /// From before a run that was interrupted.
+    /// From before a shutdown, or a run that was interrupted.
     earlier: Option<Reading>,
     /// The brokers to ask for samples, in order.
     pods: Vec<String>,
+    /// Whether the plan leaves the brokers down, so that the next start has to finish the check.
+    shuts_down: bool,
 }
 
 impl<'a> DataBaseline<'a> {
@@ -57,6 +60,7 @@ impl<'a> DataBaseline<'a> {
         context: &'a Context,
         plan: &'a Plan,
         saved: Option<SavedData>,
+        shuts_down: bool,
     ) -> Option<Self> {
         // Non-destructive plans without a Lease only touch local files or mqctl's own objects.
         let changes_release = plan.ops().next().is_some()
@@ -71,19 +75,21 @@ impl<'a> DataBaseline<'a> {
         if plan.starts_from_outage && before.contents().is_none() {
             before.brokers = Brokers::Down;
         }
-        let is_new = before.claims.as_ref().is_ok_and(Vec::is_empty)
-            && matches!(before.brokers, Brokers::Down);
+        let is_new = before.claims.as_ref().is_ok_and(Vec::is_empty) && before.is_down();
         if is_new && saved.is_none() {
             return None;
         }
 
-        let mut earlier = saved.map(Reading::restore);
-        if let (Some(earlier), Some(contents)) = (&mut earlier, before.contents()) {
-            earlier.activity.add(&contents.activity, context.now());
+        // A shutdown counts afresh, unless some of the brokers have already stopped.
+        let mut earlier = saved.map(|saved| Reading::restore(saved, &before, context.now()));
+        if shuts_down {
+            earlier.take_if(|it| it.snapshot.responding_brokers() <= before.responding_brokers());
         }
+
         let pods = before.contents().map_or(&plan.names.pods, |contents| &contents.pods).clone();
-        let before = Reading::new(before, context.now());
-        let mut baseline = Self { context, plan, announced, before, earlier, pods };
+        let before =
+            Reading { is_from_shutdown: shuts_down, ..Reading::new(before, context.now()) };
+        let mut baseline = Self { context, plan, announced, before, earlier, pods, shuts_down };
 
         // It takes a second sample to learn the consumers' pace, and a broker may stop right away.
         if plan.stops_running_broker()
@@ -97,7 +103,19 @@ impl<'a> DataBaseline<'a> {
 
     /// What a rerun needs if this run is interrupted.
     pub(super) fn save(&self) -> Option<SavedData> {
-        self.earlier.as_ref().unwrap_or(&self.before).save(&self.announced)
+        let now = self.context.now();
+        let stage = ShutdownStage::InProgress(Timestamp(now.as_second()));
+        self.reading_to_save().save(&self.announced, stage, now)
+    }
+
+    fn reading_to_save(&self) -> &Reading {
+        let has_fresh_counts = self.before.snapshot.contents().is_some();
+        match &self.earlier {
+            Some(earlier) if earlier.coverage != Coverage::Unwatched || !has_fresh_counts => {
+                earlier
+            }
+            _ => &self.before,
+        }
     }
 
     /// Runs the steps and adds the comparison to their report, even if one of them fails.
@@ -171,14 +189,37 @@ impl<'a> DataBaseline<'a> {
         }
     }
 
-    fn differences(&self, after: &DataSnapshot) -> Comparison {
-        let since = |Reading { snapshot: before, activity, .. }: &Reading, is_resumed| {
-            Differences { before, after, announced: &self.announced, activity, is_resumed }.find()
-        };
+    fn differences(&self, after: &DataSnapshot, has_succeeded: bool) -> Comparison {
+        let since = |reading| Differences::new(reading, after, &self.announced);
+        let mut comparison = since(&self.before).find();
 
-        let mut comparison = since(&self.before, false);
-        if let Some(earlier) = &self.earlier {
-            comparison.add_earlier(since(earlier, true), earlier.omitted);
+        let mut awaits_start = self.shuts_down;
+        match &self.earlier {
+            Some(_) if self.shuts_down => {}
+            Some(earlier) if earlier.is_from_shutdown => {
+                // After a failed start, the data may be on a broker that isn't back yet.
+                let lacks_brokers =
+                    after.responding_brokers() < earlier.snapshot.responding_brokers();
+                if after.is_down() || (lacks_brokers && !has_succeeded) {
+                    awaits_start = true;
+                } else {
+                    comparison.add_earlier(since(earlier).find_after_shutdown(), earlier);
+                }
+            }
+            Some(earlier) => comparison.add_earlier(since(earlier).find(), earlier),
+            None => {}
+        }
+
+        if awaits_start && !comparison.has_losses() {
+            comparison.postponed = if after.is_down() {
+                self.reading_to_save().save(
+                    &self.announced,
+                    ShutdownStage::Down,
+                    self.context.now(),
+                )
+            } else {
+                self.save()
+            };
         }
         comparison
     }
@@ -195,7 +236,7 @@ impl<'a> DataBaseline<'a> {
             if let Some(contents) = after.contents() {
                 self.add(&contents.activity);
             }
-            let comparison = self.differences(&after);
+            let comparison = self.differences(&after, has_succeeded);
 
             // A queue whose broker is down won't respond, no matter how long mqctl waits.
             let may_respond_soon =

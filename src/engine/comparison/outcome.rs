@@ -6,8 +6,10 @@ use std::fmt::{self, Display, Formatter};
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::reading::Reading;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
+use crate::live::journal::SavedData;
 use crate::rabbitmq::queues::QueueName;
 use crate::system::units::{count, format_number, named};
 use crate::text::mqctl;
@@ -17,6 +19,7 @@ use crate::text::printable::one_line;
 const LISTED: usize = 20;
 
 #[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is independent of the others")]
 pub(crate) struct Comparison {
     /// The number of volumes that were compared. `None` if they could not be read.
     pub(super) volumes: Option<u64>,
@@ -26,12 +29,17 @@ pub(crate) struct Comparison {
     pub(super) missing: Vec<Missing>,
     /// Queues that may or may not have lost something.
     inconclusive: BTreeMap<InconclusiveReason, Vec<QueueName>>,
-    /// One sentence per failed read.
+    /// One sentence per failed read, or other reason for doubt.
     pub(super) unread: Vec<String>,
     /// Whether no broker was running before the change, or after it.
     pub(super) were_brokers_down: bool,
     /// Whether only the journal says that some of the missing data ever existed.
     relies_on_journal: bool,
+    /// Whether the journal's baseline was left by `stop` or `delete`.
+    follows_shutdown: bool,
+    /// Whether any queue has fewer messages, even for a good reason.
+    pub(super) has_shrunk: bool,
+    pub(super) postponed: Option<SavedData>,
 }
 
 /// How much data was compared before and after a change. A count is `None` if it couldn't be read.
@@ -99,6 +107,8 @@ pub(super) enum InconclusiveReason {
     Expired,
     #[serde(rename = "possiblyOverflowed")]
     Overflowed,
+    #[serde(rename = "usedSinceShutdown")]
+    Unwatched,
 }
 
 impl Comparison {
@@ -106,8 +116,10 @@ impl Comparison {
         self.inconclusive.entry(reason).or_default().push(queue.clone());
     }
 
-    /// Adds what the comparison with an interrupted run's baseline found.
-    pub(super) fn add_earlier(&mut self, earlier: Self, omitted: usize) {
+    /// Adds what the comparison with the journal's baseline found.
+    pub(super) fn add_earlier(&mut self, earlier: Self, reading: &Reading) {
+        self.follows_shutdown = reading.is_from_shutdown;
+        self.has_shrunk |= earlier.has_shrunk;
         self.volumes = self.volumes.max(earlier.volumes);
         self.queues = self.queues.max(earlier.queues);
         self.messages = self.messages.max(earlier.messages);
@@ -126,15 +138,22 @@ impl Comparison {
             }
         }
 
-        if self.unread.is_empty() {
-            self.unread = earlier.unread;
+        for warning in earlier.unread {
+            if !self.unread.contains(&warning) {
+                self.unread.push(warning);
+            }
         }
-        if omitted > 0 {
-            let queues = count(omitted, "queue");
-            self.unread.push(format!(
-                "the journal has no counts for {queues} from before the interruption"
-            ));
+        if reading.omitted > 0 {
+            let queues = count(reading.omitted, "queue");
+            let event = if self.follows_shutdown { "shutdown" } else { "interruption" };
+            self.unread
+                .push(format!("the journal has no counts for {queues} from before the {event}"));
         }
+    }
+
+    /// The baseline that can't be checked until the brokers are back.
+    pub(crate) fn postponed(&self) -> Option<&SavedData> {
+        self.postponed.as_ref()
     }
 
     /// Whether a later run would have nothing to add. A loss is reported only once.
@@ -180,13 +199,33 @@ impl Comparison {
                 (None, Some(messages)) => format!("{queues} and {messages}"),
                 (None, None) => queues,
             };
-        Some(format!("No unexpected loss: checked {checked}"))
+
+        let is_all_back = self.follows_shutdown
+            && self.messages > 0
+            && !self.has_shrunk
+            && self.warnings().is_empty();
+        let result =
+            if is_all_back { "All persistent messages are back" } else { "No unexpected loss" };
+        Some(format!("{result}: checked {checked}"))
     }
 
     /// Takes the summary's place if only volumes were checked.
     pub(super) fn remark(&self) -> Option<String> {
         let volumes = count(self.volumes.filter(|volumes| *volumes > 0)?, "volume");
-        let reason = if self.were_brokers_down { " because the brokers were down" } else { "" };
+        if self.postponed().is_some_and(SavedData::has_counts) {
+            return Some(format!(
+                "Checked {volumes}; will compare messages when the brokers start"
+            ));
+        }
+        if self.follows_shutdown && self.queues == Some(0) {
+            return Some(format!("Checked {volumes}; there were no durable queues to compare"));
+        }
+
+        let reason = if self.were_brokers_down && !self.follows_shutdown {
+            " because the brokers were down"
+        } else {
+            ""
+        };
         Some(format!("Checked {volumes}; didn't compare messages{reason}"))
     }
 
@@ -214,6 +253,9 @@ impl Comparison {
                 InconclusiveReason::Overflowed => {
                     format!("{queues} shrank; a length limit may have dropped the messages")
                 }
+                InconclusiveReason::Unwatched => {
+                    format!("{queues} shrank or disappeared, but the brokers have run since the shutdown")
+                }
             };
             format!("{finding}: {}", named(&names))
         });
@@ -226,7 +268,9 @@ impl Comparison {
             return None;
         }
 
-        let period = if self.relies_on_journal {
+        let period = if self.relies_on_journal && self.follows_shutdown {
+            "since the brokers were shut down, according to the journal"
+        } else if self.relies_on_journal {
             "since the interrupted change began, according to the journal"
         } else {
             "during the change"

@@ -93,6 +93,15 @@ impl DataSnapshot {
         self.claims.as_deref().unwrap_or_default()
     }
 
+    pub(super) fn is_down(&self) -> bool {
+        matches!(self.brokers, Brokers::Down)
+    }
+
+    /// The number of brokers whose queues were counted.
+    pub(super) fn responding_brokers(&self) -> usize {
+        self.contents().map_or(0, |contents| contents.pods.len())
+    }
+
     pub(super) fn contents(&self) -> Option<&Contents> {
         match &self.brokers {
             Brokers::Answered(contents) => Some(contents),

@@ -1,17 +1,17 @@
 //! The data and the clients from before a change, so that a rerun can check what an interrupted run
-//! couldn't.
+//! couldn't, and a start can check what a shutdown left.
 //!
 //! A rerun checks these in addition to its own readings. A forged one can cause one false report,
 //! but can't hide what the rerun itself sees, and never decides what a plan does.
 
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::{Value, json};
 
 use super::stored::is_printable;
 use crate::live::applications::Workload;
-use crate::rabbitmq::contents::{BrokerActivity, DurableQueue};
+use crate::rabbitmq::contents::{BrokerActivity, Database, DurableQueue};
 use crate::rabbitmq::queues::QueueName;
 use crate::rabbitmq::traffic::ClientId;
 use crate::system::timestamp::Timestamp;
@@ -32,6 +32,32 @@ pub struct SavedData {
     /// How many queues didn't fit.
     pub(crate) omitted: usize,
     pub(crate) activity: Vec<BrokerActivity>,
+    pub(crate) database: Database,
+    /// Set if `stop` or `delete` saved this. It's then kept until the brokers are back.
+    pub(crate) shutdown: Option<SavedShutdown>,
+}
+
+/// What has happened since a shutdown counted the messages.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct SavedShutdown {
+    pub(crate) stage: ShutdownStage,
+    /// The last counters that each broker reported.
+    pub(crate) activity: Vec<BrokerActivity>,
+    /// How long the brokers may have served clients after reporting those.
+    pub(crate) unseen_seconds: u32,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum ShutdownStage {
+    /// mqctl was stopping or starting the brokers at this time.
+    InProgress(Timestamp),
+    /// mqctl saw that no broker was left running.
+    #[default]
+    Down,
+    /// Brokers have run while mqctl wasn't watching.
+    Unwatched,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -76,6 +102,27 @@ pub(crate) struct SavedClient {
 }
 
 impl SavedData {
+    /// Replaces an invalid baseline with one that has no counts. That way it doesn't block any
+    /// command, and the next check says that it had nothing to compare with.
+    pub(super) fn read_leniently<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Option<Self>, D::Error> {
+        let Some(value) = Option::<Value>::deserialize(deserializer)? else { return Ok(None) };
+
+        Ok(Some(match Self::deserialize(value) {
+            Ok(saved) if saved.is_valid() => saved,
+            _ => Self { shutdown: Some(SavedShutdown::default()), ..Self::default() },
+        }))
+    }
+
+    pub(crate) fn is_from_shutdown(&self) -> bool {
+        self.shutdown.is_some()
+    }
+
+    pub(crate) fn has_counts(&self) -> bool {
+        !self.pods.is_empty()
+    }
+
     pub(crate) fn is_valid(&self) -> bool {
         size(self).is_some_and(|bytes| bytes <= MAX_BYTES)
             && self.volumes.iter().all(|volume| is_dns_name(&volume.name))

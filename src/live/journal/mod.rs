@@ -57,8 +57,10 @@ pub struct Journal {
     pub last_good: Option<LastGood>,
     /// The chart's Secrets that are kept until a purge. Check each with `chart_secrets::is_kept`.
     pub replaced_secrets: Vec<String>,
-    /// Set from the start of a change until its data check is done.
+    /// Set from the start of a change until its data check is done. After a shutdown, that's when
+    /// the brokers are back.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "SavedData::read_leniently")]
     pub data_before: Option<SavedData>,
     /// Set from the start of a change until its roll call is done.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -110,6 +112,11 @@ impl Journal {
         }
     }
 
+    /// What the brokers held when `stop` or `delete` shut them down.
+    pub(crate) fn data_at_shutdown(&self) -> Option<&SavedData> {
+        self.data_before.as_ref().filter(|saved| saved.is_from_shutdown())
+    }
+
     /// The saved StatefulSet, if any, that unfinished operations must restore.
     pub(crate) fn stateful_set(&self) -> Option<&SavedStatefulSet> {
         let from_recovery = self.recovery.as_ref().map(|recovery| &recovery.stateful_set);
@@ -154,7 +161,6 @@ impl Journal {
             ("sizeBeforeShutdown", self.size_before_shutdown.is_none_or(is_size)),
             ("replacedSecrets", self.replaced_secrets.iter().all(|name| is_dns_name(name))),
             ("lastGood", self.last_good.as_ref().is_none_or(LastGood::is_valid)),
-            ("dataBefore", self.data_before.as_ref().is_none_or(SavedData::is_valid)),
             ("clientsBefore", self.clients_before.as_ref().is_none_or(SavedClients::is_valid)),
             ("profile", self.profile.as_ref().is_none_or(|name| name.len() <= MAX_FILE_NAME)),
             ("stop", self.stop.as_ref().is_none_or(|stop| is_size(stop.replicas))),

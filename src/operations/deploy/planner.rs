@@ -25,6 +25,7 @@ use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::helm::{self, HelmRelease};
 use crate::live::preview::render;
+use crate::live::journal::SavedData;
 use crate::live::state::BrokerSet;
 use crate::operations::brokers::login::log_in_and_prefetch;
 use crate::operations::brokers::{ordered_start, roll, start};
@@ -487,10 +488,16 @@ fn helm_consequences(change: &ReleaseChange<'_>) -> Vec<Text> {
     let ReleaseChange { release, state, .. } = *change;
     let mut lines = profile_changes::ports(change);
 
-    // Volumes without a StatefulSet hold data from an earlier installation.
+    // Volumes without a StatefulSet are left from an earlier installation. Only a broker can tell
+    // what is still on them.
     if state.stateful_set.is_none() && !state.claims.is_empty() {
         let claims = Text::join(state.claims.iter().map(|claim| &claim.metadata.name), ", ");
-        lines.push(text!["Will reuse existing volumes and their data: ", claims]);
+        lines.push(text!["Will reuse existing volumes: ", claims]);
+        lines.push(if state.journal.data_at_shutdown().is_some_and(SavedData::has_counts) {
+            "Will check that their queues and messages are back".into()
+        } else {
+            "Can't check their data, because there's no record of what they held".into()
+        });
         lines.extend(state.without_volume(&release.names).map(Text::from));
     }
 

@@ -19,9 +19,31 @@ read(_Input) ->
       vhosts => mqctl_text:all_from_bytes(rabbit_vhost:list_names()),
       groups => [ Description || {Description, _} <- Groups ],
       expiries => expiries(lists:append([ lists:zip(Group, Sizes) || {#{hasTtl := true, counts := Sizes}, Group} <- Groups ])),
+      database => mqctl_errors:optional(database, fun() -> database(Brokers) end, #{}),
       %% This comes last, so that it includes every delivery that has affected the counts.
       activity => mqctl_activity:sample(#{})
      }.
+
+
+database(Brokers) ->
+    Boots = [ {Broker, mqctl_errors:or_null(fun() -> boots(Broker) end)} || Broker <- Brokers ],
+    #{
+      id => mqctl_errors:or_null(fun() -> cluster_id() end),
+      boots => maps:from_list([ {Broker, Count} || {Broker, Count} <- Boots, is_integer(Count) ])
+     }.
+
+
+cluster_id() ->
+    case rabbit_runtime_parameters:value_global(internal_cluster_id) of
+        not_found -> null;
+        Id -> erlang:phash2(Id)
+    end.
+
+
+%% RabbitMQ counts its boots in a file, to keep message IDs unique.
+boots(Broker) ->
+    {ok, [Serial]} = ask(Broker, file, consult, [ask(Broker, rabbit_guid, filename, [])]),
+    Serial.
 
 
 %% These determine everything that `describe` reports about a group as a whole.

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::applications::healthy::{fill_orders, with_slow_consumer};
 use crate::harness::amqp::{Broker, Kind};
 use crate::harness::application::Application;
-use crate::harness::environment::{Helm, KHEPRI};
+use crate::harness::environment::{Helm, KHEPRI, OLD};
 use crate::harness::messages::{MESSAGES, with_messages};
 use crate::harness::outage::{BOOT, hold, is_held};
 use crate::harness::runner::Test;
@@ -25,6 +25,8 @@ pub(crate) fn tests() -> Vec<Test> {
         Setup::builtin(Helm::Four, KHEPRI, 3)
             .test("an emptied queue with a consumer", emptied_queue)
             .long(),
+        Setup::builtin(Helm::Four, KHEPRI, 1).test("shutdowns, 4.3", shutdowns).long(),
+        Setup::builtin(Helm::Three, OLD, 1).test("shutdowns, 3.10", shutdowns).long(),
     ]
 }
 
@@ -45,6 +47,56 @@ fn replaced_claim(world: &mut World) {
     let missing = report["comparison"]["missing"].as_array().expect("a list");
     let kinds: Vec<&Value> = missing.iter().map(|missing| &missing["kind"]).collect();
     assert_eq!(kinds, ["volume", "queue", "queue"]);
+}
+
+fn shutdowns(world: &mut World) {
+    with_traffic(world);
+    let run = |command| world.mqctl(&[command, "mq", "--yes", "--confirm", "mq", "-o", "json"]);
+
+    for (down, up) in [("stop", "start"), ("delete", "install")] {
+        run(down).expect(0);
+        assert_intact(&run(up).expect(0).json());
+    }
+
+    // The counts are stale once someone else has started the broker.
+    run("stop").expect(0);
+    world.namespace.kubectl(&["scale", "statefulset/mq", "--replicas=1"]);
+    world.namespace.kubectl(&["rollout", "status", "statefulset/mq"]);
+    world.namespace.shell("mq-0", "rabbitmqctl await_startup && rabbitmqctl delete_queue audit");
+    world.namespace.kubectl(&["scale", "statefulset/mq", "--replicas=0"]);
+    world.namespace.until("the pod is gone", BOOT, |namespace| {
+        namespace.pods().iter().all(|(name, ..)| name != "mq-0")
+    });
+    run("start").expect(0).assert_stderr(&["have run since the shutdown", "`audit`"]);
+
+    let pod = world.namespace.object("pod", "mq-0");
+    run("delete").expect(0);
+    empty_volume(world, &pod["spec"]);
+    let loss = format!("`archive` is gone, along with {ARCHIVED} messages");
+    run("install").expect(3).assert_stderr(&[&loss, "a different database"]);
+}
+
+/// Deletes the files but keeps the claim. `broker` is the spec of the pod that wrote them.
+fn empty_volume(world: &World, broker: &Value) {
+    let container = json!({
+        "name": "empty",
+        "image": broker["containers"][0]["image"],
+        "command": ["rm", "-r", "/data/mnesia"],
+        "volumeMounts": [{"name": "data", "mountPath": "/data"}],
+    });
+    let spec = json!({
+        "restartPolicy": "Never",
+        "securityContext": broker["securityContext"],
+        "containers": [container],
+        "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": world.claim(0)}}],
+    });
+
+    let pod =
+        json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "empty"}, "spec": spec});
+    world.namespace.apply(&[pod]);
+    world.namespace.until("the volume is empty", BOOT, |namespace| {
+        namespace.object("pod", "empty")["status"]["phase"] == "Succeeded"
+    });
 }
 
 fn emptied_queue(world: &mut World) {

@@ -34,7 +34,7 @@ fn journey(world: &World) {
     assert_data_alone_is_kept(world);
     std::fs::remove_file(world.secrets_file()).expect("the secrets file was there");
 
-    world.install();
+    world.install().assert_stderr(&["All persistent messages are back"]);
     assert_eq!(world.credentials().agree(), before, "the credentials should match the volumes");
     assert_eq!(world.ready_messages(), 2 * MESSAGES);
     assert_every_message_is_there(world, before.password());

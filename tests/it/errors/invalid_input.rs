@@ -304,7 +304,8 @@ fn plan_mentions_reused_volumes() {
     test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8192Mi standard
 
       +  Install the Helm release  1 StatefulSet, 2 Services, 4 other objects
-           Will reuse existing volumes and their data: data-prodmq-0, data-prodmq-1, data-prodmq-2
+           Will reuse existing volumes: data-prodmq-0, data-prodmq-1, data-prodmq-2
+           Can't check their data, because there's no record of what they held
       +  Add queue members         to quorum queues and streams that have too few
 
     Use -v to see all 5 steps.

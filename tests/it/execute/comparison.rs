@@ -7,36 +7,36 @@ use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 
-const CONTENTS: &str = "kubectl * exec *mqctl_contents:read*";
+pub(super) const CONTENTS: &str = "kubectl * exec *mqctl_contents:read*";
 const CLAIMS: &str = "kubectl * get persistentvolumeclaims --output *";
 
 /// The short timeout cuts off the wait for counts that may be lagging.
 const RESTART: [&str; 7] = ["restart", "prodmq", "--yes", "--timeout", "1s", "-o", "json"];
 
 /// A durable classic queue on the first broker, without consumers.
-fn queue(name: &str, messages: u64) -> Value {
+pub(super) fn queue(name: &str, messages: u64) -> Value {
     json!({
         "vhost": "/", "type": "classic", "broker": "rabbit@prodmq-0",
         "names": [name], "counts": [[messages, 0]],
     })
 }
 
-fn with(mut object: Value, fields: &Value) -> Value {
+pub(super) fn with(mut object: Value, fields: &Value) -> Value {
     object.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
     object
 }
 
-fn contents(queues: &[Value], activity: &Value) -> Value {
+pub(super) fn contents(queues: &[Value], activity: &Value) -> Value {
     let brokers = PODS.map(|pod| format!("rabbit@{pod}"));
     json!({"brokers": brokers, "vhosts": ["/"], "groups": queues, "activity": [activity]})
 }
 
-fn quiet(queues: &[Value]) -> Value {
+pub(super) fn quiet(queues: &[Value]) -> Value {
     contents(queues, &json!({"boot": 1}))
 }
 
 /// The counters of a broker that has restarted.
-fn after_boot(queues: &[Value], counters: &Value) -> Value {
+pub(super) fn after_boot(queues: &[Value], counters: &Value) -> Value {
     contents(queues, &with(json!({"boot": 2}), counters))
 }
 
@@ -51,13 +51,13 @@ fn changing(before: &Value, after: &Value) -> World {
     world
 }
 
-fn claim(ordinal: usize, metadata: &Value) -> Value {
+pub(super) fn claim(ordinal: usize, metadata: &Value) -> Value {
     let mut claim = objects::claim(&format!("data-prodmq-{ordinal}"));
     claim["metadata"] = with(claim["metadata"].take(), metadata);
     claim
 }
 
-fn change_claims(world: &World, before: &[Value], after: &[Value]) {
+pub(super) fn change_claims(world: &World, before: &[Value], after: &[Value]) {
     world.respond_once(CLAIMS, &json!({"items": before}).to_string());
     world.respond(CLAIMS, 0, &json!({"items": after}).to_string(), "");
 }
@@ -67,7 +67,7 @@ fn comparison(world: &World, exit_code: i32) -> Value {
     world.run(&RESTART).assert_exit(exit_code).json()["comparison"].take()
 }
 
-fn error_of(run: &Transcript) -> &str {
+pub(super) fn error_of(run: &Transcript) -> &str {
     &run.stderr[run.stderr.find("error: ").unwrap()..]
 }
 
@@ -158,11 +158,11 @@ fn a_consumer_does_not_excuse_a_backlog_that_was_never_delivered() {
     comparison(&changing(&before, &traffic(1_000_000)), 0);
 }
 
-fn consumed(name: &str, messages: u64) -> Value {
+pub(super) fn consumed(name: &str, messages: u64) -> Value {
     with(queue(name, 0), &json!({"counts": [[messages, 1]]}))
 }
 
-fn delivering(name: &str, count: u64) -> Value {
+pub(super) fn delivering(name: &str, count: u64) -> Value {
     json!({"delivered": count, "deliveries": by_queue(name, count)})
 }
 
@@ -387,16 +387,6 @@ fn compares_the_volumes_if_the_brokers_cannot_be_asked() {
     let comparison = comparison(&world, 0);
     assert_eq!((&comparison["volumes"], &comparison["queues"]), (&json!(3), &Value::Null));
     assert!(comparison["warnings"][0].as_str().unwrap().contains("pods/exec"), "{comparison}");
-}
-
-#[test]
-fn compares_the_volumes_of_stopped_brokers() {
-    let world = World::installed();
-    for command in ["stop", "start"] {
-        let run = world.run(&[command, "prodmq", "--yes", "--confirm", "prodmq"]).assert_exit(0);
-        let summary = "3 volumes; didn't compare messages because the brokers were down";
-        assert!(run.comparison.contains(summary), "{}", run.comparison);
-    }
 }
 
 #[test]

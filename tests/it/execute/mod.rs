@@ -3,6 +3,7 @@
 mod call_script;
 pub mod child_processes;
 mod comparison;
+mod comparison_after_shutdown;
 pub mod history;
 mod killed;
 mod lock;

@@ -341,6 +341,8 @@ impl World {
         let (comparison, stderr): (Vec<&str>, Vec<&str>) =
             stderr.split_inclusive('\n').partition(|line| {
                 line.contains("s No unexpected loss: ")
+                    || line.contains("s All persistent messages are back: ")
+                    || line.contains("; will compare messages")
                     || line.contains("; didn't compare messages")
             });
         let (journal_calls, calls) = self.all_calls().into_iter().partition(Call::is_journal_call);

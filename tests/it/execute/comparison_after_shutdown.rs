@@ -1,0 +1,165 @@
+//! `stop` and `delete` count the messages, and the next start checks that they're back.
+
+use serde_json::{Value, json};
+
+use super::comparison::{
+    CONTENTS, after_boot, change_claims, claim, consumed, contents, delivering, error_of, queue,
+    quiet, with,
+};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::World;
+
+const ROUND_TRIPS: [(&[&str], &str); 3] =
+    [(&["stop", "stop"], "start"), (&["delete"], "install"), (&["stop", "delete"], "install")];
+
+fn run(world: &World, command: &str) -> Transcript {
+    world.run(&[command, "prodmq", "--yes", "--confirm", "prodmq", "--timeout", "2s"])
+}
+
+fn shut_down(commands: &[&str], before: &Value, after: &Value) -> World {
+    let world = World::installed();
+    world.answer_once(CONTENTS, before);
+    for command in commands {
+        run(&world, command).assert_exit(0);
+    }
+    world.answer(CONTENTS, after);
+    world
+}
+
+fn orders(messages: u64) -> Value {
+    quiet(&[queue("orders", messages)])
+}
+
+fn in_database(contents: Value, id: u64, boots: u64) -> Value {
+    with(contents, &json!({"database": {"id": id, "boots": {"rabbit@prodmq-0": boots}}}))
+}
+
+fn edit_baseline(world: &World, fields: &Value) {
+    world.record("dataBefore", &with(world.journal()["dataBefore"].take(), fields));
+}
+
+#[test]
+fn says_that_the_messages_are_back() {
+    for (down, up) in ROUND_TRIPS {
+        let world = shut_down(down, &orders(100), &orders(100));
+
+        let run = run(&world, up).assert_exit(0);
+        let summary = "are back: checked 3 volumes, 1 durable queue and 100 messages";
+        assert!(run.comparison.contains(summary), "{}{run}", run.comparison);
+        assert_eq!(world.journal()["dataBefore"], Value::Null);
+    }
+}
+
+#[test]
+fn reports_an_emptied_volume_once() {
+    for (down, up) in ROUND_TRIPS {
+        let world = shut_down(down, &orders(100), &quiet(&[]));
+
+        let first = run(&world, up).assert_exit(3);
+        assert!(error_of(&first).contains("`orders` is gone, along with 100 messages"), "{first}");
+        assert!(!first.stdout.contains("is ready"), "{first}");
+        run(&world, up).assert_exit(0);
+    }
+}
+
+#[test]
+fn a_long_shutdown_excuses_expired_messages_but_not_a_consumer() {
+    for (has_ttl, exit_code) in [(true, 0), (false, 3)] {
+        let orders = |messages| [with(consumed("orders", messages), &json!({"hasTtl": has_ttl}))];
+        let before = contents(&orders(9000), &with(delivering("orders", 5), &json!({"boot": 1})));
+        let before = with(before, &json!({"expiries": [[["/", "orders"], 86400]]}));
+
+        let world = shut_down(&["stop"], &before, &after_boot(&orders(0), &json!({})));
+        edit_baseline(&world, &json!({"time": "2020-01-01T00:00:00Z"}));
+        run(&world, "start").assert_exit(exit_code);
+    }
+}
+
+#[test]
+fn remembers_what_was_consumed_during_the_shutdown() {
+    let world = World::installed();
+    let counters = |count| with(delivering("orders", count), &json!({"boot": 1}));
+    world.answer_once(CONTENTS, &contents(&[consumed("orders", 9000)], &counters(1)));
+    world.answer_once("kubectl * exec *mqctl_activity:sample*", &json!([counters(9001)]));
+    run(&world, "stop").assert_exit(0);
+
+    world.answer(CONTENTS, &after_boot(&[queue("orders", 0)], &json!({})));
+    let start = run(&world, "start").assert_exit(0);
+    assert!(start.comparison.contains("No unexpected loss"), "{start}");
+}
+
+#[test]
+fn only_a_new_database_is_a_loss_after_someone_else_ran_the_brokers() {
+    let before = in_database(orders(100), 7, 4);
+    for (id, boots, exit_code) in [(7, 5, 3), (7, 6, 0), (8, 6, 3)] {
+        let world = shut_down(&["stop"], &before, &in_database(orders(0), id, boots));
+        run(&world, "start").assert_exit(exit_code);
+    }
+
+    // Here they're still running.
+    let saved = shut_down(&["stop"], &before, &before).journal()["dataBefore"].take();
+    for (id, exit_code, words) in [(7, 0, "have run since the shutdown"), (8, 3, "is gone")] {
+        let world = World::installed();
+        world.record("dataBefore", &saved);
+        world.answer(CONTENTS, &in_database(quiet(&[]), id, 5));
+
+        let start = run(&world, "start").assert_exit(exit_code);
+        assert!(start.stderr.contains(words), "{start}");
+    }
+}
+
+#[test]
+fn a_new_claim_explains_a_loss_but_is_none_itself() {
+    for (messages, exit_code) in [(100, 0), (0, 3)] {
+        let world = shut_down(&["stop"], &orders(100), &orders(messages));
+        let claims = [0, 1, 2].map(|ordinal| claim(ordinal, &json!({"uid": "new"})));
+        change_claims(&world, &claims, &claims);
+
+        let start = run(&world, "start").assert_exit(exit_code);
+        assert!(start.stderr.contains("`data-prodmq-0` was replaced"), "{start}");
+    }
+}
+
+#[test]
+fn an_unreadable_baseline_blocks_nothing() {
+    for damage in [json!({"queues": "many"}), json!({"vhosts": ["\u{1b}[2J"]})] {
+        let world = shut_down(&["delete"], &orders(100), &quiet(&[]));
+        edit_baseline(&world, &damage);
+
+        let install = run(&world, "install").assert_exit(0);
+        for words in ["Can't check their data", "the messages were not compared"] {
+            assert!(install.stderr.contains(words), "{install}");
+        }
+    }
+}
+
+#[test]
+fn the_baseline_survives_interruptions() {
+    for moment in ["kill/before", "kill/after"] {
+        let world = World::installed();
+        world.run_killed(moment, "helm *uninstall *", &["delete", "prodmq", "--yes"]);
+        run(&world, "delete").assert_exit(0);
+
+        world.answer(CONTENTS, &quiet(&[]));
+        world.run_killed(moment, "helm *upgrade *", &["install", "prodmq", "--yes"]);
+        run(&world, "install").assert_exit(3);
+    }
+}
+
+#[test]
+fn the_baseline_survives_a_failed_install() {
+    let world = shut_down(&["delete"], &orders(100), &orders(100));
+    world.respond("helm *upgrade *", 1, "", "Error: no");
+    run(&world, "install").assert_exit(1);
+
+    let saved = world.journal()["dataBefore"].take();
+    assert_eq!(saved["queues"][0]["state"]["messages"], 100);
+    assert_eq!(saved["shutdown"]["stage"], "down");
+}
+
+#[test]
+fn a_purge_discards_the_baseline() {
+    let world = shut_down(&["delete"], &orders(100), &quiet(&[]));
+    world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);
+    run(&world, "install").assert_exit(0);
+}
