@@ -146,7 +146,7 @@ fn reinstalls_on_existing_volumes_with_new_secrets() {
 
       +  Install the Helm release               1 StatefulSet, 2 Services, 4 other objects
            Will reuse existing volumes: data-prodmq-0, data-prodmq-1, data-prodmq-2
-           Can't check their data, because there's no record of what they held
+           Will check that their queues and messages are back
       ~  Change the password for `user`         via prodmq-0; existing connections stay open
       ~  Write Secret prodmq-mqctl-credentials  records that the brokers have the new password
       +  Add queue members                      to quorum queues and streams that have too few

@@ -305,7 +305,7 @@ fn plan_mentions_reused_volumes() {
 
       +  Install the Helm release  1 StatefulSet, 2 Services, 4 other objects
            Will reuse existing volumes: data-prodmq-0, data-prodmq-1, data-prodmq-2
-           Can't check their data, because there's no record of what they held
+           Will check that their queues and messages are back
       +  Add queue members         to quorum queues and streams that have too few
 
     Use -v to see all 5 steps.

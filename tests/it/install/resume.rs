@@ -130,7 +130,7 @@ fn a_reinstall_restores_a_lost_secrets_file_from_the_cluster() {
       +  Write prodmq.secrets.yaml  Erlang cookie and password: copied from the Secret in the cluster, mode 0600
       +  Install the Helm release   1 StatefulSet, 2 Services, 4 other objects
            Will reuse existing volumes: data-prodmq-0, data-prodmq-1, data-prodmq-2
-           Can't check their data, because there's no record of what they held
+           Will check that their queues and messages are back
       +  Add queue members          to quorum queues and streams that have too few
 
     Use -v to see all 6 steps.
