@@ -13,6 +13,7 @@ use super::{DefinitionsDocument, KINDS, users};
 use crate::chart::ChartRef;
 use crate::profile::Profile;
 use crate::profile::helm::chart_change::BUILTIN_PLUGINS;
+use crate::rabbitmq::plugins;
 use crate::rabbitmq::versions::{NEWEST_TESTED, Series};
 use crate::system::yaml::walk;
 
@@ -41,8 +42,7 @@ struct Checker<'a> {
     filter: &'a ImportFilter<'a>,
     /// `None` if the image tag doesn't include a version.
     series: Option<Series>,
-    /// The enabled plugins. For an external chart, this is all of the profile's values as one
-    /// string, since any of them could enable a plugin.
+    /// The plugins that the profile enables.
     plugins: Vec<String>,
     /// Whether the profile lists all plugins, as it does for the built-in chart.
     lists_plugins: bool,
@@ -57,11 +57,7 @@ pub(super) fn find(
     profile: &Profile,
 ) -> (Vec<Fault>, Option<Vec<String>>) {
     let lists_plugins = profile.chart == ChartRef::Builtin;
-    let plugins = if lists_plugins {
-        profile.builtin_plugins().into_iter().map(str::to_owned).collect()
-    } else {
-        vec![Value::Object(profile.values.clone()).to_string()]
-    };
+    let plugins = profile.requested_plugins();
 
     let filter = ImportFilter::new(content, own_user, ImportPurpose::File);
     let mut checker = Checker {
@@ -370,8 +366,8 @@ impl<'a> Checker<'a> {
     fn require(&mut self, path: String, subject: &str, word: &str, support: Support) {
         match support {
             Support::Yes => {}
-            Support::Plugin { stem, plugin } => {
-                if self.plugins.iter().any(|enabled| enabled.contains(stem)) {
+            Support::Plugin { provider, plugin } => {
+                if self.plugins.iter().any(|enabled| plugins::starts(enabled, provider)) {
                     return;
                 }
                 self.missing_plugins.insert(plugin);

@@ -4,6 +4,7 @@
 //! Source: the registries in RabbitMQ 3.10.8, 4.0.5 and 4.3.6 (`rabbit_registry:register`, and each
 //! queue type's `capabilities/0`).
 
+use crate::rabbitmq::plugins::LinkKind;
 use crate::rabbitmq::versions::Series;
 
 /// Whether RabbitMQ accepts a policy key, exchange type or parameter component.
@@ -11,8 +12,8 @@ use crate::rabbitmq::versions::Series;
 pub(super) enum Support {
     /// Accepted, as far as mqctl knows.
     Yes,
-    /// Requires a plugin whose name contains `stem`. `plugin` is the one to suggest.
-    Plugin { stem: &'static str, plugin: &'static str },
+    /// Requires `provider` to run. `plugin` is the one to suggest, which starts it.
+    Plugin { provider: &'static str, plugin: &'static str },
     /// Rejected before this series.
     Added(Series),
     /// Rejected from this series on.
@@ -36,9 +37,14 @@ const MIRRORING: [&str; 6] = [
     "ha-promote-on-failure",
 ];
 
-const FEDERATION: Support = Support::Plugin { stem: "federation", plugin: "rabbitmq_federation" };
-const SHOVEL: Support = Support::Plugin { stem: "shovel", plugin: "rabbitmq_shovel" };
-const SHARDING: Support = Support::Plugin { stem: "sharding", plugin: "rabbitmq_sharding" };
+const FEDERATION: Support =
+    Support::Plugin { provider: LinkKind::Federation.plugin(), plugin: "rabbitmq_federation" };
+const SHOVEL: Support = plugin(LinkKind::Shovel.plugin());
+const SHARDING: Support = plugin("rabbitmq_sharding");
+
+const fn plugin(name: &'static str) -> Support {
+    Support::Plugin { provider: name, plugin: name }
+}
 
 pub(super) fn policy_key(key: &str, series: Series) -> Support {
     match key {
@@ -66,15 +72,14 @@ pub(super) fn component(name: &str) -> Support {
 }
 
 pub(super) fn exchange_type(name: &str, series: Series) -> Support {
-    let plugin = |stem, plugin| Support::Plugin { stem, plugin };
     match name {
         "x-modulus-hash" if series >= V4_3 => Support::Yes,
         "x-modulus-hash" => SHARDING,
-        "x-consistent-hash" => plugin("consistent_hash", "rabbitmq_consistent_hash_exchange"),
-        "x-delayed-message" => plugin("delayed_message", "rabbitmq_delayed_message_exchange"),
-        "x-jms-topic" => plugin("jms_topic", "rabbitmq_jms_topic_exchange"),
-        "x-random" => plugin("random_exchange", "rabbitmq_random_exchange"),
-        "x-recent-history" => plugin("recent_history", "rabbitmq_recent_history_exchange"),
+        "x-consistent-hash" => plugin("rabbitmq_consistent_hash_exchange"),
+        "x-delayed-message" => plugin("rabbitmq_delayed_message_exchange"),
+        "x-jms-topic" => plugin("rabbitmq_jms_topic_exchange"),
+        "x-random" => plugin("rabbitmq_random_exchange"),
+        "x-recent-history" => plugin("rabbitmq_recent_history_exchange"),
         "x-federation-upstream" => FEDERATION,
         "x-local-random" if series < V4_0 => Support::Added(V4_0),
         "direct" | "fanout" | "topic" | "headers" | "x-local-random" => Support::Yes,

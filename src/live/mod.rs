@@ -21,4 +21,5 @@ pub mod preview;
 pub(crate) mod queues;
 pub mod references;
 pub(crate) mod refusals;
+pub(crate) mod rendered;
 pub mod state;

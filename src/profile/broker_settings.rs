@@ -72,7 +72,7 @@ impl Profile {
     }
 
     /// The plugins listed in the chart's extra-plugins value and its sibling lists.
-    fn requested_plugins(&self) -> Vec<String> {
+    pub(crate) fn requested_plugins(&self) -> Vec<String> {
         if self.chart == ChartRef::Builtin {
             return self.builtin_plugins().into_iter().map(str::to_owned).collect();
         }

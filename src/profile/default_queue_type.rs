@@ -4,6 +4,7 @@ use std::str::FromStr;
 
 use super::{Profile, Warning};
 use crate::chart::ChartRef;
+use crate::rabbitmq::plugins;
 use crate::system::conf;
 use crate::system::units::ParseError;
 
@@ -64,7 +65,8 @@ impl Profile {
 /// Warns about combining quorum queues with MQTT. Seen on 4.0.5 and 4.3.6.
 pub(super) fn mqtt_warning(profile: &Profile) -> Option<Warning> {
     let is_quorum = profile.default_queue_type() == Some(DefaultQueueType::Quorum);
-    let has_mqtt = profile.builtin_plugins().iter().any(|plugin| plugin.contains("mqtt"));
+    let has_mqtt =
+        profile.builtin_plugins().iter().any(|plugin| plugins::starts(plugin, "rabbitmq_mqtt"));
     if !is_quorum || !has_mqtt {
         return None;
     }

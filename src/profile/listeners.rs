@@ -8,6 +8,7 @@ use serde_json::{Map, Value};
 use super::exposure::{ExposedPort, Exposure};
 use super::{Profile, Warning, ports};
 use crate::chart::{self, ChartFamily, ChartRef};
+use crate::rabbitmq::plugins;
 use crate::system::pattern::pattern;
 use crate::system::yaml::walk;
 use crate::text::mqctl;
@@ -216,13 +217,14 @@ fn about_configuration(profile: &Profile, text: String) -> Warning {
 /// ports of enabled plugins. Source: `templates/_ports.tpl`.
 fn is_added_by_builtin(profile: &Profile, listener: &Listener) -> bool {
     let protocol = listener.protocol();
+    let plugin = format!("rabbitmq_{protocol}");
     let is_default_port = ExposedPort::ALL.iter().any(|port| {
         port.number() == listener.port && port.name().starts_with(&protocol.replace('_', "-"))
     });
 
     profile.chart == ChartRef::Builtin
         && is_default_port
-        && profile.builtin_plugins().iter().any(|plugin| plugin.contains(protocol))
+        && profile.builtin_plugins().iter().any(|enabled| plugins::starts(enabled, &plugin))
         && (!listener.tls || profile.tls_secret().is_some())
 }
 

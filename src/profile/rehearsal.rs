@@ -5,11 +5,8 @@ use serde_json::{Map, Value};
 
 use super::Release;
 use crate::chart::ChartRef;
+use crate::rabbitmq::plugins::{self, LinkKind};
 use crate::text::Text;
-
-/// Plugins that pull messages from other clusters. As prefixes, these also match their management
-/// plugins.
-const LINK_PLUGINS: [&str; 2] = ["rabbitmq_shovel", "rabbitmq_federation"];
 
 // Charts name their values after Kubernetes fields, so these lowercase key suffixes work for any
 // chart. A restore checks the rendered objects for anything they miss.
@@ -54,16 +51,16 @@ impl Release {
 
         // RabbitMQ won't import a link without its plugin. The volumes already hold the
         // definitions.
-        if LINK_PLUGINS.iter().any(|plugin| self.mentions_plugin(plugin)) {
-            remove_link_plugins(&mut profile.values);
+        if !remove_link_plugins(&mut profile.values).is_empty() {
             profile.definitions = None;
         }
         Self::new(profile, self.target.clone())
     }
 
-    /// Whether the chart values mention this plugin.
-    pub(crate) fn mentions_plugin(&self, plugin: &str) -> bool {
-        self.profile.values.values().any(|value| value.to_string().contains(plugin))
+    /// Whether the values list a plugin for these links, in a place where a rehearsal removes it.
+    pub(crate) fn lists_plugin_for(&self, kind: LinkKind) -> bool {
+        let removed = remove_link_plugins(&mut self.profile.values.clone());
+        removed.iter().any(|name| plugins::starts(name, kind.plugin()))
     }
 
     pub(crate) fn rehearsal_warning(&self) -> Option<Text> {
@@ -106,27 +103,37 @@ fn remove_addresses(values: &mut Map<String, Value>) {
     }
 }
 
-/// Charts take their plugins as a list, or as words in a string.
-fn remove_link_plugins(values: &mut Map<String, Value>) {
-    let is_link = |name: &str| LINK_PLUGINS.iter().any(|plugin| name.starts_with(plugin));
+/// Returns the removed names. Charts take their plugins as a list, or as words in a string.
+fn remove_link_plugins(values: &mut Map<String, Value>) -> Vec<String> {
+    let is_separator = |c: char| c == ',' || c.is_whitespace();
 
+    let mut removed = Vec::new();
     for (key, value) in values {
+        let mut stays = |word: &str| {
+            let name = word.trim_matches(is_separator);
+            let starts_links = plugins::starts_links(name);
+            if starts_links {
+                removed.push(name.to_owned());
+            }
+            !starts_links
+        };
+
         let lists_plugins = key.to_lowercase().ends_with("plugins");
         match value {
-            Value::Object(section) => remove_link_plugins(section),
+            Value::Object(section) => removed.extend(remove_link_plugins(section)),
             Value::Array(names) if lists_plugins => {
-                names.retain(|name| !name.as_str().is_some_and(is_link));
+                names.retain(|name| name.as_str().is_none_or(&mut stays));
             }
             Value::String(text) if lists_plugins => {
                 // Each word keeps the separator after it. Some charts need commas, others spaces.
-                let is_separator = |c: char| c == ',' || c.is_whitespace();
                 let kept: String =
-                    text.split_inclusive(is_separator).filter(|word| !is_link(word)).collect();
+                    text.split_inclusive(is_separator).filter(|word| stays(word)).collect();
                 kept.trim_matches(is_separator).clone_into(text);
             }
             _ => {}
         }
     }
+    removed
 }
 
 #[cfg(test)]

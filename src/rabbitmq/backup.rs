@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::broker::{Call, Function};
+use super::plugins::LinkKind;
 
 /// The message store of a virtual host can take minutes to stop or start.
 const STORE_LIMIT: Duration = Duration::from_secs(600);
@@ -121,7 +122,6 @@ pub(crate) struct BrokerCopy {
 /// A shovel or a federation upstream.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(crate) struct Link {
-    /// `shovel` or `federation`.
-    pub(crate) plugin: String,
+    pub(crate) plugin: LinkKind,
     pub(crate) name: String,
 }

@@ -30,6 +30,7 @@ pub(crate) mod membership;
 pub(crate) mod message_counts;
 pub(crate) mod messages;
 pub(crate) mod open_users;
+pub(crate) mod plugins;
 pub mod queue_repair;
 pub mod queue_report;
 pub mod queues;

@@ -9,8 +9,9 @@ use strum::VariantArray as _;
 
 use crate::chart::ChartRef;
 use crate::live::applications::Applications;
-use crate::profile::{Release, is_bundled_plugin};
+use crate::profile::Release;
 use crate::rabbitmq::habits::{self, BreakingChange, Effect, Exemption, Habit};
+use crate::rabbitmq::plugins;
 use crate::rabbitmq::queues::QueueName;
 use crate::rabbitmq::traffic::{BrokerHabits, ClientId, Part, QueueSelection, TrafficQuery};
 use crate::rabbitmq::versions::{
@@ -266,7 +267,7 @@ impl Configuration {
         }
 
         let does_not = if to > NEWEST_TESTED { "may not" } else { "doesn't" };
-        for plugin in self.plugins.iter().filter(|plugin| !is_bundled_plugin(plugin)) {
+        for plugin in self.plugins.iter().filter(|plugin| !plugins::is_bundled(plugin)) {
             let plugin = one_line(plugin);
             blockers.push(Blocker {
                 kind: BlockerKind::Plugin,

@@ -7,9 +7,9 @@ use std::fmt;
 use serde_json::Value;
 
 use crate::kube::objects::container::Container;
-use crate::kube::objects::stateful_set::StatefulSet;
-use crate::kube::objects::{self, rabbitmq_cluster};
+use crate::kube::objects::rabbitmq_cluster;
 use crate::live::applications::Applications;
+use crate::live::rendered::RenderedRelease;
 use crate::rabbitmq::traffic::{BrokerFeatures, FeatureUse, Part, TrafficQuery};
 use crate::rabbitmq::versions::Series;
 use crate::system::conf;
@@ -44,7 +44,11 @@ pub(crate) struct Removals {
 
 impl Removals {
     /// `tag` is the next revision's image tag. Returns `None` if nothing is removed.
-    pub(crate) fn between(deployed: &[Value], next: &[Value], tag: &str) -> Option<Self> {
+    pub(crate) fn between(
+        deployed: &RenderedRelease,
+        next: &RenderedRelease,
+        tag: &str,
+    ) -> Option<Self> {
         let (old, new) = (Offer::of(deployed)?, Offer::of(next)?);
 
         let mut plugins = &old.plugins - &new.plugins;
@@ -134,33 +138,30 @@ struct Offer {
 
 impl Offer {
     /// Returns `None` if the objects don't include any brokers.
-    fn of(objects: &[Value]) -> Option<Self> {
-        if let Some(cluster) = of_kind(objects, rabbitmq_cluster::KIND).next() {
-            return Some(Self::of_operator(&cluster["spec"]));
+    fn of(revision: &RenderedRelease) -> Option<Self> {
+        let plugins = revision.plugins();
+        if let Some(cluster) = revision.of_kind(rabbitmq_cluster::KIND).next() {
+            return Some(Self::of_operator(&cluster["spec"], plugins));
         }
-        let broker = of_kind(objects, "StatefulSet")
-            .find_map(|set| objects::read::<StatefulSet>(set).ok()?.broker_container().cloned())?;
 
-        let files = files(objects);
-        let ending_in = |ending: &'static str| {
-            let matching = files.iter().filter(move |(name, _)| name.ends_with(ending));
-            matching.map(|(_, content)| content.reveal())
-        };
-
-        // Bitnami's image writes the file from this variable.
-        let plugins = ending_in("enabled_plugins").chain(broker.variable("RABBITMQ_PLUGINS"));
-        let has_all_listeners = ending_in(".conf").next().is_some()
-            && !ending_in("advanced.config").any(|content| content.contains("_listeners"));
+        let files = revision.files(".conf");
+        let has_all_listeners = !files.is_empty()
+            && !revision
+                .files("advanced.config")
+                .iter()
+                .any(|it| it.reveal().contains("_listeners"));
+        let listeners =
+            if has_all_listeners { listeners(files.iter().map(Secret::reveal)) } else { None };
 
         Some(Self {
-            plugins: plugins.flat_map(plugin_names).collect(),
-            listeners: listeners(ending_in(".conf")).filter(|_| has_all_listeners),
-            service_ports: service_ports(objects, &broker),
+            plugins,
+            listeners,
+            service_ports: service_ports(revision, revision.broker()?),
         })
     }
 
     /// The operator writes the listener settings and the Services itself.
-    fn of_operator(spec: &Value) -> Self {
+    fn of_operator(spec: &Value, plugins: BTreeSet<String>) -> Self {
         let mut lines = Vec::new();
         for (plain, _, tls, tls_port) in LISTENERS {
             if spec["tls"]["secretName"].is_string() {
@@ -173,37 +174,9 @@ impl Offer {
         }
 
         let rabbitmq = &spec["rabbitmq"];
-        let plugins = rabbitmq["additionalPlugins"].as_array().into_iter().flatten();
         let files = lines.iter().map(String::as_str).chain(rabbitmq["additionalConfig"].as_str());
-        Self {
-            plugins: plugins.filter_map(Value::as_str).flat_map(plugin_names).collect(),
-            listeners: listeners(files),
-            service_ports: BTreeMap::new(),
-        }
+        Self { plugins, listeners: listeners(files), service_ports: BTreeMap::new() }
     }
-}
-
-fn of_kind<'a>(objects: &'a [Value], kind: &'a str) -> impl Iterator<Item = &'a Value> {
-    objects.iter().filter(move |object| objects::kind(object) == kind)
-}
-
-/// The files in all ConfigMaps and Secrets, in the order that RabbitMQ would read them.
-fn files(objects: &[Value]) -> Vec<(&str, Secret)> {
-    let mut files = Vec::new();
-    for (kind, field) in [("ConfigMap", "data"), ("Secret", "stringData"), ("Secret", "data")] {
-        let is_encoded = (kind, field) == ("Secret", "data");
-        let decode = if is_encoded { Secret::from_base64 } else { Secret::new };
-
-        let entries = of_kind(objects, kind).filter_map(|it| it[field].as_object()).flatten();
-        files.extend(entries.filter_map(|(name, it)| Some((name.as_str(), decode(it.as_str()?)?))));
-    }
-    files.sort_by_key(|(name, _)| (*name != "rabbitmq.conf", *name));
-    files
-}
-
-fn plugin_names(list: &str) -> impl Iterator<Item = String> {
-    let words = list.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
-    words.filter(|word| !word.is_empty()).map(str::to_owned)
 }
 
 /// Includes the listeners of disabled plugins, which is harmless because they have no clients.
@@ -241,9 +214,9 @@ fn sets_port(key: &str, prefix: &str) -> bool {
     })
 }
 
-fn service_ports(objects: &[Value], broker: &Container) -> BTreeMap<u64, u16> {
+fn service_ports(revision: &RenderedRelease, broker: &Container) -> BTreeMap<u64, u16> {
     // A headless Service only provides addresses, so its ports make no difference.
-    let services = of_kind(objects, "Service").filter(|it| it["spec"]["clusterIP"] != "None");
+    let services = revision.of_kind("Service").filter(|it| it["spec"]["clusterIP"] != "None");
     let ports = services.filter_map(|service| service["spec"]["ports"].as_array()).flatten();
 
     let route = |port: &Value| {

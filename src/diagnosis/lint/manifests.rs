@@ -1,7 +1,5 @@
 //! The objects that the lint rules check, and how to find a setting in them.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
 use super::ChartSetting;
@@ -10,7 +8,9 @@ use crate::kube::objects::container::Container;
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::stateful_set::StatefulSetSpec;
 use crate::kube::target::Target;
+use crate::live::rendered::RenderedRelease;
 use crate::rabbitmq::versions::Series;
+use crate::system::secret::Secret;
 
 /// A release's objects, and the names that the lint rules need to navigate them.
 #[derive(Clone, Copy, Debug)]
@@ -100,20 +100,8 @@ impl<'a> LintedWorkload<'a> {
     }
 
     /// The contents of every `.conf` file in the ConfigMaps and Secrets.
-    pub(super) fn configuration(&self) -> Vec<String> {
-        let mut texts = Vec::new();
-        for object in self.objects("ConfigMap").chain(self.objects("Secret")) {
-            for part in ["data", "stringData"] {
-                let is_encoded = part == "data" && object["kind"] == "Secret";
-                let files = object[part].as_object().into_iter().flatten();
-
-                for (_, text) in files.filter(|(name, _)| name.rsplit('.').next() == Some("conf")) {
-                    let text = text.as_str().unwrap_or_default();
-                    texts.extend(if is_encoded { decode(text) } else { Some(text.to_owned()) });
-                }
-            }
-        }
-        texts
+    pub(super) fn configuration(&self) -> Vec<Secret> {
+        RenderedRelease::new(self.manifests.objects.to_vec()).files(".conf")
     }
 
     /// An unknown version counts as Mnesia, which has more risks.
@@ -129,8 +117,4 @@ impl<'a> LintedWorkload<'a> {
         let (_, tag) = image.rsplit_once(':')?;
         Series::parse(tag)
     }
-}
-
-fn decode(base64: &str) -> Option<String> {
-    String::from_utf8(STANDARD.decode(base64).ok()?).ok()
 }

@@ -240,7 +240,7 @@ fn exposed_internal_ports(workload: &LintedWorkload<'_>) -> Option<Finding> {
 /// Source: RabbitMQ documentation, Cluster Formation and Peer Discovery.
 fn no_peer_discovery(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let files = workload.configuration();
-    let discovers = files.iter().any(|text| text.contains("cluster_formation."));
+    let discovers = files.iter().any(|text| text.reveal().contains("cluster_formation."));
     if !workload.is_cluster() || files.is_empty() || discovers {
         return None;
     }

@@ -12,12 +12,12 @@ use crate::error::{ErrorKind, Failure};
 use crate::helm::manifest_diff::object_name;
 use crate::kube::kubectl;
 use crate::kube::objects::pod::PodSpec;
-use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
 use crate::kube::objects::reference::{Place, Reference, ReferencedKind};
-use crate::kube::objects::stateful_set::{StatefulSet, StatefulSetSpec};
+use crate::kube::objects::stateful_set::StatefulSetSpec;
 use crate::kube::read::{Read, Reason};
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
+use crate::live::rendered::RenderedRelease;
 use crate::profile::{Profile, Release};
 use crate::system::secret::KEYS;
 use crate::system::units::named;
@@ -90,9 +90,7 @@ pub(crate) fn check(
 
 /// The brokers' StatefulSet from a rendered chart, or the one that the operator would create.
 pub(crate) fn rendered_set(release: &Release, objects: &[Value]) -> Option<StatefulSetSpec> {
-    let set =
-        StatefulSet::find(&with_stateful_sets(objects), &release.names.stateful_set).ok()??;
-    Some(set.spec)
+    Some(RenderedRelease::new(objects.to_vec()).stateful_set(release)?.spec.clone())
 }
 
 /// Whether the pod uses this Secret only for the release's credentials, which mqctl knows.

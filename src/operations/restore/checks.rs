@@ -10,6 +10,7 @@ use crate::chart::ChartRef;
 use crate::context::Context;
 use crate::engine::{Plan, Step, Verb};
 use crate::error::{ErrorKind, Failure};
+use crate::live::rendered::RenderedRelease;
 use crate::live::state::ClusterState;
 use crate::live::state::backup::BackupId;
 use crate::live::state::lineage::{self, RECENT_FOR};
@@ -37,7 +38,7 @@ fn needs_setting(message: &str, setting: String) -> Result<(), Failure> {
 pub(crate) fn require_compatible(
     release: &Release,
     backup: &Backup,
-    rendered: &str,
+    rendered: &RenderedRelease,
 ) -> Result<(), Failure> {
     let Release { profile, names, .. } = release;
     let manifest = &backup.manifest;
@@ -71,10 +72,7 @@ pub(crate) fn require_compatible(
         return needs_setting(&message, format!("credentials: {{username: {username}}}"));
     }
 
-    let starts_in_order = yaml::parse_documents(rendered).iter().any(|object| {
-        object["kind"] == "StatefulSet" && object["spec"]["podManagementPolicy"] != "Parallel"
-    });
-    if starts_in_order && manifest.newest().khepri && brokers > 1 {
+    if rendered.starts_in_order() && manifest.newest().khepri && brokers > 1 {
         let message = "the pods would start one at a time, but Khepri needs a majority to boot";
         return needs_setting(message, profile.parallel_setting());
     }
@@ -133,7 +131,11 @@ pub(crate) fn require_no_recent_loss(
 }
 
 /// RabbitMQ can't rename a broker. Under a different name, it ignores the data and starts empty.
-fn require_same_names(release: &Release, backup: &Backup, rendered: &str) -> Result<(), Failure> {
+fn require_same_names(
+    release: &Release,
+    backup: &Backup,
+    rendered: &RenderedRelease,
+) -> Result<(), Failure> {
     let Release { profile, target, names } = release;
     let node = &backup.manifest.newest().node;
     // `rabbit@POD.SERVICE.NAMESPACE.svc.DOMAIN`, which may end after any of the first three parts.
@@ -170,7 +172,11 @@ fn require_same_names(release: &Release, backup: &Backup, rendered: &str) -> Res
         return Err(refusal(&message)
             .hint(format!("pass -n {namespace}, in this or any other Kubernetes cluster")));
     }
-    if let Some(domain) = parts.get(4).filter(|domain| !rendered.contains(**domain)) {
+
+    // Charts put the domain in a variable, a script or a configuration file.
+    let mentions =
+        |domain: &str| rendered.objects().iter().any(|it| it.to_string().contains(domain));
+    if let Some(domain) = parts.get(4).filter(|domain| !mentions(domain)) {
         let message =
             format!("the data belongs to `{node}`, so it needs the cluster domain `{domain}`");
         return Err(
@@ -207,7 +213,7 @@ pub(crate) fn starting_links(
     context: &Context,
     release: &Release,
     backup: &Backup,
-    rendered: &str,
+    rendered: &RenderedRelease,
     has_agreed: bool,
 ) -> Result<Option<Text>> {
     if release.profile.rehearsal_of.is_some() {
@@ -218,7 +224,7 @@ pub(crate) fn starting_links(
     let shows_plugins = release.profile.uses_embedded_chart();
     let links = backup.manifest.newest().links.iter();
     let names: Vec<String> = links
-        .filter(|link| !shows_plugins || rendered.contains(&format!("rabbitmq_{}", link.plugin)))
+        .filter(|link| !shows_plugins || rendered.may_start(link.plugin))
         .map(|link| format!("{} `{}`", link.plugin, link.name))
         .collect();
     if names.is_empty() {

@@ -19,6 +19,7 @@ use crate::live::credentials::{self, CredentialOrigin, ResolvedCredentials};
 use crate::live::observe::StateQuery;
 use crate::live::preview::render::render_chart;
 use crate::live::references::{self, Planned};
+use crate::live::rendered::RenderedRelease;
 use crate::live::state::{ClusterState, Existence};
 use crate::operations::backup::attachments::{self, Attachments};
 use crate::operations::backup::repository::Backup;
@@ -53,10 +54,10 @@ impl Dependencies {
         starts_links: bool,
     ) -> Result<Self> {
         let release = rehearsal::adapt(original, state, backup)?;
-        let rendered = render_chart(&context.tools, &context.cache()?, &release, state)?;
-        helm::read_template(&rendered)?;
+        let reply = render_chart(&context.tools, &context.cache()?, &release, state)?;
+        let rendered = RenderedRelease::parse(helm::read_template(&reply)?);
         if release.profile.rehearsal_of.is_some() {
-            rehearsal::require_isolated(original, backup, &rendered.stdout, starts_links)?;
+            rehearsal::require_isolated(original, backup, &rendered, starts_links)?;
         }
 
         // The messages can be restored without the attachments if the cluster has the objects.
@@ -72,9 +73,8 @@ impl Dependencies {
             &profile.path,
             &profile.name,
         ))?;
-        let rendered = yaml::parse_documents(&rendered.stdout);
-        let unavailable = dependencies.select_objects(context, &rendered, &local)?;
-        dependencies.require_complete(context, state, &rendered, &local, &unavailable)?;
+        let unavailable = dependencies.select_objects(context, rendered.objects(), &local)?;
+        dependencies.require_complete(context, state, rendered.objects(), &local, &unavailable)?;
         Ok(dependencies)
     }
 

@@ -5,11 +5,11 @@ use serde_json::Value;
 use crate::error::{ErrorKind, Failure};
 use crate::helm::manifest_diff::object_name;
 use crate::kube::objects;
+use crate::live::rendered::RenderedRelease;
 use crate::live::state::ClusterState;
 use crate::operations::backup::repository::Backup;
 use crate::profile::Release;
 use crate::system::units::named;
-use crate::system::yaml;
 use crate::text::mqctl;
 
 /// A new release outside the backup's namespace is a rehearsal. An existing release keeps its role,
@@ -50,7 +50,7 @@ pub(super) fn adapt(
 pub(super) fn require_isolated(
     original: &Release,
     backup: &Backup,
-    rendered: &str,
+    rendered: &RenderedRelease,
     starts_links: bool,
 ) -> Result<(), Failure> {
     let links = &backup.manifest.newest().links;
@@ -60,7 +60,8 @@ pub(super) fn require_isolated(
         return Err(Failure::before_changes(ErrorKind::Usage, message).hint("remove --start-links"));
     }
 
-    let mut leaks: Vec<String> = yaml::parse_documents(rendered)
+    let mut leaks: Vec<String> = rendered
+        .objects()
         .iter()
         .filter(|object| claims_address(object))
         .map(|object| format!("the address of {}", object_name(object)))
@@ -68,10 +69,9 @@ pub(super) fn require_isolated(
 
     // Other charts may enable a plugin in a Secret or in the image, where mqctl can't turn it off.
     for link in links {
-        let plugin = format!("rabbitmq_{}", link.plugin);
         let is_under_control =
-            original.profile.uses_embedded_chart() || original.mentions_plugin(&plugin);
-        if !is_under_control || rendered.contains(&plugin) {
+            original.profile.uses_embedded_chart() || original.lists_plugin_for(link.plugin);
+        if !is_under_control || rendered.may_start(link.plugin) {
             leaks.push(format!("{} `{}`", link.plugin, link.name));
         }
     }

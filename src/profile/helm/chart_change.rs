@@ -7,57 +7,10 @@ use serde_json::{Map, Value, json};
 
 use crate::chart::ResourceNames;
 use crate::profile::Profile;
+use crate::rabbitmq::plugins;
 
 /// The plugins that the built-in chart enables by default.
 pub(crate) const BUILTIN_PLUGINS: [&str; 2] = ["rabbitmq_management", "rabbitmq_prometheus"];
-
-/// Bundled plugins that clients may depend on. Some of the old cluster's queues and exchanges won't
-/// work without them.
-/// Source: RabbitMQ documentation, Plugins, "Plugins in this distribution".
-const NEEDED: [&str; 15] = [
-    "rabbitmq_amqp1_0",
-    "rabbitmq_consistent_hash_exchange",
-    "rabbitmq_event_exchange",
-    "rabbitmq_federation",
-    "rabbitmq_federation_management",
-    "rabbitmq_jms_topic_exchange",
-    "rabbitmq_mqtt",
-    "rabbitmq_random_exchange",
-    "rabbitmq_recent_history_exchange",
-    "rabbitmq_sharding",
-    "rabbitmq_stomp",
-    "rabbitmq_stream",
-    "rabbitmq_stream_management",
-    "rabbitmq_web_mqtt",
-    "rabbitmq_web_stomp",
-];
-
-/// Name prefixes of the other bundled plugins that users enable explicitly.
-const OPTIONAL: [&str; 9] = [
-    "rabbitmq_auth_backend_cache",
-    "rabbitmq_auth_backend_http",
-    "rabbitmq_auth_backend_ldap",
-    "rabbitmq_auth_backend_oauth2",
-    "rabbitmq_auth_mechanism_ssl",
-    "rabbitmq_shovel_",
-    "rabbitmq_top",
-    "rabbitmq_tracing",
-    "rabbitmq_trust_store",
-];
-
-/// Name fragments of plugins that are enabled by a chart or by another plugin.
-const IMPLIED: &[&str] = &[
-    "_amqp_client",
-    "_aws",
-    "_common",
-    "_federation",
-    "_management",
-    "_peer_discovery",
-    "_prelaunch",
-    "_prometheus",
-    "_shovel",
-    "_web_",
-];
 
 /// A property that a broker relies on to find its data, in the old and new charts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
@@ -139,17 +92,15 @@ pub fn needed(active: &[String]) -> Vec<&str> {
 }
 
 fn is_needed(plugin: &str) -> bool {
-    NEEDED.contains(&plugin) || OPTIONAL.iter().any(|start| plugin.starts_with(start))
+    plugins::find(plugin).is_some_and(|plugin| plugin.is_feature)
 }
 
 /// The old cluster's plugins that aren't in the official image.
 pub fn community_plugins(active: &[String]) -> Vec<&str> {
-    let is_official =
-        |plugin: &str| is_needed(plugin) || IMPLIED.iter().any(|part| plugin.contains(part));
     active
         .iter()
         .map(String::as_str)
-        .filter(|plugin| plugin.starts_with("rabbitmq_") && !is_official(plugin))
+        .filter(|plugin| plugin.starts_with("rabbitmq_") && !plugins::is_bundled(plugin))
         .collect()
 }
 

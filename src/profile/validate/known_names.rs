@@ -4,25 +4,18 @@
 //! A name that resembles a known one is an error, unless the image is newer than the lists. Any
 //! other unknown name is only a warning, because it may come from a community plugin.
 //!
-//! Source: RabbitMQ 3.10.8, 4.0.5, 4.2.5 and 4.3.6. `scripts/rabbitmq-names` generates both lists.
+//! Source: RabbitMQ 3.10.8, 4.0.5, 4.2.5 and 4.3.6. `scripts/rabbitmq-names` generates the keys.
 
 use super::raw::RawProfile;
 use crate::profile::errors::Diagnostics;
 use crate::profile::{Image, Profile, Warning};
 use crate::rabbitmq::versions::{NEWEST_KNOWN, NEWEST_TESTED, Series};
-use crate::rabbitmq::wal;
+use crate::rabbitmq::{plugins, wal};
 use crate::system::conf;
 use crate::system::yaml::sanitize;
 
 /// The rabbitmq.conf keys, one per line. `*` matches a user-defined segment.
 const KEYS: &str = include_str!("known_keys.txt");
-/// The plugins that ship with RabbitMQ, one per line.
-const PLUGINS: &str = include_str!("known_plugins.txt");
-
-/// Whether the plugin ships with RabbitMQ. No version since 3.10 has dropped one.
-pub(crate) fn is_bundled_plugin(name: &str) -> bool {
-    PLUGINS.lines().any(|known| known == name)
-}
 
 /// Whether an image with this tag may have settings and plugins that the lists lack.
 fn is_newer_than_lists(tag: &str) -> bool {
@@ -37,7 +30,7 @@ pub(super) fn plugin_error(name: &str, tag: &str) -> Option<String> {
         && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_');
 
     let written = sanitize(name);
-    match closest(&full_name, PLUGINS.lines(), 1) {
+    match closest(&full_name, plugins::BUNDLED.iter().map(|plugin| plugin.name), 1) {
         Some(suggestion) if suggestion == name => None,
         _ if is_well_formed && name == full_name && is_newer_than_lists(tag) => None,
         Some(suggestion) => {
@@ -88,7 +81,7 @@ pub(super) fn warnings(file: &RawProfile, image: &Image) -> Vec<Warning> {
     }
 
     for &plugin in &file.plugins {
-        if !is_bundled_plugin(plugin) {
+        if !plugins::is_bundled(plugin) {
             let text = if is_newer {
                 format!("unknown plugin `{plugin}`; make sure that the image includes it")
             } else {

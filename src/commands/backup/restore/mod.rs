@@ -17,6 +17,7 @@ use crate::kube::objects::rabbitmq_cluster::rendered_stateful_set;
 use crate::live::credentials;
 use crate::live::journal::{self, Rebuild, RestoreStage};
 use crate::live::preview::render::render_chart;
+use crate::live::rendered::RenderedRelease;
 use crate::live::state::ClusterState;
 use crate::operations::reinstall;
 use crate::operations::restore::checks::{self, check_archives};
@@ -107,14 +108,14 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     }
 
     // Run every check before touching the cluster.
-    let rendered = render_chart(&context.tools, &context.cache()?, release, &state)?;
-    helm::read_template(&rendered)?;
-    checks::require_compatible(release, backup, &rendered.stdout)?;
+    let reply = render_chart(&context.tools, &context.cache()?, release, &state)?;
+    let rendered = RenderedRelease::parse(helm::read_template(&reply)?);
+    checks::require_compatible(release, backup, &rendered)?;
     if id.is_none() {
         checks::require_own(release, &state, backup, &args.place.flag())?;
     }
     let has_agreed = args.start_links || same.is_some_and(|note| note.starts_links);
-    let links = checks::starting_links(context, release, backup, &rendered.stdout, has_agreed)?;
+    let links = checks::starting_links(context, release, backup, &rendered, has_agreed)?;
     let old_release = OldRelease::fetch(context, release, &state, backup)?;
 
     let note = journal::Restore {
@@ -133,9 +134,8 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
         reinstall::plan_installation(context, release, state, &credentials, replaces_release)?;
     install.outline.notes.lost_messages = lost_messages;
     install.outline.warnings.extend(links);
-    let objects = yaml::parse_documents(&rendered.stdout);
-    let new_set =
-        rendered_stateful_set(&objects, &release.names.stateful_set).unwrap_or_else(|| json!({}));
+    let new_set = rendered_stateful_set(rendered.objects(), &release.names.stateful_set)
+        .unwrap_or_else(|| json!({}));
     let mut plan = restore.plan(install, &old, &old_release, &new_set, &note)?;
     if let Some(saved) = &saved_profile {
         saved.add_to(&mut plan)?;

@@ -3,6 +3,7 @@
 use anyhow::{Result, bail, ensure};
 
 use super::manifests::{Revision, items};
+use crate::rabbitmq::plugins;
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::system::{conf, erlang};
 
@@ -110,8 +111,7 @@ fn has_other_files(revision: &Revision) -> bool {
         revision.file("90-configuration.conf").lines().any(|it| it.trim().starts_with("include "));
 
     // `envFrom` could name a file too. That's rare, so it only counts if messages are at stake.
-    let moves_messages =
-        revision.plugins().any(|plugin| plugin.contains("shovel") || plugin.contains("federation"));
+    let moves_messages = revision.plugins().iter().any(|plugin| plugins::starts_links(plugin));
 
     by_mount || by_variable || by_include || (broker["envFrom"].is_array() && moves_messages)
 }

@@ -1,6 +1,6 @@
 //! Turns a revision of the built-in chart into a trial pod and its files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde_json::{Value, json};
@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::isolation;
 use crate::kube::{helper_pod, objects};
 use crate::profile::{Image, Release};
+use crate::rabbitmq::plugins;
 
 /// The label of a trial's objects. Its value is different for each boot.
 pub(super) const LABEL: &str = "mqctl/trial";
@@ -87,9 +88,8 @@ impl Revision {
         self.config_maps.iter().find_map(|it| it["data"][name].as_str()).unwrap_or_default()
     }
 
-    pub(super) fn plugins(&self) -> impl Iterator<Item = &str> {
-        let names = self.file("enabled_plugins").split(['[', ',', ']', '.']).map(str::trim);
-        names.filter(|name| !name.is_empty())
+    pub(super) fn plugins(&self) -> BTreeSet<String> {
+        plugins::parse_list(self.file("enabled_plugins"))
     }
 
     /// The chart's files, as the trial broker gets them.

@@ -234,7 +234,9 @@ fn problems(status: &BrokerStatus, revision: &Revision, is_ready: bool) -> Vec<S
     if let Some(running) = &status.applications
         && !revision.is_intermediate
     {
-        for plugin in revision.plugins().filter(|plugin| running.iter().all(|it| it != plugin)) {
+        for plugin in
+            revision.plugins().into_iter().filter(|plugin| running.iter().all(|it| it != plugin))
+        {
             problems.push(format!("plugin {plugin} didn't start; check that the image has it"));
         }
     }

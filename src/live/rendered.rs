@@ -1,0 +1,125 @@
+//! The parsed objects of one Helm revision. Guards ask this view instead of searching the manifest,
+//! where a name may just as well appear in a comment or an alert.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use crate::kube::objects::container::Container;
+use crate::kube::objects::stateful_set::StatefulSet;
+use crate::kube::objects::{self, rabbitmq_cluster};
+use crate::profile::Release;
+use crate::rabbitmq::plugins::{self, LinkKind};
+use crate::system::secret::Secret;
+use crate::system::yaml;
+
+/// Bitnami's image writes `enabled_plugins` from the first. RabbitMQ itself reads the second.
+const PLUGIN_VARIABLES: [&str; 2] = ["RABBITMQ_PLUGINS", "RABBITMQ_ENABLED_PLUGINS"];
+
+/// It has no `Debug`, because a deployed revision contains secrets.
+#[derive(Default)]
+pub(crate) struct RenderedRelease {
+    objects: Vec<Value>,
+    /// Includes the one that the operator would create. A malformed one is left out, since the API
+    /// server rejects it anyway.
+    stateful_sets: Vec<StatefulSet>,
+}
+
+impl RenderedRelease {
+    pub(crate) fn parse(manifest: &str) -> Self {
+        Self::new(yaml::parse_documents(manifest))
+    }
+
+    pub(crate) fn new(objects: Vec<Value>) -> Self {
+        let stateful_sets = rabbitmq_cluster::with_stateful_sets(&objects)
+            .iter()
+            .filter(|object| objects::kind(object) == "StatefulSet")
+            .filter_map(|set| objects::read(set).ok())
+            .collect();
+        Self { objects, stateful_sets }
+    }
+
+    pub(crate) fn objects(&self) -> &[Value] {
+        &self.objects
+    }
+
+    pub(crate) fn of_kind(&self, kind: &'static str) -> impl Iterator<Item = &Value> {
+        self.objects.iter().filter(move |object| objects::kind(object) == kind)
+    }
+
+    pub(crate) fn stateful_set(&self, release: &Release) -> Option<&StatefulSet> {
+        self.stateful_sets.iter().find(|set| set.metadata.name == release.names.stateful_set)
+    }
+
+    pub(crate) fn broker(&self) -> Option<&Container> {
+        self.stateful_sets.iter().find_map(StatefulSet::broker_container)
+    }
+
+    pub(crate) fn starts_in_order(&self) -> bool {
+        self.stateful_sets.iter().any(|set| !set.spec.is_parallel())
+    }
+
+    /// The contents of the ConfigMap and Secret keys that end in `suffix`, in the order that
+    /// RabbitMQ would read them.
+    pub(crate) fn files(&self, suffix: &str) -> Vec<Secret> {
+        let mut files = Vec::new();
+        for (kind, field) in [("ConfigMap", "data"), ("Secret", "stringData"), ("Secret", "data")] {
+            let is_encoded = (kind, field) == ("Secret", "data");
+            let decode = if is_encoded { Secret::from_base64 } else { Secret::new };
+
+            let entries = self.of_kind(kind).filter_map(|it| it[field].as_object()).flatten();
+            for (name, content) in entries.filter(|(name, _)| name.ends_with(suffix)) {
+                files.extend(content.as_str().and_then(decode).map(|text| (name.as_str(), text)));
+            }
+        }
+
+        files.sort_by_key(|(name, _)| (*name != "rabbitmq.conf", *name));
+        files.into_iter().map(|(_, content)| content).collect()
+    }
+
+    /// The explicitly enabled plugins. The image or an object outside the release may add more.
+    pub(crate) fn plugins(&self) -> BTreeSet<String> {
+        let mut files = self.files("enabled_plugins");
+        let mut lists = Vec::new();
+        for variable in PLUGIN_VARIABLES {
+            lists.extend(self.broker().and_then(|broker| broker.variable(variable)));
+            // `envFrom` turns such a key into the variable.
+            files.extend(self.files(variable));
+        }
+        lists.extend(files.iter().map(Secret::reveal));
+
+        for cluster in self.of_kind(rabbitmq_cluster::KIND) {
+            let names = cluster["spec"]["rabbitmq"]["additionalPlugins"].as_array();
+            lists.extend(names.into_iter().flatten().filter_map(Value::as_str));
+        }
+        lists.into_iter().flat_map(plugins::parse_list).collect()
+    }
+
+    /// Errs on the side of yes if a script or an unreadable variable has a say in the plugins.
+    pub(crate) fn may_start(&self, kind: LinkKind) -> bool {
+        let starts = |name: &str| plugins::starts(name, kind.plugin());
+        let is_listed = self.plugins().iter().any(|name| name == "ALL" || starts(name));
+
+        let mut variables = self.broker().into_iter().flat_map(|broker| &broker.env);
+        let has_unknown_list = variables.any(|variable| {
+            PLUGIN_VARIABLES.contains(&variable.name.as_str()) && variable.value_from.is_some()
+        });
+
+        let is_scripted = self.scripts().iter().any(|it| plugins::words(it.reveal()).any(starts));
+        is_listed || has_unknown_list || is_scripted
+    }
+
+    /// The pods' commands and hooks, and the files that call the plugin tool.
+    fn scripts(&self) -> Vec<Secret> {
+        let mut scripts = self.files("");
+        scripts.retain(|file| file.reveal().contains("rabbitmq-plugins"));
+
+        let workloads = self.of_kind("StatefulSet").chain(self.of_kind(rabbitmq_cluster::KIND));
+        for (path, value) in workloads.filter_map(Value::as_object).flat_map(yaml::walk) {
+            if path.iter().any(|key| key == "command" || key == "args") {
+                scripts.extend(value.as_str().and_then(Secret::new));
+            }
+        }
+        scripts
+    }
+}
