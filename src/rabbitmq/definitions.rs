@@ -60,6 +60,11 @@ pub(crate) fn exported_json(reply: &CommandOutput) -> Result<&str, Failure> {
         let list = Command::new(["rabbitmqctl", "list_parameters"]);
         return Err(failure.hint(list.comment("in a pod, then use clear_parameter")));
     }
+    if broker::refusal(reply).is_some_and(|reason| reason.ends_with("of memory")) {
+        return Err(failure.hint(
+            "first raise the brokers' memory limit, in an upgrade that changes nothing else",
+        ));
+    }
     Err(failure)
 }
 

@@ -189,6 +189,27 @@ a_read_cannot_fill_the_memory_test_() ->
     [ {timeout, 40, ?_assertEqual(Failure, limited(Work, #{seconds => 30}))} || Work <- [Heap, Binaries, Children] ].
 
 
+a_read_cannot_outgrow_its_limit_between_two_checks_test() ->
+    ?assertMatch({failed, <<"stopped to protect", _/binary>>}, limited(fun() -> length(lists:seq(1, 1000000)) end, #{bytes => 6 bsl 20})).
+
+
+cached_files_count_as_free_memory_test() ->
+    Free = fun(Files) ->
+                   Root = string:trim(os:cmd("mktemp -d")) ++ "/",
+                   ok = file:make_dir(Root ++ "memory"),
+                   [ ok = file:write_file(Root ++ Name, Text) || {Name, Text} <- Files ],
+                   Bytes = call('mqctl_limits:container_memory', [Root]),
+                   ok = file:del_dir_r(Root),
+                   Bytes
+           end,
+    V1 = [{"memory/memory.usage_in_bytes", "900\n"}, {"memory/memory.stat", "active_file 7\ntotal_active_file 20\ntotal_inactive_file 3\n"}],
+    V2 = [{"memory.current", "900\n"}, {"memory.stat", "anon 800\nshmem 50\nactive_file 20\ninactive_file 3\n"}],
+    ?assertEqual(123, Free([{"memory/memory.limit_in_bytes", "1000\n"} | V1])),
+    ?assertEqual(123, Free([{"memory.max", "1000\n"} | V2])),
+    ?assertEqual(unknown, Free([{"memory/memory.limit_in_bytes", "9223372036854771712\n"} | V1])),
+    ?assertEqual(unknown, Free([{"memory.max", "max\n"} | V2])).
+
+
 binaries_that_the_broker_had_before_do_not_count_test() ->
     Shared = binary:copy(<<0>>, 40 bsl 20),
     ?assertEqual({ok, 40 bsl 20}, limited(fun() -> timer:sleep(200), byte_size(Shared) end, #{})).

@@ -17,6 +17,7 @@ use crate::kube::target::Target;
 use crate::rabbitmq::definitions::{export, exported_json};
 use crate::system::atomic_file::{self, Readers};
 use crate::system::process::{CommandOutput, CommandSpec};
+use crate::ui::output;
 
 /// Returns the path for a new backup of this release.
 pub(crate) fn file(context: &Context, target: &Target) -> Result<PathBuf> {
@@ -51,11 +52,12 @@ pub(crate) fn save(file: &Path, definitions: &str) -> Result<()> {
 pub(crate) struct SaveDefinitions {
     export: CommandSpec,
     file: PathBuf,
+    is_precaution: bool,
 }
 
 impl SaveDefinitions {
     pub(crate) fn new(target: &Target, pod: &str, file: PathBuf) -> Self {
-        Self { export: export().on(target, pod), file }
+        Self { export: export().on(target, pod), file, is_precaution: false }
     }
 }
 
@@ -65,7 +67,21 @@ impl Task for SaveDefinitions {
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        save_answer(&self.file, &run.run(&self.export)?)
+        let reply = run.run(&self.export)?;
+        run.context.stop_if_interrupted()?;
+
+        // Only the complete plan shows whether the file could end up being the only copy.
+        let is_optional =
+            self.is_precaution && run.plan.steps.iter().all(|it| it.losses.is_empty());
+        match save_answer(&self.file, &reply) {
+            Err(error) if is_optional => {
+                let warning = format!("continuing without saving the definitions: {error:#}");
+                output::print_warning(warning);
+                run.done_message = Some("Skipped saving the definitions".to_owned());
+                Ok(())
+            }
+            result => result,
+        }
     }
 
     fn backup_file(&self) -> Option<&Path> {
@@ -87,12 +103,23 @@ fn save_answer(file: &Path, reply: &CommandOutput) -> Result<()> {
 /// Saves the definitions (users, queues, policies) to a local JSON file. That's enough to rebuild
 /// the cluster, minus its messages.
 pub(crate) fn backup_step(target: &Target, pod: &str, file: PathBuf) -> Step {
+    step_for(SaveDefinitions::new(target, pod, file))
+}
+
+/// Like [`backup_step`], before a change that can be undone. That change may be the repair for
+/// whatever makes the export fail, so a failure is only a warning, unless the plan loses data.
+pub(crate) fn precautionary_step(target: &Target, pod: &str, file: PathBuf) -> Step {
+    step_for(SaveDefinitions { is_precaution: true, ..SaveDefinitions::new(target, pod, file) })
+}
+
+fn step_for(task: SaveDefinitions) -> Step {
+    let file = &task.file;
     let detail = format!("to {} (messages aren't included)", file.display());
 
     Step::reads(Verb::SAVE, "the definitions", detail)
         .listed()
         .done(format!("Saved the definitions to {}", file.display()))
-        .action(SaveDefinitions::new(target, pod, file))
+        .action(task)
 }
 
 #[cfg(test)]

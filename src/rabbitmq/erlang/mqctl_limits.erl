@@ -5,7 +5,7 @@
 %% to stop at its next `safe_point`.
 -module(mqctl_limits).
 
--export([run/2, safe_point/0, lock/1, if_unlocked/2, memory_limit/0, binary_bytes/1]).
+-export([run/2, safe_point/0, lock/1, if_unlocked/2, memory_limit/0, container_memory/1, binary_bytes/1]).
 
 %% `lifeline` is an OS process in the container that exits when mqctl stops waiting. See `call.sh`.
 %% Calls with the same `lock` run one at a time.
@@ -54,22 +54,47 @@ if_unlocked(Name, Work) ->
     global:trans({{mqctl, Name}, self()}, Work, [node()], 0).
 
 
-%% A sixth of the broker's free memory, because a process briefly needs twice its size during a garbage collection. The
-%% minimum lets mqctl look at a broker that is nearly full.
+%% A sixth of the free memory, because a process needs several times its size during a garbage collection. A broker
+%% that is nearly full grants up to a third, and always enough for mqctl to see what's wrong with it.
 -spec memory_limit() -> pos_integer().
 memory_limit() ->
-    %% Older brokers report the node's memory, unless their chart tells them the container limit.
-    ContainerLimits = [ Bytes
-                        || File <- ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"],
-                           {ok, Text} <- [prim_file:read_file(File)],
-                           {Bytes, _} <- [string:to_integer(Text)] ],
     %% Every call comes through here, so not even a missing function may stop it. The status reports that.
-    BrokerLimits = [ Bytes || {ok, Bytes} <- [mqctl_errors:attempt(fun vm_memory_monitor:get_total_memory/0)] ],
-    Total = lists:min([8 bsl 30 | lists:filter(fun erlang:is_integer/1, BrokerLimits ++ ContainerLimits)]),
-    max(64 bsl 20, (Total - erlang:memory(total)) div 6).
+    BrokerLimits = [ Bytes || {ok, Bytes} <- [mqctl_errors:attempt(fun vm_memory_monitor:get_total_memory/0)], is_integer(Bytes) ],
+    ByErlang = lists:min([8 bsl 30 | BrokerLimits]) - erlang:memory(total),
+
+    Free =
+        case container_memory("/sys/fs/cgroup/") of
+            unknown -> ByErlang;
+            Bytes -> Bytes
+        end,
+    lists:max([16 bsl 20, min(64 bsl 20, Free div 3), min(Free, ByErlang) div 6]).
 
 
-start(Work, #{seconds := Seconds} = Limits) ->
+%% The bytes that the container can still take before the kernel kills it. Erlang's own figure leaves out what its
+%% allocators hold on to, which can be half of the total, and other processes such as probes.
+-spec container_memory(string()) -> integer() | unknown.
+container_memory(Cgroup) ->
+    Versions = [{"memory.max", "memory.current", "memory.stat", ""},
+                {"memory/memory.limit_in_bytes", "memory/memory.usage_in_bytes", "memory/memory.stat", "total_"}],
+
+    %% The kernel drops cached files before it kills anything. Without a limit, cgroup v1 reports a huge number.
+    Free = [ Limit - Used + lists:sum(numbers(Cgroup ++ StatFile, Prefix ++ "(?:in)?active_file "))
+             || {LimitFile, UsageFile, StatFile, Prefix} <- Versions,
+                Limit <- numbers(Cgroup ++ LimitFile, ""),
+                Limit < 1 bsl 60,
+                Used <- numbers(Cgroup ++ UsageFile, "") ],
+    hd(Free ++ [unknown]).
+
+
+%% The number on each line that starts with this pattern.
+numbers(File, Label) ->
+    [ binary_to_integer(Digits)
+      || {ok, Text} <- [prim_file:read_file(File)],
+         {match, Lines} <- [re:run(Text, ["^", Label, "([0-9]+)$"], [global, multiline, {capture, all_but_first, binary}])],
+         [Digits] <- Lines ].
+
+
+start(Work, #{kind := Kind, seconds := Seconds, bytes := Limit} = Limits) ->
     Watcher = self(),
     Binaries = erlang:memory(binary),
     InTurn = fun() ->
@@ -83,9 +108,13 @@ start(Work, #{seconds := Seconds} = Limits) ->
                   Watcher ! {self(), mqctl_errors:attempt(InTurn)}
           end,
 
+    %% A heap can double several times between two checks. Erlang enforces this cap before it allocates, and counts both
+    %% the old heap and the new one.
+    Cap = [ {max_heap_size, #{size => 2 * Limit div erlang:system_info(wordsize), error_logger => false}} || Kind =:= read ],
+
     %% The interpreter produces a lot of garbage. Starting with a 4 MB heap cuts its run time by a
     %% third.
-    {Worker, Monitor} = spawn_opt(Run, [monitor, {min_heap_size, 500000}]),
+    {Worker, Monitor} = spawn_opt(Run, [monitor, {min_heap_size, 500000} | Cap]),
 
     %% On a busy broker, the watcher must not get stuck behind the work.
     process_flag(priority, high),
@@ -99,9 +128,10 @@ start(Work, #{seconds := Seconds} = Limits) ->
      }.
 
 
-watch(#{worker := Worker, monitor := Monitor} = Call) ->
+watch(#{kind := Kind, worker := Worker, monitor := Monitor} = Call) ->
     receive
         {Worker, Outcome} -> finish(Call, Outcome);
+        {'DOWN', Monitor, process, _, killed} when Kind =:= read -> finish(Call, {failed, describe(memory, Call)});
         {'DOWN', Monitor, process, _, Reason} -> finish(Call, {failed, mqctl_errors:cause(Reason)})
     after
         50 ->

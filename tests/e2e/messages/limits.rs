@@ -88,6 +88,30 @@ pub(super) fn large_headers(world: &mut World) {
     }
 }
 
+/// Exporting these definitions would take more memory than the container has left.
+pub(super) fn more_memory_for_a_full_broker(world: &mut World) {
+    const FILL: &str = "[rabbit_runtime_parameters:set_global(Name, lists:seq(1, 50000), <<>>) \
+        || N <- lists:seq(1, 60), Name <- [list_to_atom(integer_to_list(N))]], ok.";
+
+    world.set_field("/values/resources/limits/memory", json!("384Mi"));
+    world.install();
+    let client = Client::of(world, 0);
+    let queue = client.declare(Kind::Quorum, "kept", &json!({}));
+    fill(world, &client, &queue, 3);
+    drop(client);
+    eval(world, world.pod(0), FILL);
+
+    let pods = world.namespace.pods();
+    let export = world.mqctl(&["definitions", "export", NAME]);
+    assert!(export.everything().contains("raise the brokers' memory"), "{}", export.summary());
+    assert_eq!(world.namespace.pods(), pods, "the broker was killed");
+
+    world.set_field("/values/resources/limits/memory", json!("1Gi"));
+    let upgrade = world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
+    assert!(upgrade.everything().contains("continuing without saving"), "{}", upgrade.summary());
+    await_ready(world, &Client::of(world, 0), &queue, 3);
+}
+
 /// The queue is suspended, so its readers would wait forever.
 pub(super) fn reads_end_with_mqctl(world: &mut World) {
     world.install();

@@ -40,6 +40,7 @@ pub(crate) fn tests() -> Vec<Test> {
         test("transient messages", MNESIA, fresh_publish::transient_messages_stay_safe),
         test("delayed messages", MNESIA, delays::survive_a_restart),
         test("forged origins", KHEPRI, origins::forged_origins_get_nothing),
+        test("more memory for a full broker", MNESIA, limits::more_memory_for_a_full_broker),
         test("mixed sizes", KHEPRI, limits::mixed_sizes),
         test("reads end with mqctl", KHEPRI, limits::reads_end_with_mqctl),
     ]

@@ -95,6 +95,23 @@ fn plan_explains_changes_of_objects_and_pods() {
 }
 
 #[test]
+fn a_failed_export_only_stops_a_change_that_cannot_be_undone() {
+    let too_large = "stopped to protect the broker: the request needed more than 16Mi of memory";
+    let world = more_memory();
+    world.refuse("*definitions:export", too_large);
+    brokers_say(&world, &json!({"flagsOff": ["new_flag"]}));
+
+    let run = world.run(&[&UPGRADE[..], &["--enable-feature-flags"]].concat());
+    assert!(!run.changing_verbs().contains(&"upgrade"), "{run}");
+    assert!(run.stderr.contains("hint: first raise the brokers' memory limit"), "{run}");
+
+    let run = world.run(&UPGRADE).assert_exit(0);
+    assert!(run.changing_verbs().contains(&"upgrade"), "{run}");
+    assert!(run.stderr.contains("warning: continuing without saving the definitions"), "{run}");
+    assert!(!run.stderr.contains("Saved the definitions"), "{run}");
+}
+
+#[test]
 fn saves_definitions_before_running_helm() {
     let world = more_memory();
     let run = world.run(&UPGRADE).assert_exit(0);

@@ -5,7 +5,7 @@ use super::{distribution, reconfigure};
 use crate::engine::{Step, Verb};
 use crate::error::Failure;
 use crate::kube::kubectl;
-use crate::operations::definitions::backup::backup_step;
+use crate::operations::definitions::backup::{backup_step, precautionary_step};
 use crate::operations::deploy::release_change::ReleaseChange;
 use crate::operations::deploy::{object_changes, upgrade_path};
 use crate::system::units;
@@ -26,8 +26,13 @@ pub(crate) fn back_up_before_restart(change: &ReleaseChange<'_>) -> Option<Step>
         return None;
     }
 
+    // There's no way back from a new RabbitMQ series or a feature flag.
+    let is_final = change.state.is_other_series(&change.final_profile().image.tag)
+        || enable_feature_flags(change, false).is_some();
+    let step = if is_final { backup_step } else { precautionary_step };
+
     let pod = change.state.ready().next()?;
-    Some(backup_step(&change.release.target, pod, change.next?.backup.clone()))
+    Some(step(&change.release.target, pod, change.next?.backup.clone()))
 }
 
 /// Makes Helm the manager of fields that others have changed. Otherwise Helm 4 reports a conflict
