@@ -1,34 +1,26 @@
 //! Adds a chart's hooks and privileges to every plan that runs Helm, whichever command made it.
-//!
-//! A plan may be posted on a pull request, and a chart can encode a secret into any name. So
-//! everything shown here is rendered from placeholders, with no `lookup` in the cluster.
+//! Rollbacks and uninstalls are reviewed here, and deploys at their gate.
 
 use std::collections::BTreeSet;
 
 use anyhow::Result;
 use serde_json::Value;
 
-use super::hooks::{fetch_revision, helm_target, read};
-use super::{Action, LocalChange, Plan, Step};
-use crate::chart;
+use super::hooks::{fetch_revision, helm_target};
+use super::{Action, Plan, Step};
 use crate::context::Context;
-use crate::helm::hooks::{self, Operation, RevisionHooks};
+use crate::helm::hooks::Operation;
 use crate::helm::privileges::{self, Privilege, PrivilegeKind};
 use crate::helm::review::Review;
-use crate::helm::{self, ChartSource};
 use crate::kube::objects;
 use crate::kube::op::{Effect, Op};
 use crate::kube::target::Target;
-use crate::system::process::StdinPart;
-use crate::system::secret::SecretStore;
 use crate::system::yaml;
 use crate::text::Text;
 
 const UNKNOWN: &str = "May run Helm hooks: Helm couldn't list the chart's hooks or objects";
 
-pub(super) fn add_to(context: &Context, plan: &mut Plan, secrets: &SecretStore) -> Result<()> {
-    let mut is_uninstalled = false;
-    // An upgrade across versions deploys the same objects several times.
+pub(super) fn add_to(context: &Context, plan: &mut Plan) -> Result<()> {
     let mut shown = BTreeSet::new();
 
     for step in &mut plan.steps {
@@ -37,68 +29,36 @@ pub(super) fn add_to(context: &Context, plan: &mut Plan, secrets: &SecretStore) 
             let Some(target) = &helm_target(&op, &plan.target) else { continue };
 
             let review = match op.effect() {
-                Effect::Uninstalls { .. } => {
-                    is_uninstalled = true;
-                    review_uninstall(context, target)?
-                }
+                Effect::Uninstalls { .. } => review_uninstall(context, target)?,
                 Effect::RollsBack { revision, .. } => review_rollback(context, target, *revision)?,
-                Effect::Deploys { .. } if step.has_default_chart && is_uninstalled => continue,
-                Effect::Deploys { .. } if step.has_default_chart => {
-                    // This chart has no hooks or privileges, so there's no need to render it.
-                    let mut review = Review::new(Operation::Upgrade, &[], "", target);
-                    review.add_deletions(&fetch_deployed_privileges(context, target)?);
-                    Some(review)
-                }
-                Effect::Deploys { chart, version, .. } => {
-                    let deployment = Deployment {
-                        context,
-                        target,
-                        chart: ChartSource { reference: chart.clone(), version: version.clone() },
-                        values: helm::with_placeholders(op.command()).stdin.0,
-                        is_builtin: extract_builtin_chart(step)?,
-                    };
-                    deployment.review(is_uninstalled, with_secret_values(&op, secrets))?
-                }
-                Effect::Isolated
+                Effect::Deploys { .. }
+                | Effect::Isolated
                 | Effect::ChangesStatefulSet
                 | Effect::StopsLastBroker
                 | Effect::RecreatesClaim => continue,
             };
-
-            let Some(mut review) = review else {
-                step.effects.push(UNKNOWN.into());
-                continue;
-            };
-            review.object_privileges.retain(|privilege| shown.insert(privilege.clone()));
-            step.effects.extend(review.deletions.iter().map(describe_deletion).map(Text::from));
-            step.hooks.extend(review.hooks);
-            step.privileges
-                .extend(review.hook_privileges.into_iter().chain(review.object_privileges));
+            show(review, step, &mut shown);
         }
     }
     context.stop_if_interrupted()
 }
 
-/// Writes the built-in chart to the cache, if the step deploys it. Returns whether it does.
-fn extract_builtin_chart(step: &Step) -> Result<bool> {
-    for action in &step.actions {
-        if let Action::Local(LocalChange::ExtractChart(builtin, dir)) = action {
-            chart::extract(*builtin, dir)?;
-            return Ok(true);
-        }
-    }
-    Ok(false)
+/// Adds a review to its step, except for the privileges that the plan has already `shown`.
+pub(super) fn show(review: Option<Review>, step: &mut Step, shown: &mut BTreeSet<Privilege>) {
+    let Some(mut review) = review else {
+        step.effects.push(UNKNOWN.into());
+        return;
+    };
+
+    review.object_privileges.retain(|privilege| shown.insert(privilege.clone()));
+    step.effects.extend(review.deletions.iter().map(describe_deletion).map(Text::from));
+    step.hooks.extend(review.hooks);
+    step.privileges.extend(review.hook_privileges.into_iter().chain(review.object_privileges));
 }
 
 fn describe_deletion(privilege: &Privilege) -> String {
     let verb = if privilege.is_outside_namespace() { "Will delete" } else { "May delete" };
     format!("{verb} an object outside the namespace: {privilege}")
-}
-
-/// Empty if there is no release, or if Helm can't read its manifest.
-fn fetch_deployed_privileges(context: &Context, target: &Target) -> Result<BTreeSet<Privilege>> {
-    let deployed = context.tools.recall(&helm::manifest(target))?;
-    Ok(privileges::in_manifest(&deployed.stdout, &target.namespace))
 }
 
 fn review_uninstall(context: &Context, target: &Target) -> Result<Option<Review>> {
@@ -169,115 +129,4 @@ fn grants(all: &[Value]) -> Vec<[Value; 4]> {
         [&it["metadata"]["name"], &it["rules"], &it["roleRef"], &it["subjects"]].map(Value::clone)
     })
     .collect()
-}
-
-/// The real values, if they include any of the chart's secret values. Those come from a Secret in
-/// the namespace, and a single one can hold an entire object.
-fn with_secret_values(upgrade: &Op, secrets: &SecretStore) -> Option<Vec<StdinPart>> {
-    if secrets.values.is_empty() {
-        return None;
-    }
-
-    let filled = upgrade.command().stdin.fill(secrets).ok()?;
-    let values = String::from_utf8_lossy(&filled).into_owned();
-    Some(vec![StdinPart::hidden("values with secrets", values)])
-}
-
-/// A `helm upgrade --install` call with placeholders in its values.
-struct Deployment<'a> {
-    context: &'a Context,
-    target: &'a Target,
-    chart: ChartSource,
-    values: Vec<StdinPart>,
-    is_builtin: bool,
-}
-
-impl Deployment<'_> {
-    /// `is_uninstalled` says whether an earlier step removes the release.
-    fn review(
-        &self,
-        is_uninstalled: bool,
-        real_values: Option<Vec<StdinPart>>,
-    ) -> Result<Option<Review>> {
-        let Some(mut review) = self.render(is_uninstalled)? else { return Ok(None) };
-
-        if let Some(values) = real_values {
-            let real =
-                Self { values, chart: self.chart.clone(), ..*self }.render(is_uninstalled)?;
-            review.warn_unless_covering(real.as_ref());
-        }
-
-        if review.operation == Operation::Install {
-            review.object_privileges.extend(self.fetch_crd_privileges()?);
-        } else {
-            let deployed = fetch_deployed_privileges(self.context, self.target)?;
-            review.add_deletions(&deployed);
-            review.object_privileges.retain(|privilege| !privilege.is_among(&deployed));
-        }
-        Ok(Some(review))
-    }
-
-    fn render(&self, is_uninstalled: bool) -> Result<Option<Review>> {
-        if is_uninstalled {
-            return self.render_offline(Operation::Install, &[]);
-        }
-
-        let dry_run = helm::dry_run(self.target, &self.chart, self.values.clone());
-        let reply = self.context.tools.recall(&dry_run)?;
-
-        if let Some(next) = RevisionHooks::parse(&reply) {
-            let operation =
-                if next.revision == Some(1) { Operation::Install } else { Operation::Upgrade };
-            return Ok(Some(Review::of_revision(operation, &next, self.target)));
-        }
-        if !helm::needs_server_lookup(&reply) {
-            // Helm refuses a dry run while the release is pending. An earlier step will clear that
-            // state.
-            return self.render_offline(Operation::Upgrade, &["--is-upgrade"]);
-        }
-
-        // The chart can only render an upgrade if it's allowed to read Secrets.
-        let Some(mut review) = self.render_offline(Operation::Upgrade, &[])? else {
-            return Ok(None);
-        };
-        let reply = read(self.context, &helm::with_server_lookup(dry_run))?;
-        let real = RevisionHooks::parse(&reply)
-            .map(|next| Review::of_revision(Operation::Upgrade, &next, self.target));
-        review.warn_unless_covering(real.as_ref());
-        Ok(Some(review))
-    }
-
-    fn render_offline(&self, operation: Operation, flags: &[&str]) -> Result<Option<Review>> {
-        let Some(manifest) = self.template(flags)? else { return Ok(None) };
-
-        // `helm template` prints the hooks among the other objects.
-        let (hooks, others): (Vec<Value>, Vec<Value>) = yaml::parse_documents(&manifest)
-            .into_iter()
-            .partition(|object| objects::annotation(object, hooks::ANNOTATION).is_some());
-
-        let mut review = Review::new(operation, &hooks, "", self.target);
-        review.object_privileges = privileges::in_objects(&others, &self.target.namespace);
-        review.object_privileges.extend(privileges::if_ambiguous(&manifest));
-        Ok(Some(review))
-    }
-
-    /// Helm installs whatever is in a chart's `crds` directory, but leaves it out of the manifest.
-    fn fetch_crd_privileges(&self) -> Result<BTreeSet<Privilege>> {
-        if self.is_builtin {
-            return Ok(BTreeSet::new());
-        }
-
-        Ok(match self.template(&["--include-crds", "--no-hooks"])? {
-            Some(manifest) => privileges::in_manifest(&manifest, &self.target.namespace),
-            None => [Privilege::unknown("may install CRDs: Helm could not list them")].into(),
-        })
-    }
-
-    fn template(&self, flags: &[&str]) -> Result<Option<String>> {
-        let mut template = helm::template(self.target, &self.chart, self.values.clone());
-        template.args.extend(flags.iter().map(|&flag| flag.to_owned()));
-
-        let reply = read(self.context, &template)?;
-        Ok(reply.success().then(|| reply.stdout.to_string()))
-    }
 }

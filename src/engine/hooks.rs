@@ -44,7 +44,11 @@ pub(crate) fn explain_failure(
     mut error: Error,
 ) -> Error {
     let context = run.context;
-    let Action::Do(op) = action else { return error };
+    let op = match action {
+        Action::Do(op) => op,
+        Action::Deploy(deploy) => &deploy.op,
+        _ => return error,
+    };
     let Some(target) = &helm_target(op, &run.plan.target) else { return error };
     if step.hooks.is_empty() || context.interrupted() {
         return error;

@@ -20,6 +20,7 @@ use crate::ui::page::Page;
 pub use crate::diagnosis::health::ExpectedHealth;
 pub(crate) use chart_review::Approval;
 pub(crate) use comparison::Loss;
+pub(crate) use deploy::Deploy;
 pub(crate) use fallback::Fallback;
 pub(crate) use guard::Guard;
 pub use lease::{AdditionalLease, LeaseRequest};
@@ -35,6 +36,7 @@ mod comparison;
 mod consent;
 pub(crate) mod create_secret;
 mod dead_letters;
+pub(crate) mod deploy;
 mod disruption;
 pub(crate) mod execution;
 mod fallback;
@@ -178,8 +180,10 @@ impl Plan {
         self.requested_timeout = Some(timeout);
 
         for action in self.steps.iter_mut().flat_map(|step| &mut step.actions) {
-            if let Action::Do(op) | Action::Try(op) = action {
-                op.set_helm_timeout(timeout);
+            match action {
+                Action::Do(op) | Action::Try(op) => op.set_helm_timeout(timeout),
+                Action::Deploy(deploy) => deploy.op.set_helm_timeout(timeout),
+                _ => {}
             }
         }
     }

@@ -189,6 +189,7 @@ pub(super) fn effect_of(action: &Action) -> &Effect {
         Action::Do(op) | Action::Try(op) | Action::Repeat(op) | Action::RepeatWhileBooting(op) => {
             op.effect()
         }
+        Action::Deploy(deploy) => deploy.op.effect(),
         Action::Wait(_) | Action::Local(_) | Action::WaitForOperator | Action::Task(_) => {
             &Effect::Isolated
         }

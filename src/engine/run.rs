@@ -8,8 +8,11 @@ use anyhow::Result;
 
 use super::execution::Execution;
 use super::report::{CompletedStep, ExecutionReport};
-use super::{Action, Impact, Plan, Step, StepId, fallback, helm_change, hooks, operator, wait};
+use super::{
+    Action, Impact, Plan, Step, StepId, deploy, fallback, helm_change, hooks, operator, wait,
+};
 use crate::error::{ErrorKind, Failure};
+use crate::kube::op::Op;
 use crate::system::atomic_file;
 
 /// Refuses a plan if any of its files isn't writable. Otherwise a rotation could fail halfway,
@@ -39,6 +42,7 @@ fn file_to_write(action: &Action) -> Option<(&Path, &'static str)> {
             Some((task.backup_file()?, "add --backup-dir with a writable directory"))
         }
         Action::Do(_)
+        | Action::Deploy(_)
         | Action::Try(_)
         | Action::Repeat(_)
         | Action::RepeatWhileBooting(_)
@@ -115,6 +119,8 @@ fn name_step(mut error: anyhow::Error, step: &Step) -> anyhow::Error {
 }
 
 fn run_step(run: &mut Execution<'_>, step: &Step) -> Result<()> {
+    deploy::require_passed_gate(step, run.plan)?;
+
     run.progress.start_step(&step.activity());
     if step.impact > Impact::ReadOnly {
         run.statuses = None;
@@ -137,10 +143,8 @@ fn run_step(run: &mut Execution<'_>, step: &Step) -> Result<()> {
 
 fn run_action(run: &mut Execution<'_>, action: &Action) -> Result<()> {
     match action {
-        Action::Do(op) => match op.effect().helm_release() {
-            Some(release) => helm_change::run(run, op, release),
-            None => run.require(op.command()).map(drop),
-        },
+        Action::Do(op) => run_op(run, op),
+        Action::Deploy(deploy) => run_op(run, &deploy.op),
         Action::Try(op) => run.run(op.command()).map(drop),
         Action::Repeat(op) => wait::until_succeeds(run, op.command()),
         Action::RepeatWhileBooting(op) => wait::until_accepted(run, op.command()),
@@ -148,5 +152,12 @@ fn run_action(run: &mut Execution<'_>, action: &Action) -> Result<()> {
         Action::Local(change) => change.run(run),
         Action::WaitForOperator => operator::until_reconciled(run),
         Action::Task(task) => task.run(run),
+    }
+}
+
+fn run_op(run: &Execution<'_>, op: &Op) -> Result<()> {
+    match op.effect().helm_release() {
+        Some(release) => helm_change::run(run, op, release),
+        None => run.require(op.command()).map(drop),
     }
 }

@@ -7,6 +7,7 @@ use anyhow::Result;
 use super::baselines::Baselines;
 use super::comparison::DataBaseline;
 use super::consent::{Consent, require_consent};
+use super::deploy::gate;
 use super::execution::Execution;
 use super::journal::Journals;
 use super::lease::{self, ReleaseLease};
@@ -203,9 +204,10 @@ impl Context {
             plan.request_timeout(timeout);
         }
 
+        gate::check_all(self, &mut plan, secrets)?;
         guard::check_all(self, &mut plan)?;
         dead_letters::add_warning(self, &mut plan)?;
-        chart_review::add_to(self, &mut plan, secrets)?;
+        chart_review::add_to(self, &mut plan)?;
         Ok(plan)
     }
 

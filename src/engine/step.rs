@@ -12,7 +12,7 @@ use super::comparison::Loss;
 use super::execution::Execution;
 use super::guard::Guard;
 use super::local::LocalChange;
-use super::{Verb, journal};
+use super::{Deploy, Verb, journal};
 use crate::chart::ResourceNames;
 use crate::helm::hooks::Hook;
 use crate::helm::privileges::Privilege;
@@ -51,9 +51,6 @@ pub struct Step {
     pub hooks: Vec<Hook>,
     /// What the step's objects and hooks can do beyond running brokers in their namespace.
     pub privileges: Vec<Privilege>,
-    /// The step deploys the built-in chart with the default image and no `values`. That has no
-    /// hooks or privileges, so the engine can skip rendering it.
-    pub(crate) has_default_chart: bool,
     /// A diff to print after the list of steps.
     pub diff: Option<Page>,
     /// Why `--yes` isn't enough, such as "this runs code from the backup". A destructive step sets
@@ -85,7 +82,6 @@ impl Step {
             losses: Vec::new(),
             hooks: Vec::new(),
             privileges: Vec::new(),
-            has_default_chart: false,
             diff: None,
             needs_release_name: None,
         }
@@ -269,6 +265,7 @@ impl Impact {
 #[derive(Clone, Debug)]
 pub(crate) enum Action {
     Do(Op),
+    Deploy(Box<Deploy>),
     /// Runs an operation whose failure must not stop the plan.
     Try(Op),
     /// Repeats an operation until it succeeds.
@@ -296,11 +293,12 @@ impl From<LocalChange> for Action {
 }
 
 impl Action {
-    fn ops(&self, target: &Target, names: &ResourceNames) -> Vec<Op> {
+    pub(super) fn ops(&self, target: &Target, names: &ResourceNames) -> Vec<Op> {
         match self {
             Self::Do(op) | Self::Try(op) | Self::Repeat(op) | Self::RepeatWhileBooting(op) => {
                 vec![op.clone()]
             }
+            Self::Deploy(deploy) => vec![deploy.op.clone()],
             Self::Task(task) => task.ops(target, names),
             Self::Wait(_) | Self::Local(_) | Self::WaitForOperator => Vec::new(),
         }
@@ -310,7 +308,11 @@ impl Action {
         match self {
             Self::Wait(_) | Self::Repeat(_) | Self::RepeatWhileBooting(_) => true,
             Self::Task(task) => task.is_wait(),
-            Self::Do(_) | Self::Try(_) | Self::Local(_) | Self::WaitForOperator => false,
+            Self::Do(_)
+            | Self::Deploy(_)
+            | Self::Try(_)
+            | Self::Local(_)
+            | Self::WaitForOperator => false,
         }
     }
 }

@@ -233,7 +233,7 @@ pub fn read_values(reply: &CommandOutput) -> Result<Map<String, Value>> {
 ///
 /// `limit` is the timeout for Helm's own requests; Helm doesn't wait for pods. The process gets an
 /// extra 20 seconds.
-pub fn upgrade_install(
+pub(crate) fn upgrade_install(
     target: &Target,
     chart: &ChartSource,
     values: Vec<StdinPart>,
@@ -247,11 +247,7 @@ pub fn upgrade_install(
         args.push(CLIENT_SIDE);
     }
 
-    let effect = Effect::Deploys {
-        release: target.release.clone(),
-        chart: chart.reference.clone(),
-        version: chart.version.clone(),
-    };
+    let effect = Effect::Deploys { release: target.release.clone() };
     let upgrade = call(target, &args).with_stdin(values).with_retry(Retry::ByCaller);
     Op::new(upgrade, Needs::AllObjectsOfChart, effect).with_timeout(limit + Duration::from_secs(20))
 }
@@ -401,6 +397,17 @@ pub fn read_manifest(reply: &CommandOutput) -> Result<String> {
         return Err(kubectl::from_output("helm get manifest", reply).into());
     }
     Ok(reply.stdout.to_string())
+}
+
+/// Treats a missing release as an empty manifest.
+///
+/// # Errors
+/// Helm fails for any other reason. The unread manifest could contain anything.
+pub(crate) fn read_optional_manifest(reply: &CommandOutput) -> Result<String> {
+    if !reply.success() && reply.stderr.contains("not found") {
+        return Ok(String::new());
+    }
+    read_manifest(reply)
 }
 
 /// Renders the chart without contacting a cluster.

@@ -173,8 +173,12 @@ pub(crate) fn concern_about_reuse(record: &ReleaseRecord, target: &Target) -> Op
     {
         for (path, value) in values.as_object().map(yaml::walk).unwrap_or_default() {
             // A chart's own defaults are full of templates.
-            let is_template = !are_defaults && value.as_str().is_some_and(|it| it.contains("{{"));
-            if is_template || adds_objects(&path, value, &target.namespace) {
+            let is_concern = if are_defaults {
+                adds_objects(&path, value, &target.namespace)
+            } else {
+                can_add_objects(&path, value, target)
+            };
+            if is_concern {
                 let name = path.join(".");
                 return Some(format!(
                     "the value `{}` can add objects or permissions",
@@ -188,6 +192,12 @@ pub(crate) fn concern_about_reuse(record: &ReleaseRecord, target: &Target) -> Op
         .iter()
         .find(|it| it.is_outside_namespace() || it.kind == PrivilegeKind::Unknown)
         .map(ToString::to_string)
+}
+
+/// Whether a user's value can add objects or permissions, either directly or as a template.
+pub(crate) fn can_add_objects(path: &[String], value: &Value, target: &Target) -> bool {
+    let is_template = value.as_str().is_some_and(|text| text.contains("{{"));
+    is_template || adds_objects(path, value, &target.namespace)
 }
 
 fn adds_objects(path: &[String], value: &Value, namespace: &str) -> bool {

@@ -55,9 +55,6 @@ pub enum Effect {
     /// Installs or upgrades a Helm release. The values are on the command's stdin.
     Deploys {
         release: String,
-        /// A path or a chart reference.
-        chart: String,
-        version: Option<String>,
     },
     RollsBack {
         release: String,
@@ -240,7 +237,7 @@ impl Effect {
     /// The release that Helm changes. In a migration, this isn't the plan's own release.
     pub(crate) fn helm_release(&self) -> Option<&str> {
         match self {
-            Self::Deploys { release, .. }
+            Self::Deploys { release }
             | Self::RollsBack { release, .. }
             | Self::Uninstalls { release } => Some(release),
             Self::Isolated

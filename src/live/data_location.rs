@@ -5,19 +5,126 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use super::refusals::refusal;
+use super::rendered::RenderedRelease;
 use super::state::ClusterState;
 use crate::chart::RenderedNames;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::kube::objects;
-use crate::kube::objects::container::Container;
+use crate::kube::objects::container::{Container, VolumeMount};
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::profile::Release;
+use crate::rabbitmq::BrokerStatus;
+use crate::rabbitmq::serving::Serving;
 use crate::system::yaml;
 use crate::text::mqctl;
 use crate::text::printable::one_line;
 
+/// What's known about where a release's data is now.
+#[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent observation")]
+pub(crate) struct ExistingData {
+    stateful_set: Option<StatefulSet>,
+    renamed: Option<Separation>,
+    has_release: bool,
+    has_claims: bool,
+    is_down: bool,
+    has_booted: bool,
+    /// The node names of the brokers that responded.
+    running_nodes: Vec<String>,
+    /// The node names that have an unused data directory on a broker's volume.
+    earlier_nodes: Vec<String>,
+}
+
+impl ExistingData {
+    pub(crate) fn of(release: &Release, state: &ClusterState) -> Self {
+        Self {
+            stateful_set: state.manifest().and_then(|set| objects::read(&set).ok()),
+            renamed: Separation::by_name(release, state),
+            has_release: !state.release.is_missing() || state.stateful_set.is_some(),
+            has_claims: !state.claims.is_empty(),
+            is_down: state.ready().next().is_none(),
+            has_booted: state.secret_annotations.booted.is_some(),
+            running_nodes: Vec::new(),
+            earlier_nodes: Vec::new(),
+        }
+    }
+
+    /// Adds the brokers' own reports, which can show that another node name has data too.
+    pub(crate) fn with_statuses<'a>(
+        mut self,
+        statuses: impl Iterator<Item = &'a BrokerStatus>,
+    ) -> Self {
+        for status in statuses {
+            self.running_nodes.push(status.node.clone());
+
+            let unused = status.serving.iter().flat_map(Serving::data_of_other_names);
+            let names = unused.filter_map(|data| data.path.rsplit('/').next());
+            self.earlier_nodes.extend(names.map(str::to_owned));
+        }
+        self
+    }
+
+    /// Whether no earlier revision or StatefulSet says where the data has to be.
+    pub(crate) fn is_empty(&self) -> bool {
+        let has_saved_copy = self.has_claims && self.stateful_set.is_some();
+        !self.has_release && !has_saved_copy
+    }
+
+    /// Returns a separation that may be intended, such as a return to earlier data.
+    ///
+    /// # Errors
+    /// The brokers would start without their data.
+    pub(crate) fn check(
+        &self,
+        release: &Release,
+        deployed: &RenderedRelease,
+        next: &RenderedRelease,
+    ) -> Result<Option<Separation>, Failure> {
+        let Some(separation) = self.separation(release, deployed, next) else { return Ok(None) };
+
+        let may_be_intended = match &separation {
+            Separation::StatefulSet { .. } => self.has_claims,
+            Separation::Volume { .. } => false,
+            Separation::NodeName { old, new } => {
+                // Brokers can only boot with the cluster's real domain, so there's no data under
+                // any other.
+                let corrects_domain = self.is_down && without_domain(old) == without_domain(new);
+                if corrects_domain || self.running_nodes.contains(new) {
+                    return Ok(None);
+                }
+
+                let may_never_have_booted = self.is_down && !self.has_booted;
+                self.earlier_nodes.contains(new)
+                    || (may_never_have_booted && !release.profile.uses_embedded_chart())
+            }
+        };
+        if may_be_intended { Ok(Some(separation)) } else { Err(separation.refusal(release)) }
+    }
+
+    pub(crate) fn separation(
+        &self,
+        release: &Release,
+        deployed: &RenderedRelease,
+        next: &RenderedRelease,
+    ) -> Option<Separation> {
+        if self.renamed.is_some() {
+            return self.renamed.clone();
+        }
+
+        let deployed = deployed.stateful_set(release);
+        let mut next = next.stateful_set(release)?.clone();
+        let Some(live) = &self.stateful_set else {
+            return Separation::between(deployed?, &next, release);
+        };
+
+        keep_additions(&mut next, live, deployed.unwrap_or(&StatefulSet::default()));
+        Separation::between(live, &next, release)
+    }
+}
+
 /// How a change would separate the brokers from their data.
+#[derive(Clone, Debug)]
 pub(crate) enum Separation {
     StatefulSet { old: String, new: String },
     Volume { old: String, new: String },
@@ -181,4 +288,48 @@ fn variables<'a>(broker: &'a Container, pod: &str, namespace: &str) -> BTreeMap<
         known.insert(&variable.name, value);
     }
     known
+}
+
+fn without_domain(node: &str) -> (&str, bool) {
+    node.split_once(".svc.").map_or((node, false), |(name, _)| (name, true))
+}
+
+/// Copies what the operator, a webhook or a person added to the live StatefulSet, because Helm
+/// leaves that in place.
+fn keep_additions(next: &mut StatefulSet, live: &StatefulSet, deployed: &StatefulSet) {
+    // A recovery holds brokers back by shifting the ordinals.
+    if next.spec.ordinals.is_none() && deployed.spec.ordinals.is_none() {
+        next.spec.ordinals.clone_from(&live.spec.ordinals);
+    }
+
+    let [live, deployed] = [live, deployed].map(|set| &set.spec.template.spec);
+    let next = &mut next.spec.template.spec;
+
+    merge(&mut next.volumes, &live.volumes, &deployed.volumes, |it| &it.name);
+    for next in &mut next.containers {
+        let Some(live) = live.container(&next.name) else { continue };
+        let deployed = deployed.container(&next.name).cloned().unwrap_or_default();
+
+        merge(&mut next.env, &live.env, &deployed.env, |it| &it.name);
+        merge(
+            &mut next.volume_mounts,
+            &live.volume_mounts,
+            &deployed.volume_mounts,
+            VolumeMount::path,
+        );
+    }
+}
+
+/// Each added item stays behind its predecessors, because a variable can only refer to earlier ones.
+fn merge<T: Clone>(next: &mut Vec<T>, live: &[T], deployed: &[T], key: fn(&T) -> &str) {
+    let mut position = 0;
+    for item in live {
+        let is_same = |other: &T| key(other) == key(item);
+        if let Some(index) = next.iter().position(is_same) {
+            position = position.max(index + 1);
+        } else if !deployed.iter().any(is_same) {
+            next.insert(position, item.clone());
+            position += 1;
+        }
+    }
 }

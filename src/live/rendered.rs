@@ -17,7 +17,6 @@ use crate::system::yaml;
 const PLUGIN_VARIABLES: [&str; 2] = ["RABBITMQ_PLUGINS", "RABBITMQ_ENABLED_PLUGINS"];
 
 /// It has no `Debug`, because a deployed revision contains secrets.
-#[derive(Default)]
 pub(crate) struct RenderedRelease {
     objects: Vec<Value>,
     /// Includes the one that the operator would create. A malformed one is left out, since the API
@@ -102,7 +101,9 @@ impl RenderedRelease {
 
         let mut variables = self.broker().into_iter().flat_map(|broker| &broker.env);
         let has_unknown_list = variables.any(|variable| {
-            PLUGIN_VARIABLES.contains(&variable.name.as_str()) && variable.value_from.is_some()
+            let source = &variable.value_from;
+            PLUGIN_VARIABLES.contains(&variable.name.as_str())
+                && (source.secret_key_ref.is_some() || source.config_map_key_ref.is_some())
         });
 
         let is_scripted = self.scripts().iter().any(|it| plugins::words(it.reveal()).any(starts));

@@ -83,7 +83,7 @@ fn ask(
             1 => {
                 let selected = select_if_allowed(outage, best)?;
                 let timeout = context.timeout_or(outage.release.profile.timeouts.boot);
-                let plan = outage.plan(&selected, "recover", &[], timeout)?;
+                let plan = outage.plan(&selected, "recover", None, timeout)?;
                 output::print_status_verbatim(&plan.commands_in_text());
             }
             _ => return Ok(None),

@@ -112,7 +112,7 @@ impl ManifestDiff {
         Self::between_objects(old, new)
     }
 
-    fn between_objects(old: Vec<Value>, new: Vec<Value>) -> Self {
+    pub(crate) fn between_objects(old: Vec<Value>, new: Vec<Value>) -> Self {
         let old = normalize(old);
         let new = normalize(new);
 

@@ -191,6 +191,11 @@ pub(crate) fn available_volume_class(object: &Value) -> Option<&str> {
     object["spec"]["storageClassName"].as_str().filter(|_| is_available)
 }
 
+/// Whether Helm puts this rendered object in the release's namespace, which is the default.
+pub(crate) fn is_in_namespace(object: &Value, namespace: &str) -> bool {
+    object["metadata"]["namespace"].as_str().is_none_or(|own| own.is_empty() || own == namespace)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

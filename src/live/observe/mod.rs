@@ -15,8 +15,8 @@ use crate::system::secret::SecretStore;
 use crate::system::yaml;
 
 pub(crate) use preconditions::{
-    require_can_change, require_can_rotate, require_permissions, require_permissions_for,
-    require_permissions_in, require_readable_journal,
+    require_can_change, require_can_rotate, require_helm_permissions, require_permissions,
+    require_permissions_for, require_permissions_in, require_readable_journal,
 };
 pub(crate) use query::{StateQuery, StateReads};
 pub(crate) use volume_nodes::fetch_volume_nodes;

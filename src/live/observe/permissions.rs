@@ -24,22 +24,35 @@ pub(crate) const INSTALL_PERMISSIONS: [Permission; 15] = [
     ("get", "", "persistentvolumeclaims"),
 ];
 
-/// The built-in chart's optional objects, as (enabling value, API group, resource).
-const OPTIONAL_OBJECTS: [(&str, &str, &str); 6] = [
-    ("networkPolicy", "networking.k8s.io", "networkpolicies"),
-    ("ingress", "networking.k8s.io", "ingresses"),
-    ("httpRoute", "gateway.networking.k8s.io", "httproutes"),
-    ("serviceMonitor", "monitoring.coreos.com", "servicemonitors"),
-    ("podMonitor", "monitoring.coreos.com", "podmonitors"),
-    ("prometheusRule", "monitoring.coreos.com", "prometheusrules"),
+/// The kinds that only some releases have, as (kind, API group, resource).
+const OPTIONAL_KINDS: [(&str, &str, &str); 8] = [
+    ("NetworkPolicy", "networking.k8s.io", "networkpolicies"),
+    ("Ingress", "networking.k8s.io", "ingresses"),
+    ("HTTPRoute", "gateway.networking.k8s.io", "httproutes"),
+    ("ServiceMonitor", "monitoring.coreos.com", "servicemonitors"),
+    ("PodMonitor", "monitoring.coreos.com", "podmonitors"),
+    ("PrometheusRule", "monitoring.coreos.com", "prometheusrules"),
+    ("Role", "rbac.authorization.k8s.io", "roles"),
+    ("RoleBinding", "rbac.authorization.k8s.io", "rolebindings"),
 ];
+
+/// The built-in chart's values that enable an object. Each is named after its kind.
+const OPTIONAL_OBJECTS: [&str; 6] =
+    ["networkPolicy", "ingress", "httpRoute", "serviceMonitor", "podMonitor", "prometheusRule"];
+
+/// `None` if every install needs the permission anyway, or if mqctl doesn't know the kind.
+pub(crate) fn to_create(kind: &str) -> Option<Permission> {
+    let (_, group, resource) =
+        OPTIONAL_KINDS.into_iter().find(|(known, ..)| known.eq_ignore_ascii_case(kind))?;
+    Some(("create", group, resource))
+}
 
 /// The permissions for an install, including any optional objects that the profile enables.
 pub(crate) fn install_permissions(profile: &Profile) -> Vec<Permission> {
     let mut permissions = INSTALL_PERMISSIONS.to_vec();
-    for (value, group, resource) in OPTIONAL_OBJECTS {
+    for value in OPTIONAL_OBJECTS {
         if profile.enables(value) {
-            permissions.push(("create", group, resource));
+            permissions.extend(to_create(value));
         }
     }
     if profile.uses_operator() {

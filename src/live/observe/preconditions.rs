@@ -23,7 +23,9 @@ use crate::text::Text;
 /// The namespace is being deleted, or permissions are missing.
 pub(crate) fn require_can_change(state: &ClusterState, target: &Target) -> Result<()> {
     require_active_namespace(state, target)?;
-    refuse_without(state, target, |permission| !is_one_of(&RECREATE_PERMISSIONS, permission))
+    refuse_without(&state.denied, target, |permission| {
+        !is_one_of(&RECREATE_PERMISSIONS, permission)
+    })
 }
 
 /// Checks the preconditions for any secret rotation. The permissions to restart brokers are checked
@@ -33,7 +35,7 @@ pub(crate) fn require_can_change(state: &ClusterState, target: &Target) -> Resul
 /// See `require_can_change`.
 pub(crate) fn require_can_rotate(state: &ClusterState, target: &Target) -> Result<()> {
     require_active_namespace(state, target)?;
-    refuse_without(state, target, |permission| !is_one_of(&RESTART_PERMISSIONS, permission))
+    refuse_without(&state.denied, target, |permission| !is_one_of(&RESTART_PERMISSIONS, permission))
 }
 
 /// Refuses to continue without the journal, which may hold the only copy of the StatefulSet.
@@ -50,7 +52,7 @@ pub(crate) fn require_readable_journal(live: &Live) -> Result<()> {
 /// # Errors
 /// At least one permission is missing. The error lists all of them.
 pub(crate) fn require_permissions(state: &ClusterState, target: &Target) -> Result<()> {
-    refuse_without(state, target, |_| true)
+    refuse_without(&state.denied, target, |_| true)
 }
 
 /// Checks only the permissions in `needed`. For example, strategy-specific permissions don't matter
@@ -63,7 +65,7 @@ pub(crate) fn require_permissions_in(
     state: &ClusterState,
     target: &Target,
 ) -> Result<()> {
-    refuse_without(state, target, |permission| is_one_of(needed, permission))
+    refuse_without(&state.denied, target, |permission| is_one_of(needed, permission))
 }
 
 /// Checks only the permissions that a plan's calls need.
@@ -88,6 +90,17 @@ pub(crate) fn require_permissions_for(
     require_permissions_in(&needed, state, target)
 }
 
+/// # Errors
+/// One of the `denied` permissions is needed by every Helm deploy, or is among the `additional` ones.
+pub(crate) fn require_helm_permissions(
+    denied: &[String],
+    additional: &[Permission],
+    target: &Target,
+) -> Result<()> {
+    let needed = [&INSTALL_PERMISSIONS[..], &OPERATOR_PERMISSIONS, additional].concat();
+    refuse_without(denied, target, |permission| is_one_of(&needed, permission))
+}
+
 /// Kubernetes won't create objects in a namespace that is being deleted.
 ///
 /// # Errors
@@ -110,12 +123,12 @@ fn require_active_namespace(state: &ClusterState, target: &Target) -> Result<()>
 }
 
 fn refuse_without(
-    state: &ClusterState,
+    denied: &[String],
     target: &Target,
     is_needed: impl Fn(&str) -> bool,
 ) -> Result<()> {
     let missing: Vec<&str> =
-        state.denied.iter().map(String::as_str).filter(|denied| is_needed(denied)).collect();
+        denied.iter().map(String::as_str).filter(|denied| is_needed(denied)).collect();
     if missing.is_empty() {
         return Ok(());
     }

@@ -159,13 +159,7 @@ pub(crate) fn compare(
     };
     let next = helm::read_rendered(&next_reply)?;
 
-    // Treat a missing manifest as empty. Any other error aborts the preview, because the unread
-    // manifest could differ in fields that restart every pod.
-    let deployed = if !deployed_reply.success() && deployed_reply.stderr.contains("not found") {
-        String::new()
-    } else {
-        helm::read_manifest(&deployed_reply)?
-    };
+    let deployed = helm::read_optional_manifest(&deployed_reply)?;
     let mut changes = ManifestDiff::between(&deployed, &next);
 
     // Values that change between two renders are generated, and don't justify an upgrade on their

@@ -291,6 +291,17 @@ impl Creation {
     }
 }
 
+impl MissingReference {
+    /// Whether pods with the `earlier` references already have this problem.
+    pub(crate) fn predates_change(&self, earlier: &[Reference]) -> bool {
+        self.problem != Problem::Removed && earlier.contains(&self.reference)
+    }
+
+    pub(crate) fn secret(&self) -> Option<&str> {
+        (self.reference.kind == ReferencedKind::Secret).then_some(&self.reference.name)
+    }
+}
+
 impl fmt::Display for MissingReference {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Reference { kind, name, key, place } = &self.reference;

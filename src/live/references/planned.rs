@@ -29,10 +29,7 @@ impl Planned {
     ) -> Self {
         let mut objects = own_secrets(release);
         objects.extend_from_slice(release.profile.restored.all());
-        let is_in_namespace = |object: &&Value| {
-            let namespace = object["metadata"]["namespace"].as_str().unwrap_or_default();
-            namespace.is_empty() || namespace == release.target.namespace
-        };
+        let is_in_namespace = |it: &&Value| objects::is_in_namespace(it, &release.target.namespace);
         objects.extend(rendered.iter().filter(is_in_namespace).cloned());
 
         let mut by_operator = Vec::new();

@@ -7,7 +7,6 @@ use serde_json::Value;
 
 use super::phases::{DeployPlan, Phases};
 use super::release_change::{DeployCommand, ReleaseChange};
-use super::steps::chart::with_chart;
 use super::steps::scale::{self, ScaleInput};
 use super::steps::{
     default_queue_type, definitions, headless_service, protection, read_back, reconfigure,
@@ -23,9 +22,9 @@ use crate::engine::report::ready_line;
 use crate::engine::{Condition, ExpectedHealth, Impact, Plan, Step, Verb, kept_secrets};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
-use crate::helm::{self, HelmRelease};
-use crate::live::preview::render;
+use crate::helm::HelmRelease;
 use crate::live::journal::SavedData;
+use crate::live::preview::render;
 use crate::live::state::BrokerSet;
 use crate::operations::brokers::login::log_in_and_prefetch;
 use crate::operations::brokers::{ordered_start, roll, start};
@@ -144,9 +143,9 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
     phases.prepare = [first, phases.prepare].concat();
 
     // One backup is enough. The scale-down backup wins, because the final output refers to its
-    // file.
+    // file. The one before a restart comes last, because it may be skipped.
     let scaling_backup = scaling.as_ref().and_then(ScaleInput::backup_step);
-    phases.backup = scaling_backup.or(phases.backup).or(pruning.backup);
+    phases.backup = scaling_backup.or(pruning.backup).or(phases.backup);
 
     // The final checks. A plan with nothing else to do gets one only if it would fail now, so that
     // a second run doesn't hide the failure of the first.
@@ -319,7 +318,7 @@ fn change_release(change: &ReleaseChange<'_>) -> Result<Phases, Failure> {
     prepare.extend(reconfigure::record_outdated_pods(change));
     prepare.extend(recreate_statefulset::before_helm(change));
 
-    let helm = recreate_statefulset::after_helm(change, run_helm(change, &values)?);
+    let helm = recreate_statefulset::after_helm(change, run_helm(change)?);
 
     // Write the Secret after Helm. As long as it differs from the secrets file, the next run knows
     // that Helm still needs the new values.
@@ -393,8 +392,8 @@ fn is_proven_healthy(change: &ReleaseChange<'_>) -> bool {
     })
 }
 
-fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Result<Step, Failure> {
-    let Release { profile, target, .. } = change.release;
+fn run_helm(change: &ReleaseChange<'_>) -> Result<Step, Failure> {
+    let profile = &change.release.profile;
     let existing = change.state.release.get();
     let is_upgrade = existing.is_some_and(|release| !release.status.starts_with("pending-install"));
     let verb = if is_upgrade { Verb::UPGRADE } else { Verb::INSTALL };
@@ -405,7 +404,7 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Result<Step, Failure>
     let impact =
         if masked_removal(change).is_some() { Impact::Destructive } else { Impact::Modifying };
 
-    let mut step = with_chart(Step::new(impact, verb, "the Helm release", detail), change);
+    let mut step = Step::new(impact, verb, "the Helm release", detail);
     add_helm_notes(&mut step, change);
     if let Some(preview) = change.preview() {
         default_queue_type::declare_effects(&mut step, &preview.changes);
@@ -439,13 +438,12 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Result<Step, Failure>
         step = roll::by_controller(change.state, step);
     }
 
-    let stdin = Profile::values_for_stdin(values);
-    let upgrade = helm::upgrade_install(target, &change.chart, stdin, profile.timeouts.install);
+    let upgrade = change.deploy(change.release);
     if change.rollout.is_full_stop {
         // The steps before this one stop all brokers, so there is nothing left to roll.
-        return Ok(step.run(upgrade));
+        return Ok(step.deploy(upgrade));
     }
-    Ok(step.run(upgrade.restarting(&rollout::restarting(change))))
+    Ok(step.deploy(upgrade.restarting(&rollout::restarting(change))))
 }
 
 /// `1 StatefulSet, 2 Services, 4 other objects`

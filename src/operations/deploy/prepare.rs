@@ -24,6 +24,7 @@ use crate::definitions::{Definitions, DefinitionsFile};
 use crate::diagnosis::drift::{Difference, DriftInput, exposure};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::lint;
+use crate::engine::deploy::gate;
 use crate::engine::{Impact, Plan, lease};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
@@ -194,7 +195,7 @@ pub(crate) fn prepare_for(
     if moving.is_some() {
         move_volumes::assume_moved(profile, &mut state);
     }
-    let change = match plan_change(context, release, &state, &credentials, mode, opt_ins)? {
+    let mut change = match plan_change(context, release, &state, &credentials, mode, opt_ins)? {
         PlannedChange::Prerequisite(plan) => {
             return Ok(PreparedPlan::prerequisite(*plan, credentials));
         }
@@ -208,6 +209,7 @@ pub(crate) fn prepare_for(
             moving: None,
         });
     };
+    gate::check_all(context, &mut change, &credentials.secrets)?;
 
     let (storage, rest): (Vec<_>, Vec<_>) =
         change.notes.profile_changes.into_iter().partition(|it| it.field.starts_with("storage."));
@@ -309,8 +311,9 @@ pub(crate) fn plan_change(
     phases.helm = phases.helm.map(|step| fallout.declare(step));
     outline.warnings.extend(fallout.warning);
 
-    let runs_helm = phases.helm.is_some();
-    outline.warnings.extend(references::check(context, &change, &preview.objects, runs_helm)?);
+    if phases.helm.is_none() {
+        outline.warnings.extend(references::check(context, &change)?);
+    }
     outline.warnings.extend(network_warnings(context, &change, &preview.objects)?);
     outline.warnings.extend(release.rehearsal_warning());
 

@@ -12,6 +12,7 @@ use crate::diagnosis::compatibility::Compatibility;
 use crate::diagnosis::drift::exposure::ExposeInput;
 use crate::diagnosis::drift::{Difference, DriftInput};
 use crate::diagnosis::finding::Finding;
+use crate::engine::Deploy;
 use crate::helm::ChartSource;
 use crate::kube::objects::VolumeClaim;
 use crate::live::Live;
@@ -157,6 +158,12 @@ impl ReleaseChange<'_> {
     /// Whether the existing data is in Khepri, if that's known.
     pub(super) fn uses_khepri(&self) -> Option<bool> {
         self.statuses().find_map(|status| status.khepri).or(self.state.uses_khepri())
+    }
+
+    /// `release` is this change's own, or one of the `later` ones.
+    pub(super) fn deploy(&self, release: &Release) -> Deploy {
+        let values = chart_values(&release.profile, self.state);
+        Deploy::of_profile(release, self.state, &self.chart, &values).with_statuses(self.statuses())
     }
 
     pub(super) fn preview(&self) -> Option<&UpgradePreview> {

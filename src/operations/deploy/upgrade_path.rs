@@ -10,15 +10,12 @@ use std::time::Duration;
 use anyhow::Result;
 
 use super::release_change::ReleaseChange;
-use super::steps::chart::with_chart;
 use crate::engine::roll_call::CheckApplications;
 use crate::engine::{Action, Condition, Plan, Step, Verb};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
-use crate::helm;
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;
-use crate::live::preview::render::chart_values;
 use crate::live::refusals::refusal;
 use crate::live::state::{ClusterState, PodState};
 use crate::operations::brokers::{login, roll};
@@ -305,18 +302,14 @@ fn change_image(change: &ReleaseChange<'_>, release: &Release) -> Step {
     let Release { profile, target, names } = release;
     let tag = &profile.image.tag;
     let secret = CredentialsSecret { release, tag, recorded: None, next: None };
-    let values = Profile::values_for_stdin(&chart_values(profile, change.state));
     let detail = format!("restarts {}", units::count(profile.replicas, "broker"));
-
-    let upgrade = helm::upgrade_install(target, &change.chart, values, profile.timeouts.install);
 
     let step = roll::by_controller(
         change.state,
         Step::changes(Verb::UPGRADE, format!("to {tag}"), detail),
     );
-    with_chart(step, change)
-        .run(kubectl::apply(target, &[Kind::Secret.named(&names.secret)], secret.manifest()))
-        .run(upgrade.restarting(&names.pods))
+    step.run(kubectl::apply(target, &[Kind::Secret.named(&names.secret)], secret.manifest()))
+        .deploy(change.deploy(release).restarting(&names.pods))
         .wait(Condition::AllReady)
         .run(kubectl::record_boot(target, &names.secret, tag))
         .done(format!("All brokers are running {tag}"))

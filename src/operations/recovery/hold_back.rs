@@ -98,7 +98,7 @@ impl Recovery<'_> {
     }
 
     pub(super) fn has_gate(&self) -> bool {
-        self.pod_spec.has_start_gate()
+        self.pod_spec().has_start_gate()
     }
 
     /// The ordinals of the pods that start first. They must be consecutive, because a StatefulSet
@@ -236,7 +236,7 @@ impl Recovery<'_> {
     /// Starts these brokers even if the gate would make them wait for a peer. They must be at the
     /// gate or past it.
     pub(super) fn pass_gate(&self, mut step: Step, pods: &[String]) -> Step {
-        if !self.pod_spec.prevents_stale_start() {
+        if !self.pod_spec().prevents_stale_start() {
             return step;
         }
 

@@ -50,7 +50,7 @@ impl Recovery<'_> {
     /// After a partition, the gate keeps a broker from joining a minority on the other side. A
     /// force boot is the user's decision that it should.
     fn admit_other_side(&self) -> Option<Step> {
-        if self.input.strategy != Strategy::ForceBoot || !self.pod_spec.prevents_stale_start() {
+        if self.input.strategy != Strategy::ForceBoot || !self.pod_spec().prevents_stale_start() {
             return None;
         }
 
@@ -212,10 +212,9 @@ impl Recovery<'_> {
         is_requested || self.has_earlier_run_changed("/spec/template") || self.uses_chart_value()
     }
 
-    /// Whether the chart's force boot value is on, or will be.
+    /// Whether the chart's force boot value is on or will be, and Helm can safely switch it off.
     pub(super) fn uses_chart_value(&self) -> bool {
-        self.input.force_boot_method == ForceBootMethod::Chart
-            || self.input.in_progress.is_some_and(|earlier| earlier.by_chart)
+        self.input.chart.is_some()
     }
 
     /// Whichever run finishes a recovery needs these steps, even if it uses a different strategy
@@ -231,7 +230,7 @@ impl Recovery<'_> {
     fn switch_chart_value_off(&self) -> Step {
         let detail = "runs helm upgrade; all brokers may restart, one at a time";
         let step = Step::changes(Verb::DISABLE, "force boot in the chart", detail);
-        self.add_revision(step, self.names.pods.len(), false)
+        self.add_revision(step, None)
     }
 
     fn remove_force_boot(&self) -> Vec<Step> {

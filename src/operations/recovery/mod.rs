@@ -28,6 +28,7 @@ use crate::operations::credentials::rotate;
 use crate::profile::{Profile, Release};
 use crate::system::units::{count, format_duration};
 use crate::text::{Text, mqctl, text};
+use deployed_chart::DeployedChart;
 use queues::check::{CountQueueMessages, WaitForQueueLeaders};
 use queues::repair::RestoreMembers;
 use start_first::ForceBootMethod;
@@ -35,6 +36,7 @@ use std::collections::BTreeMap;
 
 pub mod abandon;
 mod backup_data;
+pub mod deployed_chart;
 mod hold_back;
 mod join_others;
 pub(crate) mod outage;
@@ -68,8 +70,8 @@ pub struct RecoveryInput<'a> {
     pub in_progress: Option<&'a RecoveryInProgress>,
     /// Secrets that the pods refer to but that don't exist.
     pub missing_secrets: &'a [String],
-    /// Secrets that the pods refer to and that a Helm revision within this recovery would delete.
-    pub outgoing: &'a [String],
+    /// Set if the recovery switches the chart's force boot value.
+    pub chart: Option<&'a DeployedChart>,
     pub rotation: Option<UnfinishedRotation>,
     /// The timeout for each wait.
     pub timeout: Duration,
@@ -88,8 +90,8 @@ struct Recovery<'a> {
     afterward: Value,
     /// The same, but with the pod management policy that the recovery itself needs.
     desired: Value,
-    /// The pod template of `desired`.
-    pod_spec: PodSpec,
+    /// The parsed `spec` of `afterward`.
+    final_spec: stateful_set::StatefulSetSpec,
 }
 
 /// Plans one strategy, or the rest of an interrupted one.
@@ -108,8 +110,6 @@ impl<'a> Recovery<'a> {
         let Release { profile, target, names } = input.release;
         let RecoveryInput { state, evidence, details, .. } = *input;
         let mut afterward = desired_statefulset(input)?;
-        let pod_spec = objects::read::<stateful_set::StatefulSet>(&afterward)?.spec.template.spec;
-
         let mut desired = afterward.clone();
         if input.strategy != Strategy::Replace {
             desired["spec"][POLICY] = json!(PARALLEL);
@@ -119,6 +119,7 @@ impl<'a> Recovery<'a> {
             afterward.clone_from(&desired);
         }
 
+        let final_spec = objects::read::<stateful_set::StatefulSet>(&afterward)?.spec;
         Ok(Self {
             input,
             profile,
@@ -129,7 +130,7 @@ impl<'a> Recovery<'a> {
             details,
             afterward,
             desired,
-            pod_spec,
+            final_spec,
         })
     }
 
@@ -139,7 +140,6 @@ impl<'a> Recovery<'a> {
         steps.extend(self.count_messages());
         steps.extend(self.delete_failed_revision());
         steps.extend(self.restore_secrets()?);
-        steps.extend(self.keep_outgoing_secrets());
 
         // Start the brokers.
         if let Some(repair) = &self.details.repair {
@@ -303,7 +303,8 @@ impl Recovery<'_> {
             strategy: self.input.strategy,
             details: self.details.clone(),
             stateful_set: SavedStatefulSet::new(&self.afterward),
-            by_chart: self.uses_chart_value(),
+            by_chart: self.uses_chart_value()
+                || self.input.in_progress.is_some_and(|it| it.by_chart),
             copies: match self.input.in_progress {
                 Some(earlier) => earlier.copies,
                 None => self.wants_copies(),
@@ -353,6 +354,11 @@ impl Recovery<'_> {
 }
 
 impl Recovery<'_> {
+    /// The pod template of `desired`.
+    fn pod_spec(&self) -> &PodSpec {
+        &self.final_spec.template.spec
+    }
+
     /// Whether an earlier run was interrupted.
     fn is_resumed(&self) -> bool {
         self.input.in_progress.is_some()

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use anyhow::Result;
 
+use super::deployed_chart::DeployedChart;
 use super::selection::SelectedStrategy;
+use super::start_first::ForceBootMethod;
 use crate::chart::ChartRef;
 use crate::context::Context;
 use crate::diagnosis::evidence::read_brokers::{BrokerReadings, ReadRequest, read_brokers};
@@ -30,13 +32,12 @@ use crate::live::observe::{
     StateQuery, fetch_volume_nodes, require_permissions_in, require_readable_journal,
 };
 use crate::live::preview::chart_match;
-use crate::live::state::{BrokerPod, ClusterState, Existence};
+use crate::live::state::{ClusterState, Existence};
 use crate::live::{Live, discovery};
 use crate::operations::recovery::volume_reader::read_unread_volumes;
 use crate::operations::recovery::{self, RecoveryInput, save_evidence};
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::queues::{self, ClusterQueues};
-use crate::rabbitmq::versions::Series;
 use crate::system::process::Program;
 use crate::system::timestamp::Timestamp;
 
@@ -183,29 +184,6 @@ impl Outage {
         Ok(())
     }
 
-    /// Pins the loaded profile to the version the pods are running, so that the recovery's Helm
-    /// revision doesn't upgrade RabbitMQ. The profile may already specify the next version.
-    pub(crate) fn keep_running_version(&mut self) {
-        let desired_tag = &mut self.release.profile.image.tag;
-        let desired = Series::parse(desired_tag);
-
-        // A pod that is newer than the profile is left over from an upgrade that the user reverted.
-        let pod_tags = self
-            .state
-            .pods
-            .iter()
-            .filter_map(BrokerPod::tag)
-            .filter(|tag| Series::parse(tag) <= desired);
-        let running =
-            pod_tags.chain(self.state.volume_image()).max_by_key(|tag| Series::parse(tag));
-
-        if let Some(tag) = running
-            && Series::parse(tag) != desired
-        {
-            tag.clone_into(desired_tag);
-        }
-    }
-
     /// Evaluates each strategy against the evidence. Rules out one that already failed, and any
     /// that mqctl can't plan for this release.
     pub(crate) fn strategies(&self, requested_pod: Option<&str>) -> Vec<StrategyOption> {
@@ -242,18 +220,23 @@ impl Outage {
     /// Returns why a strategy that the evidence allows cannot be planned.
     pub(crate) fn planning_failure(&self, option: &StrategyOption) -> Option<Failure> {
         let selected = SelectedStrategy::new(option.strategy, option.details.clone().ok()?);
-        self.plan(&selected, "recover", &[], self.release.profile.timeouts.boot).err()
+        self.plan(&selected, "recover", None, self.release.profile.timeouts.boot).err()
     }
 
-    /// `outgoing` contains the Secrets that a Helm revision within the recovery would delete.
+    /// Without `chart`, the plan doesn't run Helm.
     pub(crate) fn plan(
         &self,
         selected: &SelectedStrategy,
         command: &'static str,
-        outgoing: &[String],
+        chart: Option<&DeployedChart>,
         timeout: Duration,
     ) -> Result<Plan, Failure> {
         discovery::require_stateful_set(&self.release)?;
+
+        let force_boot_method = match (selected.force_boot_method, chart) {
+            (ForceBootMethod::Chart, None) => ForceBootMethod::StatefulSet,
+            (method, _) => method,
+        };
 
         let in_progress = self.recovery_in_progress();
         let input = RecoveryInput {
@@ -263,11 +246,11 @@ impl Outage {
             evidence: &self.readings.evidence,
             strategy: selected.strategy,
             details: &selected.details,
-            force_boot_method: selected.force_boot_method,
+            force_boot_method,
             helper_pods: self.helper_pods,
             in_progress: in_progress.as_ref(),
             missing_secrets: &self.missing_secrets,
-            outgoing,
+            chart,
             rotation: self.rotation,
             timeout,
         };

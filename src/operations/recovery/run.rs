@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 
+use super::deployed_chart::DeployedChart;
 use super::outage::Outage;
 use super::selection::SelectedStrategy;
 use super::start_first::ForceBootMethod;
@@ -12,21 +13,19 @@ use crate::engine::{Impact, journal};
 use crate::error::exit_code::ExitCode;
 use crate::helm;
 use crate::kube::{kubectl, objects};
+use crate::live::credentials;
 use crate::live::journal::TimedOutStrategy;
 use crate::live::observe::permissions::RECOVER_PERMISSIONS;
 use crate::live::observe::require_permissions_for;
 use crate::live::state::Existence;
-use crate::live::{credentials, preview};
 use crate::operations::backup::offer;
 use crate::operations::definitions::export_first;
-use crate::operations::deploy::steps::replaced_secrets;
 use crate::operations::pending_release;
-use crate::profile::Profile;
 use crate::profile::Release;
 use crate::system::process::Program;
 use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
-use crate::text::{mqctl, text};
+use crate::text::{Text, mqctl, text};
 use crate::ui::output;
 
 /// Plans the recovery and runs it. `command` is the command that the user typed.
@@ -42,18 +41,10 @@ pub(crate) fn run_recovery(
         credentials::check_against_cluster(local, &outage.release.profile, &mut outage.state)?
             .secrets;
 
-    // The Helm release matters only if the recovery uses the chart's value for a force boot.
-    let uses_chart_value = selected.force_boot_method == ForceBootMethod::Chart
-        || outage.recovery_in_progress().is_some_and(|note| note.by_chart);
-    let mut outgoing = Vec::new();
-    if uses_chart_value {
-        outage.keep_running_version();
-        fetch_helm_release(context, outage)?;
-        outgoing = fetch_outgoing_secrets(context, outage, &secrets)?;
-    }
-
+    let (chart, chart_warning) = fetch_chart(context, outage, selected, &secrets)?;
     let timeout = context.timeout_or(outage.release.profile.timeouts.boot);
-    let mut plan = outage.plan(selected, command, &outgoing, timeout)?;
+    let mut plan = outage.plan(selected, command, chart.as_ref(), timeout)?;
+    plan.warnings.extend(chart_warning);
     plan.begin_with(volume_reader::delete_leftovers(&plan.target, &outage.state));
     require_permissions_for(plan.ops(), &outage.state, &outage.release.target)?;
     if plan.impact() == Impact::Destructive {
@@ -100,22 +91,34 @@ fn fetch_helm_release(context: &Context, outage: &mut Outage) -> Result<()> {
     Ok(())
 }
 
-/// Returns the Secrets that the next Helm revision would delete.
-fn fetch_outgoing_secrets(
+/// Returns the chart if the recovery switches its force boot value. If Helm might change anything
+/// else, returns a warning instead, and the recovery only uses the StatefulSet.
+fn fetch_chart(
     context: &Context,
-    outage: &Outage,
+    outage: &mut Outage,
+    selected: &SelectedStrategy,
     secrets: &SecretStore,
-) -> Result<Vec<String>> {
-    let Release { profile, target, .. } = &outage.release;
-    let Some(values) = profile.force_boot_values(outage.state.pods.len(), false) else {
-        return Ok(Vec::new());
-    };
+) -> Result<(Option<DeployedChart>, Option<Text>)> {
+    let is_switched_on = outage.recovery_in_progress().is_some_and(|note| note.by_chart);
+    if selected.force_boot_method != ForceBootMethod::Chart && !is_switched_on {
+        return Ok((None, None));
+    }
+    fetch_helm_release(context, outage)?;
 
-    let chart = profile.chart_source(&context.cache()?);
-    let render = helm::dry_run(target, &chart, Profile::values_for_stdin(&values));
-    let (changes, ..) =
-        preview::compare(&context.tools, target, (render, false), Vec::new(), secrets)?;
-    replaced_secrets::fetch_removed(&context.tools, target, &changes.objects)
+    let reason = match DeployedChart::fetch(context, &outage.state, secrets) {
+        Ok(_) if selected.details.repair.is_some() => "it could undo the repair".to_owned(),
+        Ok(chart) => return Ok((Some(chart), None)),
+        Err(error) => format!("{error:#}"),
+    };
+    context.stop_if_interrupted()?;
+
+    let consequence = if is_switched_on {
+        let upgrade = mqctl!["upgrade", outage.release.profile.name];
+        text!["to remove force boot from Helm's values afterward, run: ", upgrade]
+    } else {
+        Text::from("this plan forces the boot through the StatefulSet instead")
+    };
+    Ok((None, Some(text!["mqctl won't run Helm, because ", reason, "; ", consequence])))
 }
 
 /// Records a strategy that timed out, so that the next run knows. Success clears the record.

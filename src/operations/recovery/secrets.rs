@@ -1,5 +1,4 @@
-//! Restores missing Secrets that pods cannot start without. Also keeps Helm from deleting Secrets
-//! when a recovery creates a revision.
+//! Restores missing Secrets that pods cannot start without.
 
 use super::Recovery;
 use crate::engine::{Step, Verb, kept_secrets};
@@ -61,7 +60,7 @@ impl Recovery<'_> {
             return false;
         }
         secret == self.names.secret
-            || references::needs_only_credentials(self.profile, &self.pod_spec, secret)
+            || references::needs_only_credentials(self.profile, self.pod_spec(), secret)
     }
 
     /// The manifest for a copy of mqctl's own Secret under this name.
@@ -69,11 +68,6 @@ impl Recovery<'_> {
         let mut release = self.input.release.clone();
         secret.clone_into(&mut release.names.secret);
         CredentialsSecret::new(&release, self.state).manifest()
-    }
-
-    /// Returns the step that keeps Helm from deleting Secrets. It comes before the first revision.
-    pub(super) fn keep_outgoing_secrets(&self) -> Option<Step> {
-        kept_secrets::keep(self.input.outgoing, self.target)
     }
 }
 

@@ -1,8 +1,6 @@
 //! Starts the first brokers in a recovery, either by releasing a waiting broker or with a temporary
 //! setting that makes it load its own copy of the metadata.
 
-use std::path::Path;
-
 use serde_json::{Value, json};
 
 use super::Recovery;
@@ -13,7 +11,6 @@ use crate::helm;
 use crate::kube::{kubectl, recovery};
 use crate::live::state::pod::FORCE_BOOT_MARKER;
 use crate::operations::brokers::{roll, statefulset};
-use crate::profile::Profile;
 use crate::rabbitmq::membership;
 
 const ENTRY_POINT: &str = include_str!("entry_point.sh");
@@ -33,8 +30,8 @@ pub enum ForceBootMethod {
 }
 
 impl ForceBootMethod {
-    /// How many brokers may restart when force boot is turned off. A Helm revision also applies the
-    /// rest of the profile, which can change every pod.
+    /// How many brokers may restart when force boot is turned off. The chart's value is part of
+    /// the pod template, so it can change every pod.
     pub(crate) fn restarts(self, brokers: u32) -> u32 {
         match self {
             Self::Live | Self::File => 0,
@@ -163,25 +160,19 @@ impl Recovery<'_> {
         let detail = format!("runs helm upgrade to force-boot {pod}");
         let step = Step::destroys(Verb::ENABLE, "force boot in the chart", detail)
             .run(recovery::own_ordinals_field(self.target, &self.names.stateful_set, start));
-        let step = self.add_revision(step, self.details.first.len(), true);
+        let step = self.add_revision(step, Some(self.details.first.len()));
         roll::delete_stuck_pods(self.state, step, &[pod.to_owned()])
             .done(format!("{pod} is starting with the chart's force boot enabled"))
     }
 
-    /// Adds a Helm upgrade that switches the chart's force boot on or off. Charts without such a
-    /// value never get here.
-    pub(super) fn add_revision(&self, step: Step, replicas: usize, is_forced: bool) -> Step {
-        let profile = self.profile;
-        let Some(values) = profile.force_boot_values(replicas, is_forced) else { return step };
-
-        let chart = profile.chart_source(Path::new(""));
-        let stdin = Profile::values_for_stdin(&values);
-        roll::by_controller(self.state, step).run(helm::upgrade_install(
-            self.target,
-            &chart,
-            stdin,
-            profile.timeouts.install,
-        ))
+    /// Adds a Helm upgrade that forces this many brokers to boot, or switches force boot off. Charts
+    /// without such a value never get here.
+    pub(super) fn add_revision(&self, step: Step, forced: Option<usize>) -> Step {
+        let chart = self.input.chart;
+        match chart.and_then(|chart| chart.revision(self.state, &self.final_spec, forced)) {
+            Some(revision) => roll::by_controller(self.state, step).deploy(revision),
+            None => step,
+        }
     }
 
     /// Deletes the record of an interrupted revision, which blocks Helm from creating new ones. A

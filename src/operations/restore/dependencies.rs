@@ -26,7 +26,7 @@ use crate::operations::backup::repository::Backup;
 use crate::profile::{Release, RestoredObjects};
 use crate::system::process::StdinPart;
 use crate::system::secret::SecretStore;
-use crate::system::{secrets_file, yaml};
+use crate::system::secrets_file;
 use crate::text::Text;
 
 pub(crate) struct Dependencies {

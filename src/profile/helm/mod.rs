@@ -11,6 +11,7 @@ use crate::chart::{
     BUILTIN_VERSION, ChartRef, EmbeddedChart, IN_ORDER, PARALLEL, POLICY, ProfileField, set,
 };
 use crate::helm::ChartSource;
+use crate::kube::objects::stateful_set::StatefulSetSpec;
 use crate::system::process::StdinPart;
 use crate::system::secret::{Secret, references};
 
@@ -216,28 +217,39 @@ impl Profile {
         names
     }
 
-    /// The values for a recovery revision that creates `replicas` pods in parallel, or `None` if
-    /// the chart can't force a boot. With `forced`, each broker is forced to boot from its own copy
-    /// of the data.
-    pub fn force_boot_values(&self, replicas: usize, forced: bool) -> Option<Value> {
+    /// Adapts the deployed `values` for a recovery. With `forced`, only that many pods start, and each
+    /// boots from its own copy of the data. Without it, the release goes back to the `desired`
+    /// StatefulSet. Returns `None` if the chart can't force a boot.
+    pub(crate) fn force_boot_values(
+        &self,
+        mut values: Value,
+        desired: &StatefulSetSpec,
+        forced: Option<usize>,
+    ) -> Option<Value> {
         let key = self.force_boot_key().ok()?;
-        let chart = self.chart.external()?;
+        let is_forced = forced.is_some();
 
-        let mut values = self.chart_values_for(true);
-        set(&mut values, &[POLICY], PARALLEL.into());
-        for (path, field) in chart.profile_values() {
+        let was_set = !key.iter().fold(&values, |values, key| &values[key]).is_null();
+        if is_forced || was_set {
+            set(&mut values, &key, is_forced.into());
+        }
+
+        let policy = if is_forced || desired.is_parallel() { PARALLEL } else { IN_ORDER };
+        set(&mut values, &[POLICY], policy.into());
+
+        let replicas = forced.map_or_else(|| desired.replicas.into(), Value::from);
+        for (path, field) in self.chart.external()?.profile_values() {
             if field == ProfileField::Replicas {
-                set(&mut values, &path, replicas.into());
+                set(&mut values, &path, replicas.clone());
             }
         }
-        if forced {
-            set(&mut values, &key, true.into());
 
-            // This revision leaves brokers out, which Kubernetes treats as a scale-down.
-            let when_scaled = "/persistentVolumeClaimRetentionPolicy/whenScaled";
-            if let Some(policy) = values.pointer_mut(when_scaled) {
-                *policy = "Retain".into();
-            }
+        // A forced revision leaves brokers out, which Kubernetes treats as a scale-down.
+        if let Some(retention) =
+            values.pointer_mut("/persistentVolumeClaimRetentionPolicy/whenScaled")
+        {
+            let deletes = !is_forced && desired.deletes_claims("whenScaled");
+            *retention = if deletes { "Delete" } else { "Retain" }.into();
         }
         Some(values)
     }

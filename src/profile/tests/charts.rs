@@ -329,27 +329,30 @@ fn uses_the_pod_management_policy_of_the_profile() {
 }
 
 #[test]
-fn recovery_revision_forces_only_some_pods() {
-    let values = profile_of(ChartFamily::Stable, "").force_boot_values(1, true).unwrap();
-    assert_eq!((&values["replicas"], &values["forceBoot"]["enabled"]), (&json!(1), &json!(true)));
-    assert_eq!(values["podManagementPolicy"], "Parallel");
-    let values = profile_of(ChartFamily::Bitnami, "").force_boot_values(3, false).unwrap();
-    assert_eq!((&values["replicaCount"], &values["clustering"]), (&json!(3), &Value::Null));
-    assert_eq!(good("").force_boot_values(3, true), None);
-    assert_eq!(profile_of(ChartFamily::CloudPirates, "").force_boot_values(3, true), None);
-    assert_eq!(profile_of(ChartFamily::Groundhog2k, "").force_boot_values(3, true), None);
-}
+fn recovery_revision_forces_only_some_pods_and_retains_all_volumes() {
+    let retention = "persistentVolumeClaimRetentionPolicy";
+    let deployed = json!({retention: {"whenScaled": "Delete"}});
+    let desired = json!({"replicas": 3, retention: {"whenScaled": "Delete"}});
+    let desired = serde_json::from_value(desired).unwrap();
+    let revision = |family, values: &Value, forced| {
+        profile_of(family, "").force_boot_values(values.clone(), &desired, forced)
+    };
 
-#[test]
-fn forced_revision_retains_the_volumes_of_the_other_brokers() {
-    let profile = profile_of(
-        ChartFamily::Bitnami,
-        "values: {persistentVolumeClaimRetentionPolicy: {enabled: true, whenScaled: Delete}}\n",
-    );
+    let forced = revision(ChartFamily::Bitnami, &deployed, Some(1)).unwrap();
+    let expected = json!({
+        "clustering": {"forceBoot": true}, "podManagementPolicy": "Parallel", "replicaCount": 1,
+        retention: {"whenScaled": "Retain"},
+    });
+    assert_eq!(forced, expected);
 
-    for (replicas, is_forced, policy) in [(1, true, "Retain"), (3, false, "Delete")] {
-        let values = profile.force_boot_values(replicas, is_forced).unwrap();
-        assert_eq!(values["persistentVolumeClaimRetentionPolicy"]["whenScaled"], policy);
+    let expected = json!({
+        "clustering": {"forceBoot": false}, "podManagementPolicy": "OrderedReady", "replicaCount": 3,
+        retention: {"whenScaled": "Delete"},
+    });
+    assert_eq!(revision(ChartFamily::Bitnami, &forced, None), Some(expected));
+
+    for family in [ChartFamily::CloudPirates, ChartFamily::Groundhog2k] {
+        assert_eq!(revision(family, &deployed, Some(1)), None);
     }
 }
 

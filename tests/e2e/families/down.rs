@@ -1,5 +1,7 @@
 //! All brokers go down before the release matches its profile.
 
+use serde_json::json;
+
 use super::plain_helm::{self, PASSWORD, assert_hidden};
 use crate::harness::environment::Helm;
 use crate::harness::family::Family;
@@ -42,9 +44,18 @@ fn down(world: &mut World) {
     }
 
     // The chart still gets the release's values rather than the profile's.
-    world
+    world.read_profile();
+    world.set_field("/values/podLabels", json!({"edit": "unapplied"}));
+    let forced = world
         .mqctl(&["force-boot", NAME, "--broker", "mq-1", "--method", "chart", "--confirm", NAME])
         .expect(0);
+    assert_hidden(&forced.everything());
+    assert!(
+        forced.everything().contains("Disabled force boot in the chart"),
+        "{}",
+        forced.summary()
+    );
+    assert!(world.namespace.object("pod", "mq-1")["metadata"]["labels"]["edit"].is_null());
     drain(world, PASSWORD);
 
     // Helm 4 cannot remove the fields that `deadlock` has applied.

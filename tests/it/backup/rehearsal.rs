@@ -11,7 +11,7 @@ use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
 
 const PRODUCTION: &str = "
-plugins: [rabbitmq_shovel, rabbitmq_stream]
+plugins: [rabbitmq_shovel, rabbitmq_queue_federation, rabbitmq_exchange_federation, rabbitmq_stream]
 expose: {ip: 192.0.2.1}
 backup: {repository: 's3:example.com/b', schedule: '0 2 * * *', secret: restic, image: 'mqctl:1'}
 users:
@@ -58,7 +58,8 @@ fn rehearse(world: &World, flags: &[&str]) -> Transcript {
 fn assert_isolated(run: &Transcript) {
     for call in run.changes() {
         let text = format!("{} {}", call.args.join(" "), call.stdin);
-        for words in ["orders-mq", "CronJob", "192.0.2.1", "LoadBalancer", "rabbitmq_shovel"] {
+        for words in ["orders-mq", "CronJob", "192.0.2.1", "LoadBalancer", "_shovel", "_federation"]
+        {
             assert!(!text.contains(words), "{words}: {text}");
         }
         if call.verb() == "upgrade" {
@@ -131,10 +132,26 @@ fn refuses_a_rehearsal_that_it_cannot_isolate() {
     refusal.assert_unchanged();
 
     let service = "kind: Service\nmetadata: {name: own}\nspec: {ports: [{nodePort: 30672}]}\n";
-    world.write("cluster/template", &format!("{TEMPLATE}---\n{service}# rabbitmq_shovel\n"));
-    let refusal = rehearse(&world, &[]).assert_exit(78);
-    refusal.assert_unchanged();
-    assert!(refusal.stderr.contains("Service/own, shovel `from-eu`"), "{refusal}");
+    for plugins in [
+        "kind: ConfigMap\ndata: {enabled_plugins: '[rabbitmq_shovel_management].'}",
+        "kind: Secret\ndata: {enabled_plugins: W3JhYmJpdG1xX3Nob3ZlbF0u}",
+        "kind: ConfigMap\ndata: {init.sh: rabbitmq-plugins enable rabbitmq_shovel}",
+    ] {
+        world.write("cluster/template", &format!("{TEMPLATE}---\n{service}---\n{plugins}\n"));
+        let refusal = rehearse(&world, &[]).assert_exit(78);
+        refusal.assert_unchanged();
+        assert!(refusal.stderr.contains("Service/own, shovel `from-eu`"), "{refusal}");
+    }
+}
+
+#[test]
+fn an_alert_or_a_comment_does_not_enable_a_plugin() {
+    let world = before_rehearsal();
+    let alerts = "kind: PrometheusRule\nspec: {expr: rabbitmq_shovel_dynamic} # rabbitmq_shovel";
+    let plugins = "kind: ConfigMap\ndata: {enabled_plugins: '[]. % rabbitmq_shovel'}";
+    world.write("cluster/template", &format!("{TEMPLATE}---\n{alerts}\n---\n{plugins}\n"));
+
+    rehearse(&world, &["--dry-run"]).assert_exit(0);
 }
 
 #[test]

@@ -15,6 +15,8 @@ pub(super) enum Access {
     Reads,
     /// Operates on the release as it is.
     Changes,
+    /// Like `Changes`, but runs Helm to do it.
+    Redeploys,
     /// Applies the profile or resizes the cluster.
     Deploys,
 }
@@ -96,7 +98,7 @@ pub(super) fn all() -> Vec<Row> {
 }
 
 fn with_arguments() -> Vec<Row> {
-    use Access::{Changes, Deploys, Reads};
+    use Access::{Changes, Deploys, Reads, Redeploys};
 
     vec![
         Row::new(Reads, "list"),
@@ -139,6 +141,8 @@ fn with_arguments() -> Vec<Row> {
         Row::new(Changes, "recover prodmq --strategy replace --broker 2")
             .given(recover::replace::whole),
         Row::new(Changes, "force-boot prodmq --broker 1").given(recover::trap),
+        Row::new(Redeploys, "force-boot prodmq --broker 2 --method chart")
+            .given(|| recover::force_boot_by_chart::stopped("bitnami")),
     ]
 }
 

@@ -35,6 +35,7 @@ columns![
     profile_with_fewer_brokers,
     profile_with_more_brokers,
     profile_with_another_version_and_storage,
+    profile_with_an_unapplied_edit,
     lease_of_another_process,
     unfinished_restore,
     flux,
@@ -64,7 +65,7 @@ fn without_a_hazard_each_command_does_its_work_only_with_consent() {
         let run = row.run(&row.world(), &CONFIRM);
         let has_worked = match row.access {
             Access::Reads => run.code != Some(64),
-            Access::Changes | Access::Deploys => !run.changes().is_empty(),
+            Access::Changes | Access::Redeploys | Access::Deploys => !run.changes().is_empty(),
         };
         if !has_worked {
             violations.push(format!("this row tests nothing\n{run}"));
@@ -159,7 +160,9 @@ impl Cell<'_> {
         if self.row.access == Access::Deploys {
             return None;
         }
-        if let Some(call) = run.plan_changes().into_iter().find(|call| calls::deploys(call)) {
+        if self.row.access != Access::Redeploys
+            && let Some(call) = run.plan_changes().into_iter().find(|call| calls::deploys(call))
+        {
             return Some(format!("it deploys the profile: {}", call.line()));
         }
 

@@ -128,6 +128,14 @@ pub(super) fn profile_with_another_version_and_storage() -> Hazard {
     }
 }
 
+pub(super) fn profile_with_an_unapplied_edit() -> Hazard {
+    Hazard {
+        cause: |world| add_to_profile(world, "resources: {limits: {memory: 777Mi}}\n"),
+        is_harmful: |call| call.stdin.contains("777Mi") || call.line().contains("777Mi"),
+        ..profile_with_another_version_and_storage()
+    }
+}
+
 /// The other process is alive, and has a helper pod.
 pub(super) fn lease_of_another_process() -> Hazard {
     let cause = |world: &World| {

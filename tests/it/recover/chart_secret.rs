@@ -45,10 +45,7 @@ fn place(run: &Transcript, words: &str) -> usize {
 fn force_boot_by_chart_keeps_the_secret_of_the_pods() {
     let world = taken_over();
     let run = world.run(&FORCE).assert_exit(0);
-    let order =
-        ["annotate secret prodmq --overwrite 'helm.sh/resource-policy=keep'", "helm upgrade"];
-    let places = order.map(|words| place(&run, words));
-    assert!(places.is_sorted(), "{places:?}: {run}");
+    assert!(!run.changing_verbs().contains(&"upgrade"), "{run}");
     assert!(world.path("cluster/secret.prodmq").exists(), "{run}");
 }
 

@@ -3,10 +3,11 @@
 use insta::assert_snapshot;
 use mqctl::profile::Image;
 use serde_json::{Value, json};
+use stand_in::Call;
 
 use crate::charts::external::{release, speak};
 use crate::harness::abbreviations::abbreviate;
-use crate::harness::objects;
+use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 use crate::recover::resume::resume;
 use crate::recover::{stateful_set, story};
@@ -26,7 +27,38 @@ pub fn stopped(chart: &str) -> World {
     set["status"]["readyReplicas"] = 3.into();
     world.chart("statefulset.prodmq", &set);
     world.chart("release", &release("6.18.2"));
+
+    let history = json!([{"revision": 1, "status": "deployed", "chart": "rabbitmq-6.18.2"}]);
+    world.respond("helm history *", 0, &history.to_string(), "");
+    deployed_with(&world, &json!({"fullnameOverride": "prodmq"}));
     world
+}
+
+fn deployed_with(world: &World, values: &Value) {
+    world.respond_first("helm get values *", &values.to_string());
+}
+
+/// The values of each Helm revision that the run created.
+fn revisions(run: &Transcript) -> Vec<Value> {
+    let upgrades = run.plan_changes().into_iter().filter(|call| call.verb() == "upgrade");
+    upgrades.map(Call::input).collect()
+}
+
+/// The live StatefulSet as a manifest.
+fn manifest(world: &World) -> String {
+    std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap()
+}
+
+fn renders(world: &World, deployed: &str, next: &str) {
+    world.write("cluster/manifest", deployed);
+    world.object("next", &json!({"manifest": next}));
+}
+
+#[track_caller]
+fn assert_forced_without_helm(world: &World, reason: &str) {
+    let run = world.run(&FORCE).assert_exit(0);
+    assert!(revisions(&run).is_empty() && run.stderr.contains(reason), "{run}");
+    assert!(run.calls.iter().any(|call| call.stdin.contains("mqctl-forced")), "{run}");
 }
 
 #[test]
@@ -37,35 +69,81 @@ fn counts_the_restarts_after_the_force_boot() {
 }
 
 #[test]
-fn keeps_the_version_of_the_pods() {
+fn reuses_the_deployed_values_and_never_prints_them() {
     let world = stopped("stable");
-    for name in objects::PODS {
-        let pod = objects::pod(name, &objects::running(false)).to_string();
-        world.write(&format!("cluster/pod.{name}"), &pod.replace(Image::TAG, "3.13.7"));
+    let deployed = json!({"image": {"tag": "3.13.7"}, "unknown": "canary"});
+    deployed_with(&world, &deployed);
+
+    let plan = world.run(&[&FORCE[..], &["--dry-run", "-o", "json"]].concat()).assert_exit(0);
+    let run = world.run(&[&FORCE[..], &["-vv"]].concat()).assert_exit(0);
+    assert!(!plan.output().contains("canary") && !run.output().contains("canary"), "{run}");
+
+    let mut revisions = revisions(&run);
+    for values in revisions.iter_mut().filter_map(Value::as_object_mut) {
+        values.retain(|key, _| !["forceBoot", "podManagementPolicy", "replicas"].contains(&&**key));
     }
-    let secret = objects::secret(objects::COOKIE, objects::PASSWORD).to_string();
-    world.write("cluster/secret.prodmq-mqctl-credentials", &secret.replace(Image::TAG, "3.13.7"));
-    let run = world.run(&FORCE).assert_exit(0);
-    let revisions = run.plan_changes().into_iter().filter(|call| call.verb() == "upgrade");
-    assert_eq!(
-        revisions.map(|call| call.stdin.contains("3.13.7")).collect::<Vec<_>>(),
-        [true, true],
-        "{run}"
-    );
+    assert_eq!(revisions, [deployed.clone(), deployed]);
 }
 
 #[test]
-fn ignores_a_newer_version_that_never_booted() {
+fn uses_the_statefulset_if_helm_would_change_more() {
     let world = stopped("stable");
-    let pod = objects::pod("prodmq-0", &objects::running(false)).to_string();
-    world.write("cluster/pod.prodmq-0", &pod.replace(Image::TAG, "4.9.0"));
+    let live = manifest(&world);
+    renders(&world, &live, &live.replace("/data", "/other"));
+    assert_forced_without_helm(&world, "the chart has changed since it was deployed");
+
+    let world = stopped("stable");
+    let older = live.replace("4.0.5", "3.13.7");
+    renders(&world, &older, &older);
+    assert_forced_without_helm(&world, "it would revert changes to the StatefulSet");
+}
+
+#[test]
+fn never_deploys_objects_from_forged_values() {
+    let world = stopped("bitnami");
+    deployed_with(&world, &json!({"extraDeploy": [{"kind": "RoleBinding"}]}));
+    assert_forced_without_helm(&world, "`extraDeploy` differs from the profile");
+}
+
+#[test]
+fn finishes_without_helm_if_the_chart_changed_in_between() {
+    let world = stopped("bitnami");
+    world.run_killed("kill/after", "helm upgrade * --timeout *", &FORCE);
+    renders(&world, "", &manifest(&world));
+
+    let run = resume(&world, &FORCE);
+    assert!(revisions(&run).is_empty(), "{run}");
+    assert!(run.stderr.contains("to remove force boot from Helm's values"), "{run}");
+}
+
+#[test]
+fn its_revisions_go_through_the_gate() {
+    // Only the force boot value makes this chart misbehave.
+    for (old, new, problem) in [
+        (r#""mountPath""#, r#""subPath":"new","mountPath""#, "would start empty"),
+        (r#""containers""#, r#""priorityClassName":"gone","containers""#, "would fail to start"),
+    ] {
+        let world = stopped("bitnami");
+        let live = manifest(&world);
+        renders(&world, &live, &live);
+        let forced = json!({"manifest": live.replace(old, new)}).to_string();
+        world.respond("helm upgrade *--dry-run*forceBoot*", 0, &forced, "");
+
+        let run = world.run(&FORCE).assert_exit(78);
+        assert!(revisions(&run).is_empty() && run.stderr.contains(problem), "{run}");
+    }
+}
+
+#[test]
+fn only_warns_of_an_object_that_was_already_missing() {
+    let world = stopped("bitnami");
+    let set =
+        manifest(&world).replace(r#""containers""#, r#""priorityClassName":"gone","containers""#);
+    renders(&world, &set, &set);
+
     let run = world.run(&FORCE).assert_exit(0);
-    let revisions = run.plan_changes().into_iter().filter(|call| call.verb() == "upgrade");
-    assert_eq!(
-        revisions.map(|call| call.stdin.contains("4.9.0")).collect::<Vec<_>>(),
-        [false, false],
-        "{run}"
-    );
+    assert_eq!(revisions(&run).len(), 2, "{run}");
+    assert!(run.stderr.contains("new pods may still fail to start"), "{run}");
 }
 
 #[test]
@@ -121,13 +199,13 @@ fn resets_the_force_boot_value_of_the_chart() {
     kubectl TARGET wait statefulset/prodmq '--for=jsonpath={.spec.ordinals.start}=2' --timeout 5s
     kubectl TARGET scale statefulset prodmq --replicas 1
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (StatefulSet: null, null replicas, ordinals {"start":2}, update null)
-    helm upgrade --install prodmq profiles/../charts/stable-like --disable-openapi-validation --values - --history-max 10 --timeout 600s HELM_TARGET { "forceBoot": { "enabled": true }, "fullnameOverride": "prodmq", "image": { "registry": "docker.io", "repository": "library/rabbitmq", "tag": "4.3.8-management" }, "livenessProbe": { "initialDelaySeconds": 600 }, "persistence": { "size": "8Gi" }, "podManagementPolicy": "Parallel", "rabbitmq": { "existingErlangSecret": "prodmq-mqctl-credentials", "existingPasswordSecret": "prodmq-mqctl-credentials", "username": "user" }, "replicas": 1 }
+    helm upgrade --install prodmq profiles/../charts/stable-like --disable-openapi-validation --values - --history-max 10 --timeout 600s HELM_TARGET { "forceBoot": { "enabled": true }, "fullnameOverride": "prodmq", "podManagementPolicy": "Parallel", "replicas": 1 }
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=false' pod/prodmq-2
     kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 50 sh -s dir=$RABBITMQ_MNESIA_DIR if [ -z "$dir" ]; then dir=${RABBITMQ_MNESIA_BASE:-/opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia}/${RABBITMQ_NODENAME:-rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local}; fi rm -f "$dir/force_load"
     kubectl TARGET delete --ignore-not-found '--cascade=orphan' '--wait=false' statefulset/prodmq
     kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"OnDelete"})
     kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
-    helm upgrade --install prodmq profiles/../charts/stable-like --disable-openapi-validation --values - --history-max 10 --timeout 600s HELM_TARGET { "fullnameOverride": "prodmq", "image": { "registry": "docker.io", "repository": "library/rabbitmq", "tag": "4.3.8-management" }, "livenessProbe": { "initialDelaySeconds": 600 }, "persistence": { "size": "8Gi" }, "podManagementPolicy": "Parallel", "rabbitmq": { "existingErlangSecret": "prodmq-mqctl-credentials", "existingPasswordSecret": "prodmq-mqctl-credentials", "username": "user" }, "replicas": 3 }
+    helm upgrade --install prodmq profiles/../charts/stable-like --disable-openapi-validation --values - --history-max 10 --timeout 600s HELM_TARGET { "fullnameOverride": "prodmq", "podManagementPolicy": "Parallel", "replicas": 3 }
     "#);
 }
 

@@ -170,7 +170,8 @@ fn accepts_a_secret_from_a_hook() {
     let world = adding(&ldap_variable(), &[]);
     let mut hook = with_key("Secret", "ldap", "token");
     hook["metadata"]["annotations"] = json!({"helm.sh/hook": "pre-upgrade"});
-    world.write("cluster/template", &format!("---\n{hook}\n"));
+    let manifest = std::fs::read_to_string(world.path("cluster/template")).unwrap();
+    world.object("next", &json!({"manifest": manifest, "hooks": [{"manifest": hook.to_string()}]}));
 
     world.run(&PLAN).assert_exit(0);
 }
@@ -215,6 +216,35 @@ fn a_change_without_a_restart_goes_ahead() {
     world.write("cluster/manifest", &deployed);
 
     world.run(&UPGRADE).assert_exit(0);
+}
+
+#[test]
+fn an_object_that_was_already_missing_only_blocks_while_brokers_are_ready() {
+    let deployed =
+        DEPLOYED.replace("terminationGracePeriodSeconds: 600", "priorityClassName: gone");
+    let world = changed(&deployed.replace("512Mi", "1Gi"));
+    world.write("cluster/manifest", &deployed);
+    world.run(&PLAN).assert_exit(78);
+
+    for pod in objects::PODS {
+        world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::unscheduled()));
+    }
+    let run = world.run(&PLAN).assert_exit(0);
+    assert!(run.stdout.contains("new pods may still fail to start"), "{run}");
+}
+
+#[test]
+fn needs_permission_to_create_the_rendered_objects() {
+    let world = adding(&json!({}), &[named("Role", "peers")]);
+    let denied = json!({
+        "spec": {"resourceAttributes": {"verb": "create", "resource": "roles"}},
+        "status": {"allowed": false},
+    });
+    world.respond("*create*SelfSubjectAccessReview*", 0, &denied.to_string(), "");
+
+    let run = world.run(&UPGRADE).assert_exit(77);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("create roles"), "{run}");
 }
 
 #[test]

@@ -27,7 +27,6 @@ use crate::operations::restore::planner::RestorePlanner;
 use crate::profile::Release;
 use crate::rabbitmq::inventory;
 use crate::system::secret::{Secret, SecretKind, SecretStore};
-use crate::system::yaml;
 use crate::ui::output;
 use saved_profile::SavedProfile;
 

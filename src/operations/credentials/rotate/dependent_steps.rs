@@ -3,9 +3,8 @@
 use serde_json::json;
 
 use super::planner::ACTIVATE_STEP;
-use crate::engine::{Action, Condition, Plan, Step, Verb};
+use crate::engine::{Action, Condition, Deploy, Plan, Step, Verb};
 use crate::kube::kubectl;
-use crate::kube::op::Op;
 use crate::live::Live;
 use crate::live::state::COPIES_ANNOTATION;
 use crate::operations::brokers::roll;
@@ -20,7 +19,7 @@ use crate::text::{Text, text};
 pub(crate) struct Dependents {
     pub(crate) copies: Vec<PasswordCopy>,
     /// The Helm upgrade that renders the new password, if the profile's values refer to it.
-    pub(crate) upgrade: Option<Op>,
+    pub(crate) upgrade: Option<Deploy>,
 }
 
 impl Dependents {
@@ -30,7 +29,7 @@ impl Dependents {
         let release = live.release();
         plan.warnings.extend(literal_values_warning(secrets));
 
-        let mut steps = Vec::from_iter(self.upgrade.clone().map(|op| render_again(live, op)));
+        let mut steps = Vec::from_iter(self.upgrade.clone().map(|it| render_again(live, it)));
         let mut ids = Vec::new();
         for copy in &self.copies {
             if copy.maintainer == Maintainer::Mqctl
@@ -95,10 +94,10 @@ fn warn_of_old_password(plan: &mut Plan, copy: &PasswordCopy, release: &Release)
     plan.next_steps.push(text!["Update Secret ", secret, ": ", advice]);
 }
 
-fn render_again(live: &Live, upgrade: Op) -> Step {
+fn render_again(live: &Live, upgrade: Deploy) -> Step {
     let detail = "renders the chart with the new password; may restart the pods";
     roll::by_controller(live, Step::changes(Verb::UPGRADE, "the Helm release", detail))
-        .run(upgrade.restarting(&live.names().pods))
+        .deploy(upgrade.restarting(&live.names().pods))
         .wait(Condition::AllReady)
 }
 

@@ -8,11 +8,10 @@ use super::dependent_steps::Dependents;
 use super::planner::RotationInput;
 use super::rotation::NewSecretSource;
 use crate::context::Context;
-use crate::engine::Plan;
+use crate::engine::{Deploy, Plan};
 use crate::error::code::ErrorCode;
 use crate::error::{self, ErrorKind, Failure};
 use crate::helm::manifest_diff::{ChangeKind, ObjectChange};
-use crate::kube::op::Op;
 use crate::live::credentials::secret_readers::SecretKey;
 use crate::live::preview::render::chart_values;
 use crate::live::{Live, preview};
@@ -83,7 +82,7 @@ fn add_copies(
     context: &Context,
     release: &Release,
     state: &Live,
-    upgrade: Option<Op>,
+    upgrade: Option<Deploy>,
     plan: &mut Plan,
     secrets: &mut SecretStore,
 ) -> Result<()> {
@@ -124,15 +123,15 @@ fn checked_upgrade(
     context: &Context,
     input: &RotationInput<'_>,
     secrets: &SecretStore,
-) -> Result<Op> {
+) -> Result<Deploy> {
     let Release { profile, target, .. } = input.release;
     let source = profile.chart_source(&context.cache()?);
     if profile.uses_embedded_chart() {
         chart::extract(profile.embedded, Path::new(&source.reference))?;
     }
-    let values = Profile::values_for_stdin(&chart_values(profile, input.state));
+    let values = chart_values(profile, input.state);
 
-    let render = helm::dry_run(target, &source, values.clone());
+    let render = helm::dry_run(target, &source, Profile::values_for_stdin(&values));
     let (changes, ..) =
         preview::compare(&context.tools, target, (render, true), Vec::new(), secrets)?;
 
@@ -153,7 +152,7 @@ fn checked_upgrade(
         return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
     }
 
-    Ok(helm::upgrade_install(target, &source, values, profile.timeouts.install))
+    Ok(Deploy::of_profile(input.release, input.state, &source, &values))
 }
 
 /// Whether only data, environment variables or their checksums differ.

@@ -7,7 +7,6 @@ use crate::helm::HelmRelease;
 use crate::helm::manifest_diff::{ChangeKind, ObjectChange};
 use crate::kube::kubectl;
 use crate::kube::objects::SecretObject;
-use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::live::credentials::chart_secrets;
 use crate::live::preview::UpgradePreview;
@@ -22,7 +21,8 @@ pub(crate) fn fetch(
 ) -> Result<Vec<String>> {
     let target = &change.release.target;
     if let Some(preview) = preview {
-        return fetch_removed(tools, target, &preview.changes.objects);
+        let existing = chart_secrets::fetch(tools, target, &removed(&preview.changes.objects))?;
+        return Ok(chart_secrets::names(&existing));
     }
     if !change.state.release.get().is_some_and(HelmRelease::pending) {
         return Ok(Vec::new());
@@ -32,15 +32,6 @@ pub(crate) fn fetch(
     let mut secrets: Vec<SecretObject> = tools.read(&kubectl::list_secrets(target)).parse()?;
     secrets.retain(|secret| chart_secrets::is_from_chart(&secret.metadata, target));
     Ok(chart_secrets::names(&secrets))
-}
-
-/// The existing Secrets that these changes remove.
-pub(crate) fn fetch_removed(
-    tools: &Tools,
-    target: &Target,
-    changes: &[ObjectChange],
-) -> Result<Vec<String>> {
-    Ok(chart_secrets::names(&chart_secrets::fetch(tools, target, &removed(changes))?))
 }
 
 fn removed(changes: &[ObjectChange]) -> Vec<String> {

@@ -1,0 +1,153 @@
+//! Checks every deploy in a plan, whichever command made it: the brokers must find their data, their
+//! pods must be able to start, and the user must be allowed to create the objects. All checks look
+//! at the same rendering.
+
+use std::collections::BTreeSet;
+use std::mem::take;
+
+use anyhow::Result;
+
+use super::references::{self, PlanEffects};
+use super::{Deploy, rendering};
+use crate::context::Context;
+use crate::engine::{Action, Impact, Loss, Plan, Step, chart_review};
+use crate::helm::hooks::Operation;
+use crate::helm::manifest_diff::object_name;
+use crate::helm::review::Review;
+use crate::helm::{self, privileges};
+use crate::kube::op::Effect;
+use crate::kube::{objects, permissions};
+use crate::live::data_location::Separation;
+use crate::live::observe::permissions::{install_permissions, to_create};
+use crate::live::observe::require_helm_permissions;
+use crate::live::rendered::RenderedRelease;
+use crate::system::secret::SecretStore;
+
+/// Adds what the user has to know to each step that deploys.
+///
+/// # Errors
+/// One of the deploys must not run.
+pub(crate) fn check_all(context: &Context, plan: &mut Plan, secrets: &SecretStore) -> Result<()> {
+    let has_deploy = |step: &Step| step.actions.iter().any(|it| matches!(it, Action::Deploy(_)));
+    if !plan.steps.iter().any(has_deploy) {
+        return Ok(());
+    }
+
+    let mut gate =
+        Gate { context, secrets, effects: PlanEffects::of(plan), uninstalled: Vec::new() };
+    // An upgrade across versions deploys the same objects several times.
+    let mut shown = BTreeSet::new();
+
+    for step in &mut plan.steps {
+        for mut action in take(&mut step.actions) {
+            if let Action::Do(op) = &action
+                && let Effect::Uninstalls { release } = op.effect()
+            {
+                gate.uninstalled.push(release.clone());
+            }
+            if let Action::Deploy(deploy) = &mut action {
+                let review = gate.check(deploy, step)?;
+                chart_review::show(review, step, &mut shown);
+                deploy.has_passed_gate = true;
+            }
+            step.actions.push(action);
+        }
+    }
+    context.stop_if_interrupted()
+}
+
+struct Gate<'a> {
+    context: &'a Context,
+    secrets: &'a SecretStore,
+    effects: PlanEffects,
+    /// The releases that the steps so far remove.
+    uninstalled: Vec<String>,
+}
+
+impl Gate<'_> {
+    /// Returns the chart's hooks and privileges, or `None` if Helm can't render it.
+    fn check(&self, deploy: &Deploy, step: &mut Step) -> Result<Option<Review>> {
+        let context = self.context;
+        let Deploy { release, data, .. } = deploy;
+        require_helm_permissions(&deploy.denied, &[], &release.target)?;
+
+        let is_uninstalled = self.uninstalled.contains(&release.target.release);
+        let starts_fresh = is_uninstalled || data.is_empty();
+        let manifest = if is_uninstalled { String::new() } else { self.fetch_manifest(deploy)? };
+
+        if starts_fresh && deploy.has_default_chart() {
+            // Rendering would find nothing, but Helm still acts on any record that it has.
+            let mut review = Review::new(Operation::Install, &[], "", &release.target);
+            review.add_deletions(&privileges::in_manifest(&manifest, &release.target.namespace));
+            return Ok(Some(review));
+        }
+
+        let Some(next) =
+            rendering::fetch(context, deploy, is_uninstalled, &manifest, self.secrets)?
+        else {
+            if !starts_fresh {
+                declare_unchecked(step);
+            }
+            return Ok(None);
+        };
+        let deployed = RenderedRelease::parse(&manifest);
+
+        if !starts_fresh && let Some(separation) = data.check(release, &deployed, &next.release)? {
+            declare_separation(step, &separation);
+        }
+        step.warnings.extend(references::check(context, deploy, &self.effects, &deployed, &next)?);
+        self.require_permission_to_create(deploy, &deployed, &next.release)?;
+        Ok(Some(next.review))
+    }
+
+    /// Empty if there is no release.
+    fn fetch_manifest(&self, deploy: &Deploy) -> Result<String> {
+        let reply = self.context.tools.recall(&helm::manifest(&deploy.release.target))?;
+        self.context.stop_if_interrupted()?;
+        helm::read_optional_manifest(&reply)
+    }
+
+    /// Helm would otherwise stop halfway. The observation has only covered the kinds that mqctl
+    /// can predict from a profile.
+    fn require_permission_to_create(
+        &self,
+        deploy: &Deploy,
+        deployed: &RenderedRelease,
+        next: &RenderedRelease,
+    ) -> Result<()> {
+        let target = &deploy.release.target;
+        let existing: BTreeSet<String> = deployed.objects().iter().map(object_name).collect();
+        let observed = install_permissions(&deploy.release.profile);
+
+        let needed: BTreeSet<_> = next
+            .objects()
+            .iter()
+            .filter(|object| objects::is_in_namespace(object, &target.namespace))
+            .filter(|object| !existing.contains(&object_name(object)))
+            .filter_map(|object| to_create(objects::kind(object)))
+            .filter(|permission| !observed.contains(permission))
+            .collect();
+        let needed = Vec::from_iter(needed);
+
+        let review = permissions::review(&self.context.tools, target, &needed);
+        require_helm_permissions(&review.denied, &needed, target)
+    }
+}
+
+/// Some charts only render with the real secrets, so a refusal would leave no way forward.
+fn declare_unchecked(step: &mut Step) {
+    let warning = "Helm couldn't render the chart in advance, so mqctl didn't check that the brokers \
+         will find their data";
+    step.warnings.push(warning.into());
+    if step.impact < Impact::Destructive {
+        step.needs_release_name = Some("mqctl couldn't check this change");
+    }
+}
+
+fn declare_separation(step: &mut Step, separation: &Separation) {
+    let effect = format!("The brokers will leave their current messages behind: {separation}");
+    step.effects.push(effect.into());
+    step.impact = Impact::Destructive;
+    step.needs_release_name = Some("this switches the brokers to other data");
+    step.losses.push(Loss::Everything);
+}
