@@ -47,7 +47,7 @@ fn down(world: &mut World) {
     world.read_profile();
     world.set_field("/values/podLabels", json!({"edit": "unapplied"}));
     let forced = world
-        .mqctl(&["force-boot", NAME, "--broker", "mq-1", "--method", "chart", "--confirm", NAME])
+        .mqctl(&["force-boot", NAME, "--broker", "mq-0", "--method", "chart", "--confirm", NAME])
         .expect(0);
     assert_hidden(&forced.everything());
     assert!(
