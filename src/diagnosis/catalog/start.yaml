@@ -29,6 +29,7 @@
   possible_causes:
     - another chart wrote the volume
     - the volume belongs to another pod, release or namespace
+    - the claim was recreated without its `mqctl/node-names` annotation
   code: OTHER-DATA
   origin: start
   patterns:

@@ -211,7 +211,10 @@ fn stale_start(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let fix = if workload.spec.is_parallel() {
         workload.fix(ChartSetting::InOrder)
     } else if !workload.is_ready_late() {
-        (workload.render)(ChartSetting::PortForReadiness, 5672)
+        let ports = workload.headless_service()["spec"]["ports"].as_array();
+        let has_port = |port: u64| ports.into_iter().flatten().any(|it| it["port"] == port);
+        let amqp = if has_port(5671) && !has_port(5672) { 5671 } else { 5672 };
+        (workload.render)(ChartSetting::PortForReadiness, amqp)
     } else {
         return None;
     };

@@ -20,7 +20,6 @@ use crate::system::parallel;
 use crate::system::units::{is_dns_label, is_dns_name};
 
 /// A StatefulSet or a Deployment that runs RabbitMQ.
-#[expect(clippy::struct_excessive_bools, reason = "each is an independent observation")]
 pub struct Workload {
     /// The RabbitmqCluster or Helm release name, falling back to the workload's own name.
     pub(crate) release: String,

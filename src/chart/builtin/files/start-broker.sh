@@ -11,17 +11,21 @@ gate=/tmp/gate # exists while the broker is at the gate; `mqctl recover` writes 
 # A shell running as PID 1 ignores SIGTERM unless it sets a trap.
 trap 'exit 143' TERM INT
 
+# If mqctl has set newer data aside, as it does for a broker that it replaces, the broker is meant to start empty.
+is_superseded() { # DIRECTORY
+  for aside in "$base"/mqctl-copy-of-* "$base"/mqctl-removed-*; do
+    # shellcheck disable=SC3013 # dash, bash and BusyBox all support it
+    if [ "$aside" -nt "$1" ]; then return 0; fi
+  done
+  return 1
+}
+
 # Another chart, release name or namespace puts the database in another directory, where RabbitMQ would ignore it.
 require_no_other_database() {
-  # mqctl has set this broker's data aside, so it's meant to start empty.
-  for aside in "$base"/mqctl-copy-of-* "$base"/mqctl-removed-*; do
-    if [ -e "$aside" ]; then return; fi
-  done
-
   # Every database has a message store. The patterns skip hidden directories, where storage systems put their snapshots.
   for store in "$volume"/*/msg_stores "$volume"/*/*/msg_stores "$volume"/*/*/*/msg_stores "$volume"/*/*/*/*/msg_stores; do
-    case $store in */mqctl-copy-of-* | */mqctl-removed-*) continue ;; esac
-    if [ -d "$store" ]; then
+    case $store in */mqctl-*) continue ;; esac
+    if [ -d "$store" ] && ! is_superseded "${store%/*}"; then
       echo "start-gate: refusing to start empty, because the volume has another database in ${store%/*}" >&2
       exit 78
     fi
