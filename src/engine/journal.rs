@@ -57,12 +57,6 @@ impl Task for Record {
 }
 
 impl Execution<'_> {
-    /// The journal of the plan's release, including what earlier steps have recorded.
-    pub(crate) fn journal(&self) -> Option<&Journal> {
-        let mut writers = self.journals.writers.iter();
-        writers.find(|writer| writer.target.release == self.plan.target.release)?.stored.content()
-    }
-
     /// Edits this release's journal.
     pub(crate) fn record(&mut self, release: &str, edit: &dyn Fn(&mut Journal)) -> Result<()> {
         let lock = self.lock;

@@ -110,11 +110,12 @@ impl Database {
         self.id.zip(earlier.id).is_some_and(|(id, earlier)| id != earlier)
     }
 
-    /// Whether a broker has been through a whole run between the two readings.
+    /// Whether every broker has been through a whole run between the two readings.
     pub(crate) fn has_booted_twice_since(&self, earlier: &Self) -> bool {
-        self.boots.iter().any(|(broker, boots)| {
-            earlier.boots.get(broker).is_some_and(|earlier| boots.saturating_sub(*earlier) > 1)
-        })
+        !self.boots.is_empty()
+            && self.boots.iter().all(|(broker, boots)| {
+                earlier.boots.get(broker).is_some_and(|earlier| boots.saturating_sub(*earlier) > 1)
+            })
     }
 }
 

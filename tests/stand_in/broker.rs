@@ -106,6 +106,7 @@ fn call_function(
             ok
         }
 
+        "mqctl_cluster:evidence" => json!({"running": true}),
         "mqctl_cluster:force_load" => {
             cluster.start_all_brokers();
             ok

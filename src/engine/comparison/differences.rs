@@ -61,7 +61,11 @@ impl<'a> Differences<'a> {
         match (self.before.contents(), self.after.contents()) {
             (Some(before), Some(after)) => {
                 self.has_other_database = after.database.differs_from(&before.database);
-                if after.database.has_booted_twice_since(&before.database) {
+
+                // A crash during this start also adds a boot, and must not excuse a loss.
+                if after.database.has_booted_twice_since(&before.database)
+                    && !self.after.has_restarts
+                {
                     self.coverage = Coverage::Unwatched;
                 }
             }

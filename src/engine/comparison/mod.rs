@@ -80,10 +80,15 @@ impl<'a> DataBaseline<'a> {
             return None;
         }
 
-        // A shutdown counts afresh, unless some of the brokers have already stopped.
+        // A shutdown counts afresh, unless some of the brokers have already stopped, or the
+        // last start was interrupted before it could report a loss.
         let mut earlier = saved.map(|saved| Reading::restore(saved, &before, context.now()));
         if shuts_down {
-            earlier.take_if(|it| it.snapshot.responding_brokers() <= before.responding_brokers());
+            earlier.take_if(|it| {
+                let shows_loss = it.is_from_shutdown
+                    && Differences::new(it, &before, &announced).find_after_shutdown().has_losses();
+                !shows_loss && it.snapshot.responding_brokers() <= before.responding_brokers()
+            });
         }
 
         let pods = before.contents().map_or(&plan.names.pods, |contents| &contents.pods).clone();
@@ -111,6 +116,8 @@ impl<'a> DataBaseline<'a> {
     fn reading_to_save(&self) -> &Reading {
         let has_fresh_counts = self.before.snapshot.contents().is_some();
         match &self.earlier {
+            // A shutdown has already dropped an earlier reading that it can do without.
+            Some(earlier) if self.shuts_down => earlier,
             Some(earlier) if earlier.coverage != Coverage::Unwatched || !has_fresh_counts => {
                 earlier
             }

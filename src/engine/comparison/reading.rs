@@ -82,6 +82,7 @@ impl Reading {
             claims: Ok(claims.collect()),
             brokers,
             is_ready: false,
+            has_restarts: false,
             is_ephemeral: false,
         };
         let mut reading =

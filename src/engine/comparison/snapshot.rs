@@ -23,6 +23,8 @@ pub(super) struct DataSnapshot {
     pub(super) brokers: Brokers,
     /// Whether there are broker pods, and all of them are ready.
     pub(super) is_ready: bool,
+    /// Whether a broker has restarted inside its current pod.
+    pub(super) has_restarts: bool,
     /// Whether the brokers have no storage that outlives their pods.
     pub(super) is_ephemeral: bool,
 }
@@ -81,7 +83,9 @@ impl DataSnapshot {
 
         let pods = pods.unwrap_or_default();
         let volumes: Vec<&Volume> = pods.iter().flat_map(|pod| &pod.spec.volumes).collect();
+        let mut containers = pods.iter().filter_map(|pod| pod.status.container(&target.container));
         Self {
+            has_restarts: containers.any(|container| container.restart_count > 0),
             claims,
             brokers,
             is_ready: !pods.is_empty() && pods.iter().all(|pod| is_ready(plan, pod)),

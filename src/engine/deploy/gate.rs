@@ -28,8 +28,7 @@ use crate::system::secret::SecretStore;
 /// # Errors
 /// One of the deploys must not run.
 pub(crate) fn check_all(context: &Context, plan: &mut Plan, secrets: &SecretStore) -> Result<()> {
-    let has_deploy = |step: &Step| step.actions.iter().any(|it| matches!(it, Action::Deploy(_)));
-    if !plan.steps.iter().any(has_deploy) {
+    if !plan.steps.iter().any(Step::deploys) {
         return Ok(());
     }
 

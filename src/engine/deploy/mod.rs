@@ -110,6 +110,10 @@ impl Deploy {
 }
 
 impl Step {
+    pub(crate) fn deploys(&self) -> bool {
+        self.actions.iter().any(|action| matches!(action, Action::Deploy(_)))
+    }
+
     pub(crate) fn deploy(mut self, deploy: Deploy) -> Self {
         let profile = &deploy.release.profile;
         if profile.uses_embedded_chart() {

@@ -24,15 +24,20 @@ impl fmt::Display for ProfileMismatch {
 }
 
 impl ClusterState {
-    /// A release that has no known profile yet belongs to the first one that changes it. `None` if
-    /// the command runs without a profile, since the user has then named the release itself.
+    /// A release that has no known profile yet belongs to the one that was last applied. `None` if
+    /// `used` isn't that one, or if the command runs without a profile, since the user has then
+    /// named the release itself.
     pub(crate) fn owning_profile(&self, used: &Profile) -> Option<String> {
         if used.discovered.is_some() {
             return None;
         }
 
         let recorded = self.journal.profile.clone().or_else(|| self.implied_profile(used));
-        Some(recorded.unwrap_or_else(|| one_line(&used.name)))
+        recorded.or_else(|| {
+            let applied = self.secret_annotations.profile.as_ref();
+            let is_applied = applied.is_none_or(|applied| *applied == record::encode(used));
+            is_applied.then(|| one_line(&used.name))
+        })
     }
 
     pub(crate) fn profile_mismatch(&self, profile: &Profile) -> Option<ProfileMismatch> {

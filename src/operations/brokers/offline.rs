@@ -12,6 +12,7 @@ use serde_json::Value;
 use super::guards::{self, ReferenceGuard};
 use super::kubectl::{self, Grace};
 use super::majorities::{self, MajorityGuard, SmallQueues};
+use super::ordered_start;
 use super::statefulset;
 use crate::engine::{Action, Condition, Step};
 use crate::error::Failure;
@@ -130,7 +131,9 @@ pub(crate) fn bring_all_back(live: &Live, mut step: Step, fate: PodHandling) -> 
 fn recreate_pods(live: &Live, step: Step, manifest: &Value) -> Step {
     // A helper pod may still have the volume mounted.
     let helpers = helper_pod::delete(live.target(), &live.names().volume_readers);
-    statefulset::restore(live, step.run(helpers), manifest)
+    let mut step = statefulset::restore(live, step.run(helpers), manifest);
+    step.actions.extend(ordered_start::after_cold_backup(live, live.names().pods.len()));
+    step
 }
 
 /// Starts any of these brokers that are stopped inside their pods, and waits for all of them.

@@ -8,7 +8,7 @@
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use crate::chart::ResourceNames;
+use crate::chart::{ChartRef, ResourceNames};
 use crate::engine::execution::Execution;
 use crate::engine::{Action, Condition, Step, Task, wait};
 use crate::kube::kubectl;
@@ -24,10 +24,11 @@ use crate::system::process::StdinPart;
 /// Adds the action that records whether pod 0 is about to stop last, and which store it uses.
 pub(super) fn record_shutdown(live: &Live, step: Step) -> Step {
     // An interrupted shutdown has already made its record, and pod 0 may have paused since.
-    let is_needed = live.stateful_set.as_ref().is_some_and(|set| {
-        set.replicas > 1 && set.replicas == live.size() && !set.pod_spec().has_start_gate()
-    });
-    if is_needed { step.action(RecordShutdown) } else { step }
+    let is_needed = live
+        .stateful_set
+        .as_ref()
+        .is_some_and(|set| set.replicas > 1 && set.replicas == live.size());
+    if is_needed && !is_builtin(live) { step.action(RecordShutdown) } else { step }
 }
 
 /// Returns the action that starts the other pods if pod 0 needs them and that's safe. Earlier actions
@@ -35,7 +36,26 @@ pub(super) fn record_shutdown(live: &Live, step: Step) -> Step {
 pub(crate) fn avoid_deadlock(live: &Live) -> Option<Action> {
     // Up to three Mnesia brokers always stop one at a time.
     let boots_alone = live.size() == 1 || (live.size() <= 3 && live.uses_khepri() == Some(false));
-    (!boots_alone).then(|| StartPeers.into())
+    if boots_alone || is_builtin(live) {
+        return None;
+    }
+
+    // If pod 0 is still serving, the shutdown is part of the same plan.
+    let first = live.target().first_pod();
+    let was_orderly =
+        live.journal.orderly_shutdown.is_some() || live.ready().any(|pod| pod == first);
+    Some(StartPeers { was_orderly }.into())
+}
+
+/// Like [`avoid_deadlock`], for the volumes of a cold backup, during which pod 0 stops last.
+/// Backups rule out Khepri with ordered pods beforehand.
+pub(crate) fn after_cold_backup(live: &Live, brokers: usize) -> Option<Action> {
+    (brokers > 3 && !is_builtin(live)).then(|| StartPeers { was_orderly: true }.into())
+}
+
+/// That chart always starts its pods together.
+fn is_builtin(live: &Live) -> bool {
+    live.release().profile.chart == ChartRef::Builtin
 }
 
 #[derive(Debug)]
@@ -58,7 +78,10 @@ impl Task for RecordShutdown {
 }
 
 #[derive(Debug)]
-struct StartPeers;
+struct StartPeers {
+    /// Whether mqctl stopped the brokers while pod 0 was serving.
+    was_orderly: bool,
+}
 
 impl Task for StartPeers {
     fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
@@ -67,7 +90,7 @@ impl Task for StartPeers {
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        if !should_start_peers(run)? {
+        if !should_start_peers(run, self.was_orderly)? {
             return Ok(());
         }
 
@@ -102,7 +125,7 @@ impl Task for StartPeers {
 }
 
 /// Whether pod 0 needs its peers, and no stale metadata can win if they start.
-fn should_start_peers(run: &Execution<'_>) -> Result<bool> {
+fn should_start_peers(run: &Execution<'_>, was_orderly: bool) -> Result<bool> {
     let first = vec![run.plan.target.first_pod()];
     wait::wait_for(run, &Condition::LoadingMetadata(first.clone()))?;
 
@@ -114,9 +137,9 @@ fn should_start_peers(run: &Execution<'_>) -> Result<bool> {
         return Ok(true);
     }
 
-    // On Mnesia, pod 0's copy will win. The journal says that pod 0 was among the last to stop, and
-    // its own record has to agree.
-    if run.journal().is_none_or(|journal| journal.orderly_shutdown.is_none()) {
+    // On Mnesia, pod 0's copy will win. It should have been among the last to stop, and its own
+    // record has to agree.
+    if !was_orderly {
         return Ok(false);
     }
     wait::wait_for(run, &Condition::WaitingForPeers(first))?;

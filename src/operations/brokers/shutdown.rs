@@ -158,15 +158,21 @@ fn stop_one(live: &Live, ordinal: u32) -> Step {
 
     // Stopping the broker makes the container exit, which also kills the hook. The pod must already
     // be terminating, or the kubelet would restart the container.
-    if live.pod_spec().is_some_and(|spec| waits_for_quorum(target, spec)) {
-        step = step.run(kubectl::begin_deletion(target, &[&pod], Grace::Full)).try_run(exec(
-            target,
-            &pod,
-            &["rabbitmqctl", "stop"],
-        ));
+    let has_waiting_hook = live.pod_spec().is_some_and(|spec| waits_for_quorum(target, spec));
+    if has_waiting_hook || live.stateful_set.as_ref().is_some_and(may_not_scale_down) {
+        step = step.run(kubectl::begin_deletion(target, &[&pod], Grace::Full));
+    }
+    if has_waiting_hook {
+        step = step.try_run(exec(target, &pod, &["rabbitmqctl", "stop"]));
     }
 
     step.wait(Condition::Deleted(vec![pod]))
+}
+
+/// An ordered StatefulSet only removes a pod while the ones before it are ready. With more than
+/// three brokers, `pause_minority` can make them unready halfway through a shutdown.
+fn may_not_scale_down(set: &BrokerSet) -> bool {
+    !set.parallel && (set.ready < set.replicas || set.replicas > 3)
 }
 
 /// Stops pods whose StatefulSet is gone. Helm would leave them running.

@@ -10,7 +10,7 @@ use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::definitions::DefinitionsDocument;
 use crate::engine::execution::Execution;
-use crate::engine::{Step, Task, Verb};
+use crate::engine::{Impact, Step, Task, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -71,8 +71,7 @@ impl Task for SaveDefinitions {
         run.context.stop_if_interrupted()?;
 
         // Only the complete plan shows whether the file could end up being the only copy.
-        let is_optional =
-            self.is_precaution && run.plan.steps.iter().all(|it| it.losses.is_empty());
+        let is_optional = self.is_precaution && run.plan.steps.iter().all(is_reversible);
         match save_answer(&self.file, &reply) {
             Err(error) if is_optional => {
                 let warning = format!("continuing without saving the definitions: {error:#}");
@@ -87,6 +86,11 @@ impl Task for SaveDefinitions {
     fn backup_file(&self) -> Option<&Path> {
         Some(&self.file)
     }
+}
+
+/// Helm can roll back a revision, even one that needed the release name.
+fn is_reversible(step: &Step) -> bool {
+    step.losses.is_empty() && (step.impact < Impact::Destructive || step.deploys())
 }
 
 /// Atomically writes the exported definitions to `file`.

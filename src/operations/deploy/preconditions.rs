@@ -396,9 +396,14 @@ fn rollout_blocked_by_alarm(change: &ReleaseChange<'_>) -> Option<Failure> {
          until all are ready",
         alarm::describe(alarm)
     );
+    let scope = if profile.is_parallel_safe(change.uses_khepri() == Some(true)) {
+        "in the profile"
+    } else {
+        "in the profile; switch back after this upgrade"
+    };
     let recreate = mqctl!["upgrade", profile.name, "--recreate-statefulset"];
     let failure = refusal(ErrorCode::NotWhole, &message)
-        .hint(Text::setting(profile.parallel_setting()).comment("in the profile"))
+        .hint(Text::setting(profile.parallel_setting()).comment(scope))
         .hint(recreate.comment("then run this; it keeps pods and volumes"));
     Some(failure)
 }

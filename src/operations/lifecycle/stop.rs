@@ -69,7 +69,11 @@ pub(crate) fn start(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
     let brokers = units::count(live.size(), "broker");
 
     let mut steps = Vec::from_iter(start::withdraw_announcement(live));
-    if live.size() != set.replicas {
+
+    // An interrupted start may have left ordered pods waiting for the first one.
+    let is_stalled =
+        !set.parallel && live.pods.len() < names.pods.len() && live.ready().next().is_none();
+    if live.size() != set.replicas || is_stalled {
         steps.push(start::start(live)?);
     }
 

@@ -72,7 +72,9 @@ pub(crate) fn require_compatible(
         return needs_setting(&message, format!("credentials: {{username: {username}}}"));
     }
 
-    if rendered.starts_in_order() && manifest.newest().khepri && brokers > 1 {
+    // The chart was rendered without knowing the backup's store, which the install goes by.
+    let becomes_parallel = profile.keeps_existing_policy() && profile.is_parallel_safe(true);
+    if rendered.starts_in_order() && !becomes_parallel && manifest.newest().khepri && brokers > 1 {
         let message = "the pods would start one at a time, but Khepri needs a majority to boot";
         return needs_setting(message, profile.parallel_setting());
     }

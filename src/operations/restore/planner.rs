@@ -29,6 +29,7 @@ use crate::operations::backup::delays::Holds;
 use crate::operations::backup::repository::Backup;
 use crate::operations::backup::volumes::{self, Volumes};
 use crate::operations::brokers::login::log_in;
+use crate::operations::brokers::ordered_start;
 use crate::operations::brokers::volumes::KeepAside;
 use crate::operations::brokers::{removal, shutdown, start};
 use crate::operations::deploy::phases::{DeployPlan, Phases};
@@ -285,6 +286,9 @@ impl RestorePlanner<'_> {
                 if started == 0 { "with the newest data" } else { "once each queue has a leader" };
             let step = Step::changes(Verb::START, list, detail);
             let mut step = start::start_first(live, step, size);
+            if manifest.is_cold {
+                step.actions.extend(ordered_start::after_cold_backup(live, size));
+            }
 
             // An interrupted count leaves the ports closed, so the pods would never become ready.
             if running == names.pods.len() {

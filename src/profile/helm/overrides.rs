@@ -120,9 +120,23 @@ impl Profile {
             (ChartRef::External(_), Some(policy)) => policy == PARALLEL,
             (ChartRef::External(_), None) => {
                 let series = Series::parse(&self.image.tag);
-                self.is_parallel_safe(series.is_some_and(Series::defaults_to_khepri))
+                let has_khepri = series.and_then(Series::uses_khepri).unwrap_or_else(|| {
+                    series.is_some_and(Series::defaults_to_khepri) && !self.chooses_feature_flags()
+                });
+                self.is_parallel_safe(has_khepri)
             }
         }
+    }
+
+    /// Whether the values list a new cluster's feature flags, which may leave out Khepri.
+    fn chooses_feature_flags(&self) -> bool {
+        const VARIABLE: &str = "RABBITMQ_FEATURE_FLAGS";
+
+        yaml::walk(&self.values).into_iter().any(|(path, value)| {
+            let mut variables = value.as_array().into_iter().flatten();
+            path.iter().any(|key| key == "featureFlags" || key == VARIABLE)
+                || variables.any(|variable| variable["name"] == VARIABLE)
+        })
     }
 
     /// Whether a third-party chart's brokers can start together, both when new and after a crash.

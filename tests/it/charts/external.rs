@@ -283,7 +283,7 @@ fn reports_a_policy_that_has_not_been_applied() {
     };
     let there = policy(&listed(ORDERED)).unwrap();
     assert_eq!((&there["desired"], &there["actual"]), (&json!("OrderedReady"), &json!("Parallel")));
-    assert_eq!(there["fix"], "mqctl upgrade prodmq --recreate-statefulset");
+    assert!(there["fix"].to_string().contains("upgrade prodmq --recreate-statefulset"), "{there}");
     assert_eq!(policy(&listed(", podManagementPolicy: Parallel")), None);
 }
 

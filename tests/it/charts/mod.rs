@@ -6,6 +6,7 @@ pub mod external;
 mod families;
 mod gitops;
 pub mod operator;
+mod ordered_start;
 mod pitfalls;
 mod references;
 mod rendered_names;

@@ -46,7 +46,7 @@ fn finds_the_force_boot_setting_in_the_statefulset() {
         scenario
     };
     assert_eq!(told(&bitnami("yes")), told(&stable));
-    assert_eq!(bitnami("no").codes(), [], "its image asks the variable");
+    assert_eq!(told(&bitnami("no")), "", "its image asks the variable");
 }
 
 /// Adds the command that `force-boot --method statefulset` uses for one of the pods.

@@ -29,7 +29,13 @@ const IN_ORDER: Change = |s| {
     s.object("StatefulSet", "rmq")["spec"]["podManagementPolicy"] = json!("OrderedReady");
 };
 
-const TROUBLE: [(&str, &str, Change, &[ErrorCode]); 14] = [
+const TROUBLE: [(&str, &str, Change, &[ErrorCode]); 15] = [
+    (
+        "an older chart",
+        "healthy-mnesia",
+        |s| broker(s)["args"] = Value::Null,
+        &[ErrorCode::StaleStart],
+    ),
     ("pods in order", "healthy-mnesia", IN_ORDER, &[ErrorCode::BootMnesia]),
     ("pods in order, Khepri", "healthy-khepri", IN_ORDER, &[ErrorCode::KhepriLeader]),
     (

@@ -40,8 +40,18 @@ pub fn recorded(name: &str) -> Scenario {
     let dir = Path::new(DIR).join(name);
     let text = |file: &str| std::fs::read_to_string(dir.join(file)).unwrap_or_default();
     let each = |ending: &str| (0..3).map(|n| text(&format!("rmq-{n}.{ending}"))).collect();
+
+    // The recordings predate the chart's protection against a stale start.
+    let mut objects: Vec<Value> = serde_json::from_str(&text("objects.json")).unwrap();
+    for set in objects.iter_mut().filter(|object| object["kind"] == "StatefulSet") {
+        let broker = &mut set["spec"]["template"]["spec"]["containers"][0];
+        if broker["args"].is_null() {
+            broker["args"] = json!(["sh", "/mqctl/scripts/start-broker.sh", "rabbitmq-server"]);
+        }
+    }
+
     Scenario {
-        objects: serde_json::from_str(&text("objects.json")).unwrap(),
+        objects,
         release: json!({"revision": "1", "status": "deployed", "chart": "mqctl-rabbitmq-1.1.0", "updated": "2026-11-22 14:00:00.1 +0000 UTC"}),
         now: Timestamp::read(text("now").trim()).unwrap(),
         replicas: 3,

@@ -138,21 +138,20 @@ fn meanwhile(world: &World, family: &Family, stop: &Stop, first: bool) {
         }
         "mqctl upgrade prodmq --yes" if !first => {
             nodes(world, "chart", 3);
-            world.write("chart/statefulset.prodmq", &of(3, &set(family, "Parallel").to_string()));
-            world.object("next", &json!({"manifest": in_parallel()}));
+            world.write(
+                "chart/statefulset.prodmq",
+                &of(3, &set(family, "OrderedReady").to_string()),
+            );
+            world.object("next", &json!({"manifest": rendered(3)}));
         }
         "mqctl migrate prodmq --chart builtin --dry-run" => {
             // The built-in chart renders by itself.
             world.remove("cluster/next");
             migrate::to_be_left(world);
         }
-        "mqctl plan prodmq --detailed-exitcode" => world.write("cluster/manifest", &in_parallel()),
+        "mqctl plan prodmq --detailed-exitcode" => world.write("cluster/manifest", &rendered(3)),
         _ => {}
     }
-}
-
-fn in_parallel() -> String {
-    rendered(3).replace("podManagementPolicy: OrderedReady", "podManagementPolicy: Parallel")
 }
 
 /// `prodmq-1` saw `prodmq-0` stop. Then `prodmq-0` was started first, and is now waiting.

@@ -6,6 +6,7 @@ use super::comparison::{
     CONTENTS, after_boot, change_claims, claim, consumed, contents, delivering, error_of, queue,
     quiet, with,
 };
+use crate::harness::objects;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 
@@ -60,6 +61,31 @@ fn reports_an_emptied_volume_once() {
         assert!(!first.stdout.contains("is ready"), "{first}");
         run(&world, up).assert_exit(0);
     }
+}
+
+#[test]
+fn a_crash_during_the_start_does_not_excuse_a_loss() {
+    let world =
+        shut_down(&["stop"], &in_database(orders(100), 7, 4), &in_database(orders(0), 7, 6));
+    let mut status = objects::running(true);
+    status["containerStatuses"][0]["restartCount"] = 1.into();
+    world.chart("pod.prodmq-0", &objects::pod("prodmq-0", &status));
+
+    run(&world, "start").assert_exit(3);
+}
+
+#[test]
+fn another_shutdown_does_not_hide_an_unreported_loss() {
+    let world =
+        shut_down(&["delete"], &in_database(orders(100), 7, 4), &in_database(quiet(&[]), 8, 1));
+    world.run_killed(
+        "kill/after",
+        "helm upgrade * --history-max *",
+        &["install", "prodmq", "--yes"],
+    );
+
+    run(&world, "delete").assert_exit(0);
+    run(&world, "install").assert_exit(3);
 }
 
 #[test]

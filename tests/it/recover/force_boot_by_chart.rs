@@ -1,7 +1,6 @@
 //! Force boots using a chart value or a modified container command.
 
 use insta::assert_snapshot;
-use mqctl::profile::Image;
 use serde_json::{Value, json};
 use stand_in::Call;
 

@@ -9,6 +9,7 @@ use crate::live::state::{ClusterState, ProfileMismatch};
 use crate::operations::deploy::release_change::ReleaseChange;
 use crate::profile::{Release, record};
 use crate::system::process::StdinPart;
+use crate::text::printable::one_line;
 
 /// Returns a step that updates an outdated copy. The first copy is written along with the Secret.
 pub(crate) fn update(release: &Release, state: &ClusterState) -> Option<Step> {
@@ -27,7 +28,12 @@ pub(crate) fn update(release: &Release, state: &ClusterState) -> Option<Step> {
     )
     .run(kubectl::patch_secret(&release.target, &release.names.secret, StdinPart::Text(patch)))
     .internal();
-    Some(step)
+
+    if state.owning_profile(&release.profile).is_some() {
+        return Some(step);
+    }
+    let owner = one_line(&release.profile.name);
+    Some(step.record(&release.target, move |journal| journal.profile = Some(owner.clone())))
 }
 
 /// Hands the release over to a profile with another name. Only a deploy does this, and only once it

@@ -1,0 +1,44 @@
+//! `stop`, `start` and reinstalls on a third-party chart whose pods start in order.
+
+use serde_json::{Value, json};
+
+use crate::charts::external::{release, speak};
+use crate::harness::objects::{self, PODS};
+use crate::harness::world::World;
+use crate::recover::evidence::logged;
+use crate::recover::stateful_set;
+
+/// No pod is ready, and only the first exists.
+fn stalled(evidence: &Value) -> World {
+    let world = World::installed();
+    speak(&world, "bitnami", "");
+    world.object("release", &release("16.0.16"));
+    world.object("statefulset.prodmq", &stateful_set("OrderedReady", false));
+
+    PODS[1..].iter().for_each(|pod| world.remove(&format!("cluster/pod.{pod}")));
+    world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::running(false)));
+    world.write("cluster/log.prodmq-0", &logged("prodmq-0", "starting Ra system: coordination"));
+    world.answer("*mqctl_cluster:evidence*", evidence);
+    world
+}
+
+#[test]
+fn a_resumed_start_creates_the_peers_only_if_that_is_safe() {
+    for uses_khepri in [true, false] {
+        let world = stalled(&json!({"running": false, "khepri": uses_khepri}));
+        world.respond("kubectl * scale *", 0, "", "");
+        world.respond("kubectl * create *pod-index*", 0, "{}", "");
+
+        let run = world.run(&["start", "prodmq", "--yes", "--timeout", "2s"]);
+        assert_eq!(run.stderr.contains("Started prodmq-2 early"), uses_khepri, "{run}");
+    }
+}
+
+#[test]
+fn a_stop_deletes_the_pods_that_kubernetes_would_keep() {
+    let world = stalled(&json!({"running": true}));
+    world.object("pod.prodmq-1", &objects::pod("prodmq-1", &objects::running(true)));
+
+    let run = world.run(&["stop", "prodmq", "--confirm", "prodmq"]).assert_exit(0);
+    assert!(run.calls.iter().any(|call| call.fits("kubectl * delete * pod/prodmq-1")), "{run}");
+}
