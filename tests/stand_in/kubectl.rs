@@ -304,12 +304,13 @@ fn delete(cluster: &Cluster, words: &[&str]) -> Reply {
         let file = format!("{kind}.{name}");
         let is_shut_down = cluster.files("statefulset.").is_empty()
             && cluster.text(&file).is_some_and(|object| object.contains("mqctl/stopping"));
+        let is_scaled_away = kind == "pod" && !cluster.has(&file) && is_surplus(cluster, name);
         if cluster.has(&file) {
             cluster.append_to_world("deleted", &format!("{file}\n"));
         }
         cluster.remove(&file);
         match kind {
-            "pod" if is_shut_down => {}
+            "pod" if is_shut_down || is_scaled_away => {}
             "configmap" if name.ends_with("-hold") => cluster.start_all_brokers(),
             "pod" if !name.contains("-mqctl-reader-") => replace_pod(cluster, name),
             _ => {}
@@ -320,6 +321,15 @@ fn delete(cluster: &Cluster, words: &[&str]) -> Reply {
         cluster.change(&file, |successor| successor.metadata.uid = Some(uid));
     }
     Reply::default()
+}
+
+/// Whether a StatefulSet that still has replicas has been scaled down past this pod.
+fn is_surplus(cluster: &Cluster, pod: &str) -> bool {
+    let Some((name, ordinal)) = pod.rsplit_once('-') else { return false };
+    let Some(set) = cluster.object(&format!("statefulset.{name}")) else { return false };
+
+    let replicas = set.spec["replicas"].as_u64();
+    set.spec.get("ordinals").is_none() && replicas > Some(0) && ordinal.parse().ok() >= replicas
 }
 
 /// The StatefulSet recreates the pod unless it's scaled down. A broker that isn't running doesn't

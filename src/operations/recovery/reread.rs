@@ -32,8 +32,15 @@ impl Recovery<'_> {
             newest: first.iter().filter_map(|pod| self.evidence.node(pod)).cloned().collect(),
             stale: order.lowest.clone(),
         };
+
+        // Two of the methods have to work even if the log never shows that a broker is waiting.
+        let is_readable = if self.uses_force_boot() {
+            Condition::Started(first.clone())
+        } else {
+            Condition::WaitingForPeers(first.clone())
+        };
         let step = Step::reads(Verb::CHECK, "the evidence again", "now that it can't change")
-            .wait(Condition::WaitingForPeers(first.clone()))
+            .wait(is_readable)
             .action(task);
         Some(step)
     }

@@ -203,24 +203,26 @@ fn resolves_a_deadlock_of_stable_and_restores_its_policy() {
     let world = locked("stable", ORDERED);
     assert_snapshot!(abbreviate(&story(&world.run(&AUTO).assert_exit(0))), @r#"
     prodmq is back up.
-    The StatefulSet now starts pods in parallel. Commit the change to profiles/prodmq.yaml.
     Recovery strategies
       1   start all brokers together   loses nothing   about 30 s   recommended
 
        0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
     test / rabbitmq / prodmq     Recovery: start all brokers together
 
-      ~  Update profiles/prodmq.yaml     values: {podManagementPolicy: Parallel}
       ~  Update Service prodmq-headless  publishes unready pods so that waiting brokers can find each other
       ~  Recreate StatefulSet prodmq     as Parallel, so that all pods start together
       ·  Wait for 3 brokers              up to 10m
+      ~  Restore ordered startup         recreates the StatefulSet as OrderedReady; the pods keep running
 
     Use -v to see all 8 steps.
 
-       0.0s Updated profiles/prodmq.yaml
        0.0s Service prodmq-headless now publishes unready pods
        0.0s Recreated StatefulSet prodmq
-       0.0s (3 brokers become ready, pass all checks, and the recovery ends)
+       0.0s (3 brokers become ready)
+       0.0s Restored ordered startup
+       0.0s The cluster is healthy, and `user` can log in
+       0.0s 37 queues, each with a leader, 1,204 messages
+       0.0s Checked all queues
     kubectl TARGET create '--validate=false' --filename - --output json (2 pods that read volumes)
     kubectl TARGET delete --ignore-not-found '--wait=false' pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
@@ -228,6 +230,8 @@ fn resolves_a_deadlock_of_stable_and_restores_its_policy() {
     kubectl TARGET delete --ignore-not-found '--cascade=orphan' '--wait=false' statefulset/prodmq
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=false' pod/prodmq-0
     kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
+    kubectl TARGET delete --ignore-not-found '--cascade=orphan' '--wait=false' statefulset/prodmq
+    kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "OrderedReady", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
     "#);
 }
 

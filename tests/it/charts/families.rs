@@ -30,6 +30,7 @@ fn plan_names_corrected_chart_defaults() {
       +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
       +  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
       +  Install the Helm release                1 StatefulSet, 2 Services, and the chart's other objects
+           podManagementPolicy: OrderedReady                   Mnesia brokers that start together can load stale metadata after a crash
            peerDiscoveryK8sPlugin.enabled: true                without it, the brokers won't form a cluster
            serviceAccount.automountServiceAccountToken: true   before 4.1, brokers need the token to discover peers through the API server
            livenessProbe.initialDelaySeconds: 600              a broker may wait 300 s for its peers, but the default probe kills it after 180 s
@@ -55,9 +56,8 @@ fn plan_names_corrected_chart_defaults() {
       +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
       +  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
       +  Install the Helm release                1 StatefulSet, 2 Services, and the chart's other objects
-           podManagementPolicy: Parallel   pods that start in order wait for each other forever after a full shutdown
-           customLivenessProbe             the default probe logs in, so it kills the brokers after a password change
-           customReadinessProbe            the default probe logs in, so all pods become unready after a password change
+           customLivenessProbe    the default probe logs in, so it kills the brokers after a password change
+           customReadinessProbe   the default probe logs in, so all pods become unready after a password change
 
     Use -v to see all 6 steps.
     ");

@@ -39,6 +39,7 @@ fn a_stop_deletes_the_pods_that_kubernetes_would_keep() {
     let world = stalled(&json!({"running": true}));
     world.object("pod.prodmq-1", &objects::pod("prodmq-1", &objects::running(true)));
 
-    let run = world.run(&["stop", "prodmq", "--confirm", "prodmq"]).assert_exit(0);
+    let run =
+        world.run(&["stop", "prodmq", "--confirm", "prodmq", "--timeout", "20s"]).assert_exit(0);
     assert!(run.calls.iter().any(|call| call.fits("kubectl * delete * pod/prodmq-1")), "{run}");
 }

@@ -69,7 +69,6 @@ fn makes_the_statefulset_parallel_if_the_alarm_blocks_its_rollout() {
     assert_snapshot!(steps(&scenario), @r#"
     {"profile":{"storage":{"size":"2048Mi"}}}
     {"command":"mqctl upgrade rmq"}
-    {"profile":{"values":{"podManagementPolicy":"Parallel"}}}
     {"profile":{"values":{"resources":{"limits":{"memory":"1024Mi"}}}}}
     {"command":"mqctl upgrade rmq --recreate-statefulset"}
     "#);

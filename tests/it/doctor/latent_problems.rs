@@ -30,12 +30,6 @@ const IN_ORDER: Change = |s| {
 };
 
 const TROUBLE: [(&str, &str, Change, &[ErrorCode]); 15] = [
-    (
-        "an older chart",
-        "healthy-mnesia",
-        |s| broker(s)["args"] = Value::Null,
-        &[ErrorCode::StaleStart],
-    ),
     ("pods in order", "healthy-mnesia", IN_ORDER, &[ErrorCode::BootMnesia]),
     ("pods in order, Khepri", "healthy-khepri", IN_ORDER, &[ErrorCode::KhepriLeader]),
     (
@@ -134,6 +128,12 @@ const TROUBLE: [(&str, &str, Change, &[ErrorCode]); 15] = [
         &[ErrorCode::Ownership],
     ),
     ("no release at all", "healthy-mnesia", |s| s.release = Value::Null, &[ErrorCode::Ownership]),
+    (
+        "an older chart",
+        "healthy-mnesia",
+        |s| broker(s)["args"] = Value::Null,
+        &[ErrorCode::StaleStart],
+    ),
 ];
 
 #[test]

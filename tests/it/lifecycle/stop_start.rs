@@ -292,27 +292,6 @@ fn rejects_a_stop_that_loses_data() {
     }
 }
 
-/// Khepri needs a majority to start, but ordered pods start only one after another.
-#[test]
-fn warns_before_a_stop_that_needs_a_recovery() {
-    for (image, warns) in
-        [("rabbitmq:4.3.8-management", true), ("rabbitmq:4.0.5-management", false)]
-    {
-        let world = World::installed();
-        let mut set = set(&world);
-        let probe = json!({"exec": {"command": ["rabbitmq-diagnostics", "-q", "check_running"]}});
-        let broker = json!({"name": "rabbitmq", "image": image, "readinessProbe": probe,
-            "volumeMounts": [{"name": "data", "mountPath": "/var/lib/rabbitmq"}]});
-        set["spec"]["template"] = json!({"spec": {"containers": [broker]}});
-        set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
-        world.object("statefulset.prodmq", &set);
-        let run = world.run(&["stop", "prodmq", "--dry-run"]).assert_exit(0);
-        let warning =
-            run.stdout.contains("KHEPRI-LEADER") && run.stdout.contains("--recreate-statefulset");
-        assert_eq!(warning, warns, "{run}");
-    }
-}
-
 #[test]
 fn refers_to_the_command_that_must_run_first() {
     let recovery = World::installed();

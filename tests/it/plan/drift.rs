@@ -250,12 +250,12 @@ fn recommends_parallel_pod_management() {
     let world = with_set(|set| set["spec"]["podManagementPolicy"] = json!("OrderedReady"));
     assert_snapshot!(told(&world), @"
     status [exit 0]
-      drift         the StatefulSet is OrderedReady, and pods that start in order wait for each other forever after a full shutdown: mqctl upgrade prodmq --recreate-statefulset
+      drift         the StatefulSet is OrderedReady, but the profile requires Parallel: mqctl upgrade prodmq --recreate-statefulset
                     # its pods keep running
     json: objects podManagementPolicy: Parallel / OrderedReady
     plan [exit 0]
     drift from the profile
-      objects  the StatefulSet is OrderedReady, and pods that start in order wait for each other forever after a full shutdown
+      objects  the StatefulSet is OrderedReady, but the profile requires Parallel
                fix: mqctl upgrade prodmq --recreate-statefulset
                     # its pods keep running
     json: objects podManagementPolicy: Parallel / OrderedReady

@@ -322,8 +322,8 @@ fn warns_before_a_first_install_of_stable() {
            Service prodmq-headless will publish unready pods
 
     forecast: potential problems and how to prevent them
-      BOOT-MNESIA  the brokers won't start after a full shutdown: prodmq-0 will wait for the others, which Kubernetes only creates once prodmq-0 is ready (`mqctl recover` starts them without losing messages)
-                   fix: values: {podManagementPolicy: Parallel}
+      BOOT-MNESIA  if all brokers go down and prodmq-0 isn't the last, they will wait for `mqctl recover`; that's the price of never starting from stale metadata
+                   fix: to start unaided, move to Khepri or the built-in chart
       PROBE-KILL   the livenessProbe kills a starting broker after 270 s, but the broker may wait up to 300 s for its peers
                    fix: values: {livenessProbe: {initialDelaySeconds: 600}}
       GRACE        a broker that takes more than 10 s to stop is killed and loses unconfirmed messages
@@ -356,18 +356,14 @@ fn prints_risks_of_bitnami_as_json() {
       {
         "code": "BOOT-MNESIA",
         "evidence": [],
-        "fix": "values: {podManagementPolicy: Parallel}",
+        "fix": "to start unaided, move to Khepri or the built-in chart",
         "forecast": true,
-        "message": "the brokers won't start after a full shutdown: prodmq-0 will wait for the others, which Kubernetes only creates once prodmq-0 is ready (`mqctl recover` starts them without losing messages)",
+        "message": "if all brokers go down and prodmq-0 isn't the last, they will wait for `mqctl recover`; that's the price of never starting from stale metadata",
         "risk": "not assessed",
         "severity": "warning",
         "steps": [
           {
-            "profile": {
-              "values": {
-                "podManagementPolicy": "Parallel"
-              }
-            }
+            "manual": "to start unaided, move to Khepri or the built-in chart"
           }
         ],
         "subjects": [
@@ -462,7 +458,7 @@ fn reports_risks_of_an_installed_release() {
     world.object("next", &rendered("bitnami"));
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(run.stdout.contains("nothing to change"), "{run}");
-    assert!(run.stdout.contains("Existing risks: BOOT-MNESIA"), "{run}");
+    assert!(run.stdout.contains("Existing risks: KHEPRI-LEADER"), "{run}");
 }
 
 #[test]
@@ -471,7 +467,7 @@ fn prints_risks_before_an_install_in_a_pipeline() {
     let first = run
         .stderr
         .lines()
-        .position(|line| line.starts_with("  BOOT-MNESIA  the brokers won't start"));
+        .position(|line| line.starts_with("  BOOT-MNESIA  if all brokers go down"));
     let helm = run.stderr.lines().position(|line| line.contains("Installed the Helm release"));
     assert!(first.is_some() && first < helm, "{run}");
 }

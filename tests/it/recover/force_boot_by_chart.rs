@@ -165,15 +165,19 @@ fn resets_the_force_boot_value_of_the_chart() {
       -  Delete the force_load file in prodmq-2  if it's still there
       ~  Recreate StatefulSet prodmq             with all its replicas; running pods are kept
       ~  Revert StatefulSet prodmq               turns force boot off; that pod restarts once
+      ·  Wait for 3 brokers                      up to 10m
+      ~  Restore ordered startup                 recreates the StatefulSet as OrderedReady; the pods keep running
       ~  Disable force boot in the chart         runs helm upgrade; all brokers may restart, one at a time
       ·  Wait for 3 brokers                      up to 10m
 
     warning: no broker can export the definitions first; there are no backups in ~/home/.local/state/mqctl/prodmq
 
-    Use -v to see all 14 steps.
+    Use -v to see all 17 steps.
 
        0.0s Backed up the data on prodmq-0, prodmq-1, prodmq-2
        0.0s Held back prodmq-0, prodmq-1
+       0.0s prodmq-2 ready
+       0.0s Checked the evidence again
        0.0s prodmq-2 is starting with the chart's force boot enabled
        0.0s prodmq-2 ready
        0.0s Clients can connect to prodmq-2
@@ -184,6 +188,8 @@ fn resets_the_force_boot_value_of_the_chart() {
        0.0s prodmq-2 ready
        0.0s All pods are ready
        0.0s Reverted StatefulSet prodmq
+       0.0s (3 brokers become ready)
+       0.0s Restored ordered startup
        0.0s Disabled force boot in the chart
        0.0s (3 brokers become ready, pass all checks, and the recovery ends)
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
@@ -204,7 +210,9 @@ fn resets_the_force_boot_value_of_the_chart() {
     kubectl TARGET delete --ignore-not-found '--cascade=orphan' '--wait=false' statefulset/prodmq
     kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"OnDelete"})
     kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
-    helm upgrade --install prodmq profiles/../charts/stable-like --disable-openapi-validation --values - --history-max 10 --timeout 600s HELM_TARGET { "fullnameOverride": "prodmq", "podManagementPolicy": "Parallel", "replicas": 3 }
+    kubectl TARGET delete --ignore-not-found '--cascade=orphan' '--wait=false' statefulset/prodmq
+    kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "OrderedReady", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
+    helm upgrade --install prodmq profiles/../charts/stable-like --disable-openapi-validation --values - --history-max 10 --timeout 600s HELM_TARGET { "fullnameOverride": "prodmq", "podManagementPolicy": "OrderedReady", "replicas": 3 }
     "#);
 }
 

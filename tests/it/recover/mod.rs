@@ -128,9 +128,12 @@ fn starts_the_newest_brokers_first_after_a_tie() {
       ~  Unblock prodmq-1    loads its own metadata instead of waiting for its peers; no restart
       ·  Wait for 3 brokers  up to 10m
 
-    Use -v to see all 9 steps.
+    Use -v to see all 10 steps.
 
        0.0s Held back prodmq-0
+       0.0s prodmq-1 waiting for tables from peers (retries left: 9)
+       0.0s prodmq-2 waiting for tables from peers (retries left: 9)
+       0.0s Checked the evidence again
        0.0s prodmq-1 waiting for tables from peers (retries left: 9)
        0.0s prodmq-2 waiting for tables from peers (retries left: 9)
        0.0s Unblocked prodmq-1
@@ -222,9 +225,12 @@ fn holds_back_the_oldest_broker_without_a_start_gate() {
       ~  Recreate StatefulSet prodmq  with all its replicas; running pods are kept
       ·  Wait for 3 brokers           up to 10m
 
-    Use -v to see all 9 steps.
+    Use -v to see all 10 steps.
 
        0.0s Held back prodmq-0
+       0.0s prodmq-1 ready
+       0.0s prodmq-2 ready
+       0.0s Checked the evidence again
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
        0.0s Unblocked prodmq-1
@@ -273,7 +279,7 @@ fn forgets_a_lost_member_only_after_typed_consent() {
 
     warning: no broker can export the definitions first; there are no backups in ~/home/.local/state/mqctl/prodmq
 
-    Use -v to see all 15 steps.
+    Use -v to see all 16 steps.
 
     error: this deletes data and needs confirmation, but mqctl is not running interactively; nothing was changed
     hint: review the plan with --dry-run, then confirm with --confirm prodmq
@@ -301,9 +307,11 @@ fn forgets_a_lost_member_only_after_typed_consent() {
 
     warning: no broker can export the definitions first; there are no backups in ~/home/.local/state/mqctl/prodmq
 
-    Use -v to see all 15 steps.
+    Use -v to see all 16 steps.
 
        0.0s Held back prodmq-0, prodmq-1
+       0.0s prodmq-2 waiting for tables from peers (retries left: 9)
+       0.0s Checked the evidence again
        0.0s prodmq-2 waiting for tables from peers (retries left: 9)
        0.0s Unblocked prodmq-2
        0.0s prodmq-2 ready

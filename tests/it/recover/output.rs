@@ -93,7 +93,7 @@ fn dry_run_changes_nothing() {
       ~  Unblock prodmq-1    loads its own metadata instead of waiting for its peers; no restart
       ·  Wait for 3 brokers  up to 10m
 
-    Use -v to see all 9 steps.
+    Use -v to see all 10 steps.
     ");
 }
 

@@ -152,10 +152,12 @@ fn force_boots_a_running_container() {
 
     warning: no broker can export the definitions first; there are no backups in ~/home/.local/state/mqctl/prodmq
 
-    Use -v to see all 11 steps.
+    Use -v to see all 12 steps.
 
        0.0s Backed up the data on prodmq-0, prodmq-1, prodmq-2
        0.0s Held back prodmq-0, prodmq-1
+       0.0s prodmq-2 waiting for tables from peers (retries left: 9)
+       0.0s Checked the evidence again
        0.0s prodmq-2 waiting for tables from peers (retries left: 9)
        0.0s Unblocked prodmq-2
        0.0s prodmq-2 ready
@@ -208,10 +210,12 @@ fn counts_the_attempts_of_a_force_boot_by_file() {
 
     warning: no broker can export the definitions first; there are no backups in ~/home/.local/state/mqctl/prodmq
 
-    Use -v to see all 11 steps.
+    Use -v to see all 12 steps.
 
        0.0s Backed up the data on prodmq-0, prodmq-1, prodmq-2
        0.0s Held back prodmq-0, prodmq-1
+       0.0s prodmq-2 waiting for tables from peers (retries left: 9)
+       0.0s Checked the evidence again
        0.0s prodmq-2 waiting for tables from peers (retries left: 9)
        0.0s Succeeded after 3 attempts
        0.0s Wrote force_load in prodmq-2 and restarted its container
@@ -258,10 +262,12 @@ fn removes_the_force_boot_command_from_the_statefulset() {
 
     warning: no broker can export the definitions first; there are no backups in ~/home/.local/state/mqctl/prodmq
 
-    Use -v to see all 13 steps.
+    Use -v to see all 14 steps.
 
        0.0s Backed up the data on prodmq-0, prodmq-1, prodmq-2
        0.0s Held back prodmq-0, prodmq-1
+       0.0s prodmq-2 waiting for tables from peers (retries left: 9)
+       0.0s Checked the evidence again
        0.0s prodmq-2 is starting with force boot enabled
        0.0s prodmq-2 ready
        0.0s Clients can connect to prodmq-2

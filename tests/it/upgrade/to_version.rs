@@ -106,6 +106,7 @@ fn shows_all_steps_from_3_10_as_one_plan() {
         clients that count retries by republishing the `x-death` header
         advanced.config, the HTTP API, and the content of AMQP 1.0 frames
 
+    Existing risks: STALE-START (use -v for details)
     warning: RabbitMQ does not support downgrades, so these volumes cannot go back to 3.10.8-management
     warning: this can't be undone without a backup, so create one first:
              mqctl backup create prodmq --repository backups
