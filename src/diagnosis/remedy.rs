@@ -167,8 +167,9 @@ fn recover_damaged(snapshot: &Snapshot) -> Fix {
     match strategy::recommended(&options) {
         Some(best) => Fix::operation(recover).note(format!("{}: {}", best.title(), best.risk)),
         None if snapshot.brokers.len() == 1 && !can_repair => {
-            Fix::operation(mqctl!["rebuild", name])
-                .note("mqctl cannot repair this file, and a rebuild loses all messages")
+            let (command, loss) = strategy::next_step::last_resort(name, &snapshot.cluster);
+            Fix::operation(command)
+                .note(format!("mqctl cannot repair this file; this {loss}"))
                 .or_risking(
                     Fix::manual("restore the volume from a snapshot"),
                     "all changes since the snapshot will be lost",

@@ -15,13 +15,12 @@ use super::health::{ExpectedHealth, Health};
 use super::last_change::{LastChange, ManualEdits};
 use super::probe_failure::{self, ProbeFailure, ProbeKind};
 use super::rules::logged;
-use super::strategy::{self, StrategyOption};
+use super::strategy::{self, Request, StrategyOption};
 use super::symptoms::{Details, Observed};
 use crate::chart::ResourceNames;
 use crate::diagnosis::fix::Fix;
 use crate::kube::kubeconfig;
 use crate::kube::lease::Lease;
-use crate::kube::objects::Event;
 use crate::kube::objects::container::Container;
 use crate::kube::objects::pod::{ContainerStatus, StateDetails};
 use crate::kube::target::Target;
@@ -30,7 +29,6 @@ use crate::live::discovery::Correction;
 use crate::live::failed_read::FailedRead;
 use crate::live::journal::recovery::RecoveryInProgress;
 use crate::live::nodes::Eviction;
-use crate::live::observe::events;
 use crate::live::references::MissingReference;
 use crate::live::state::{BrokerPod, ClusterState, PodState, VolumeClaim};
 use crate::profile::{Profile, Release};
@@ -142,12 +140,9 @@ impl Snapshot {
     /// `local` contains the secrets from the profile's sources.
     pub fn new(input: SnapshotInput, release: &Release, local: &SecretStore) -> Self {
         let Release { profile, target, names } = release;
-        let SnapshotInput { state: cluster, objects, outputs, now } = input;
+        let SnapshotInput { state: mut cluster, objects, outputs, now } = input;
 
-        let mut pods = read_brokers::all_pods(names, &cluster);
-        for pod in &mut pods {
-            mark_if_rejected(pod, &cluster.events);
-        }
+        let pods = read_brokers::all_pods(names, &cluster);
         let readings = read_brokers::parse_outputs(names, pods, &outputs);
         let saved = cluster
             .evidence
@@ -159,7 +154,7 @@ impl Snapshot {
         let mut failed_reads = outputs.failed;
         let mut brokers = Vec::new();
         for (mut reading, output) in readings.into_iter().zip(&outputs.probes) {
-            reading.mark_empty_volume(now, &cluster);
+            reading.add_cluster_state(now, &cluster);
             reading.attach_last_run();
 
             // In a crash loop, the container may exit at any moment. A serving broker has no such
@@ -175,10 +170,11 @@ impl Snapshot {
             brokers.push(BrokerSnapshot::new(reading, probe, names, &cluster, &saved));
         }
 
-        let answers = brokers
+        let answers: Vec<_> = brokers
             .iter()
             .filter_map(|broker| Some((broker.name(), broker.probe.answer.as_ref()?)))
             .collect();
+        cluster.drop_spent_record(&answers);
         let expected = &ExpectedHealth::of(release);
         let problems =
             Health { expected, target, names, state: &cluster, answers, secrets: local }.problems();
@@ -326,9 +322,8 @@ impl Snapshot {
     /// Evaluates the recovery strategies the way `recover` does, ruling out one that already
     /// failed.
     pub(super) fn strategies(&self) -> Vec<StrategyOption> {
-        strategy::evaluate_all(&self.evidence, None)
+        strategy::evaluate_all(&self.evidence, Request::Any)
             .into_iter()
-            .map(|option| option.with_placement(&self.cluster, &self.names))
             .map(|option| option.unless_tried(&self.evidence, &self.cluster))
             .collect()
     }
@@ -491,16 +486,6 @@ pub(crate) fn names<'a>(brokers: &[&'a BrokerSnapshot]) -> Vec<&'a str> {
 /// Formats seconds as a readable duration, such as `2m 10s`.
 pub(crate) fn duration(seconds: i64) -> String {
     output::format_age(u64::try_from(seconds).unwrap_or_default())
-}
-
-/// Marks a missing pod as rejected if a quota or policy denied it, which only shows up in the
-/// StatefulSet's events.
-fn mark_if_rejected(pod: &mut BrokerPod, events: &[Event]) {
-    if pod.state == PodState::Missing
-        && let Some(refusal) = events::pod_rejection(events, &pod.name)
-    {
-        pod.state = PodState::Rejected(refusal);
-    }
 }
 
 fn applications(brokers: &[BrokerSnapshot], now: Timestamp) -> Applications {

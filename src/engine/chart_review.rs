@@ -35,6 +35,7 @@ pub(super) fn add_to(context: &Context, plan: &mut Plan) -> Result<()> {
                 | Effect::Isolated
                 | Effect::ChangesStatefulSet
                 | Effect::StopsLastBroker
+                | Effect::HoldsBrokers
                 | Effect::RecreatesClaim => continue,
             };
             show(review, step, &mut shown);

@@ -1,6 +1,6 @@
 //! Suspends Argo CD or Flux so that it can't undo a plan's steps.
 
-use super::operator::effect_of;
+use super::operator::{effect_of, holds_brokers};
 use super::{Action, Condition, Step, Verb};
 use crate::kube::gitops::{GitSync, SyncState};
 use crate::kube::op::Effect;
@@ -9,7 +9,8 @@ use crate::text::Text;
 
 /// Adds the steps. Returns a warning instead if mqctl cannot suspend the tool.
 pub(super) fn add_steps(sync: &GitSync, target: &Target, steps: &mut Vec<Step>) -> Option<Text> {
-    let mut changes_set = false;
+    let holds_brokers = holds_brokers(steps);
+    let mut changes_set = holds_brokers;
     let mut leaves_running = false;
     for action in steps.iter().flat_map(|step| &step.actions) {
         let effect = effect_of(action);
@@ -38,7 +39,7 @@ pub(super) fn add_steps(sync: &GitSync, target: &Target, steps: &mut Vec<Step>) 
     }
 
     // After `mqctl stop`, it stays suspended until the brokers are started again.
-    if leaves_running {
+    if leaves_running && !holds_brokers {
         let step = Step::changes(Verb::RESUME, sync.to_string(), "it will sync from Git again")
             .run(sync.set_suspended(target, false));
 

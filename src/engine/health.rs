@@ -10,6 +10,7 @@ use super::{ExpectedHealth, Plan, StepId, Task, wait};
 use crate::chart::ResourceNames;
 use crate::diagnosis::health;
 use crate::diagnosis::health::fetch::{HealthQuery, HealthReport};
+use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -20,6 +21,15 @@ pub(crate) const STEP: StepId = StepId("verify the health");
 
 /// After a cluster forms, it can take a moment for all the brokers to see each other.
 pub(crate) const LIMIT: Duration = Duration::from_secs(60);
+
+/// The problems that keep clients from using the brokers that are up. A missing broker causes most
+/// of the others.
+const LOCKS_CLIENTS_OUT: [ErrorCode; 4] = [
+    ErrorCode::CredMismatch,
+    ErrorCode::Listener,
+    ErrorCode::MetadataStore,
+    ErrorCode::NoEndpoints,
+];
 
 /// Polls the brokers until all of them report a healthy release. Fails if one is still unhealthy or
 /// unresponsive when time runs out. The exit code depends on the problem.
@@ -42,13 +52,21 @@ impl Task for VerifyHealth {
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let Self { expected, prefetch } = self;
+        let prefetch = &self.prefetch;
+        let is_partial = !run.report.absent.is_empty();
+        let mut expected = self.expected.clone();
+        expected.pods.retain(|pod| !run.report.absent.contains(pod));
+
         let Plan { target, names, .. } = run.plan;
-        let query = HealthQuery { expected, target, names, secrets: run.secrets };
+        let query = HealthQuery { expected: &expected, target, names, secrets: run.secrets };
 
         let mut report = HealthReport::default();
         wait::poll(run, run.plan.short_timeout(LIMIT), || {
             report = query.fetch_with(&run.context.tools, prefetch.clone().unwrap_or_default())?;
+            if is_partial && report.answers.iter().all(|answer| answer.running == Some(true)) {
+                report.problems.retain(|problem| LOCKS_CLIENTS_OUT.contains(&problem.code));
+            }
+
             let is_healthy = report.problems.is_empty() && report.failed.is_empty();
             Ok(Some(is_healthy || persistent_problem(&report).is_some()))
         })?;
@@ -65,6 +83,9 @@ impl Task for VerifyHealth {
 
         if let Some(backends) = report.answers.iter().find_map(BrokerStatus::external_login) {
             run.progress.message(&rabbitmq::not_tested(&backends));
+        }
+        if is_partial && !expected.any_password {
+            run.done_message = Some(format!("`{}` can log in", expected.username));
         }
         if prefetch.is_some() {
             run.statuses = Some(report.answers);

@@ -204,7 +204,7 @@ impl<'a> Journals<'a> {
             // A plan without changes writes nothing, unless it finds that a recorded operation is
             // already complete.
             let request = writer.request;
-            let finds_complete = request.record.is_some()
+            let finds_complete = (request.record.is_some() || request.has_spent_record)
                 && request.ends_operation(operation)
                 && report.failed.is_none();
 

@@ -54,6 +54,9 @@ impl LostMessages {
         let mut page = Page::new();
         page.line(match queues.iter().filter(|loss| loss.messages.is_none()).count() {
             0 => format!("{total} will be lost, plus any that are published from now on"),
+            unknown if temporary + durable == 0 => {
+                format!("An unknown number of messages in {} will be lost", count(unknown, "queue"))
+            }
             unknown => {
                 format!(
                     "{total} will be lost, plus an unknown number in {}",

@@ -30,6 +30,7 @@ pub(crate) use step::{Action, StepId, Task};
 pub use step::{Condition, Impact, Step};
 pub(crate) use verb::Verb;
 
+pub(crate) mod absent;
 mod baselines;
 mod chart_review;
 mod comparison;
@@ -57,7 +58,7 @@ mod ownership;
 pub(crate) mod page;
 pub(crate) mod report;
 pub(crate) mod roll_call;
-mod run;
+pub(crate) mod run;
 mod session;
 pub mod step;
 mod verb;
@@ -103,6 +104,8 @@ pub struct Plan {
     /// Set if the plan rolls out a change to running brokers. A wait then ends as soon as it's clear
     /// that one of them won't start.
     pub(crate) fallback: Option<Arc<dyn Fallback>>,
+    /// Set if the plan counts as partly done, rather than failed, when some brokers can't start.
+    pub(crate) tolerance: Option<absent::Tolerance>,
     /// Whether the profile sets `protected: true`, or the cluster records that another profile did.
     /// If so, destructive steps must be confirmed in a terminal, and `--confirm` isn't enough.
     pub protected: bool,
@@ -163,6 +166,7 @@ impl Plan {
             reconnect_timeout: profile.timeouts.reconnect,
             fails_on_stuck_pods: false,
             fallback: None,
+            tolerance: None,
             protected: profile.protected || state.secret_annotations.is_protected,
             profile_mismatch: state.profile_mismatch(profile),
             lease: Some(LeaseRequest::on(release, state)),

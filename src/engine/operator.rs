@@ -70,10 +70,11 @@ pub(super) fn add_steps(target: &Target, before: &OperatorState, steps: Vec<Step
     // The RabbitmqCluster will own the claims that do not exist yet.
     plan.has_owned_claims |= before.has_missing_claims;
 
+    let holds_brokers = holds_brokers(&steps);
     for step in steps {
         plan.add(step);
     }
-    if plan.is_paused && plan.must_resume {
+    if plan.is_paused && plan.must_resume && !holds_brokers {
         plan.resume();
     }
     plan.steps
@@ -108,7 +109,7 @@ impl OperatorSteps<'_> {
             let effect = effect_of(&action).clone();
             step.actions.push(action);
             match effect {
-                Effect::ChangesStatefulSet | Effect::StopsLastBroker => {
+                Effect::ChangesStatefulSet | Effect::StopsLastBroker | Effect::HoldsBrokers => {
                     self.pause();
                     self.must_resume = effect == Effect::ChangesStatefulSet;
                 }
@@ -194,6 +195,10 @@ pub(super) fn effect_of(action: &Action) -> &Effect {
             &Effect::Isolated
         }
     }
+}
+
+pub(super) fn holds_brokers(steps: &[Step]) -> bool {
+    steps.iter().flat_map(|step| &step.actions).any(|it| *effect_of(it) == Effect::HoldsBrokers)
 }
 
 pub(crate) fn deploys(step: &Step) -> bool {

@@ -8,6 +8,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::Plan;
+use super::absent::AbsentBrokers;
 use super::comparison::{Comparison, DataCheck};
 use super::roll_call::Reconnections;
 use crate::error;
@@ -25,6 +26,7 @@ pub(crate) struct ExecutionReport {
     pub(crate) not_reached: Vec<String>,
     /// The title of the step that failed, and why.
     pub(crate) failed: Option<(String, anyhow::Error)>,
+    pub(crate) absent: AbsentBrokers,
     pub(super) outputs: Vec<Box<dyn TaskOutput>>,
     /// The data after the plan, compared with the data before it.
     pub(super) comparison: Option<Comparison>,
@@ -51,6 +53,9 @@ pub(crate) struct ReportDocument<'a> {
     failed: Option<FailedStep<'a>>,
     /// The titles of the steps that didn't start.
     not_reached: &'a [String],
+    /// The pods that a recovery went on without, with the reason for each.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    absent: BTreeMap<String, String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     comparison: Option<DataCheck<'a>>,
     /// Only present if brokers with connected clients were restarted.
@@ -147,7 +152,7 @@ impl ExecutionReport {
             // Other exit codes invite a second run, which would no longer notice the loss.
             Some(_) if self.has_unannounced_losses() => ExitCode::PartialFailure,
             Some((_, error)) => error::kind_of(error).exit_code(),
-            None if self.has_losses() => ExitCode::PartialFailure,
+            None if self.has_losses() || !self.absent.is_empty() => ExitCode::PartialFailure,
             None if self.reconnections.as_ref().is_some_and(Reconnections::is_failure) => {
                 ExitCode::ApplicationsMissing
             }
@@ -163,6 +168,8 @@ impl ExecutionReport {
         });
         let sections = self.outputs.iter().filter_map(|output| output.section());
 
+        let absent = self.absent.reasons().clone();
+
         ReportDocument {
             target: &plan.target,
             command: plan.command,
@@ -171,6 +178,7 @@ impl ExecutionReport {
             done: &self.done,
             failed,
             not_reached: &self.not_reached,
+            absent,
             comparison: self.comparison.as_ref().map(Comparison::data_check),
             applications: self.reconnections.as_ref(),
             next_steps: if self.outcome().is_done() { &plan.next_steps } else { &[] },

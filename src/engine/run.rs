@@ -6,10 +6,12 @@ use std::time::Instant;
 
 use anyhow::Result;
 
+use super::absent::AbsentBrokers;
 use super::execution::Execution;
 use super::report::{CompletedStep, ExecutionReport};
 use super::{
-    Action, Impact, Plan, Step, StepId, deploy, fallback, helm_change, hooks, operator, wait,
+    Action, Condition, Impact, Plan, Step, StepId, deploy, fallback, helm_change, hooks, operator,
+    wait,
 };
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
@@ -58,6 +60,7 @@ pub(super) fn try_out(run: &mut Execution<'_>) -> ExecutionReport {
 
 /// Runs all other steps.
 pub(crate) fn execute(run: &mut Execution<'_>) -> ExecutionReport {
+    run.report.absent = AbsentBrokers::known_to(run.plan);
     execute_where(run, |step| !step.is(StepId::TRIAL))
 }
 
@@ -80,6 +83,10 @@ fn execute_where(run: &mut Execution<'_>, is_due: fn(&Step) -> bool) -> Executio
 pub(super) fn complete_step(run: &mut Execution<'_>, step: &Step) -> Result<()> {
     let begun = Instant::now();
     run_step(run, step).map_err(|error| name_step(run.context.advise(error), step))?;
+    if lacks_pod(run, step) {
+        run.report.not_reached.push(step.title());
+        return Ok(());
+    }
 
     if let Some(roll_call) = &mut run.roll_call {
         roll_call.record_step(run.plan, step);
@@ -133,6 +140,9 @@ fn run_step(run: &mut Execution<'_>, step: &Step) -> Result<()> {
     }
 
     for action in &step.actions {
+        if lacks_pod(run, step) {
+            break;
+        }
         run.context.stop_if_interrupted()?;
         run.context.tools.require_leases()?;
         run_action(run, action)
@@ -141,14 +151,24 @@ fn run_step(run: &mut Execution<'_>, step: &Step) -> Result<()> {
     run.context.stop_if_interrupted()
 }
 
-fn run_action(run: &mut Execution<'_>, action: &Action) -> Result<()> {
+fn lacks_pod(run: &Execution<'_>, step: &Step) -> bool {
+    step.needed_pods.iter().any(|pod| run.report.absent.contains(pod))
+}
+
+pub(crate) fn run_action(run: &mut Execution<'_>, action: &Action) -> Result<()> {
     match action {
         Action::Do(op) => run_op(run, op),
         Action::Deploy(deploy) => run_op(run, &deploy.op),
         Action::Try(op) => run.run(op.command()).map(drop),
         Action::Repeat(op) => wait::until_succeeds(run, op.command()),
         Action::RepeatWhileBooting(op) => wait::until_accepted(run, op.command()),
-        Action::Wait(condition) => wait::wait_for(run, condition),
+        Action::Wait(condition) => {
+            wait::wait_for(run, condition)?;
+            if *condition == Condition::AllReady && !run.report.absent.is_empty() {
+                run.done_message = Some("The brokers that can start are ready".to_owned());
+            }
+            Ok(())
+        }
         Action::Local(change) => change.run(run),
         Action::WaitForOperator => operator::until_reconciled(run),
         Action::Task(task) => task.run(run),

@@ -375,6 +375,10 @@ impl Context {
                 output::print_result(page);
             }
 
+            if !report.absent.is_empty() {
+                output::print_result(report.absent.page(plan.profile_name()));
+            }
+
             // The next steps would suggest success even though messages or queues are missing.
             if !report.has_losses() {
                 // If an application is missing, the instructions still apply, but an error follows.

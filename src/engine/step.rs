@@ -56,6 +56,8 @@ pub struct Step {
     /// Why `--yes` isn't enough, such as "this runs code from the backup". A destructive step sets
     /// this if "this deletes data" would be the wrong reason.
     pub(crate) needs_release_name: Option<&'static str>,
+    /// The rest of the step is skipped once the run has stopped waiting for one of these pods.
+    pub(crate) needed_pods: Vec<String>,
 }
 
 impl Step {
@@ -84,6 +86,7 @@ impl Step {
             privileges: Vec::new(),
             diff: None,
             needs_release_name: None,
+            needed_pods: Vec::new(),
         }
     }
 
@@ -134,6 +137,11 @@ impl Step {
     /// Lists the step in the plan even though it only reads.
     pub(crate) fn listed(mut self) -> Self {
         self.is_internal = false;
+        self
+    }
+
+    pub(crate) fn unless_absent(mut self, pods: &[impl AsRef<str>]) -> Self {
+        self.needed_pods = pods.iter().map(|pod| pod.as_ref().to_owned()).collect();
         self
     }
 

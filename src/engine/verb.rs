@@ -62,7 +62,6 @@ impl Verb {
     pub(crate) const RUN: Self = Self::new('~', "Run", "Running", "Ran");
     pub(crate) const SAVE: Self = Self::new('+', "Save", "Saving", "Saved");
     pub(crate) const SET_ASIDE: Self = Self::new('~', "Set aside", "Setting aside", "Set aside");
-    pub(crate) const SHRINK: Self = Self::new('-', "Shrink", "Shrinking", "Shrank");
     pub(crate) const START: Self = Self::new('~', "Start", "Starting", "Started");
     pub(crate) const STOP: Self = Self::new('~', "Stop", "Stopping", "Stopped");
     pub(crate) const SUSPEND: Self = Self::new('~', "Suspend", "Suspending", "Suspended");

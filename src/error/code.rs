@@ -67,6 +67,7 @@ error_codes! {
     Split = "SPLIT",
     Partition = "PARTITION",
     NodeLost = "NODE-LOST",
+    GivenUp = "GIVEN-UP",
     NodeWarning = "NODE-WARNING",
     Frozen = "FROZEN",
     AppStopped = "APP-STOPPED",

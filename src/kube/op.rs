@@ -50,6 +50,8 @@ pub enum Effect {
     Isolated,
     ChangesStatefulSet,
     StopsLastBroker,
+    /// Holds brokers back beyond the end of the plan, so controllers have to stay suspended.
+    HoldsBrokers,
     /// Deletes a PVC that the StatefulSet then recreates.
     RecreatesClaim,
     /// Installs or upgrades a Helm release. The values are on the command's stdin.
@@ -243,6 +245,7 @@ impl Effect {
             Self::Isolated
             | Self::ChangesStatefulSet
             | Self::StopsLastBroker
+            | Self::HoldsBrokers
             | Self::RecreatesClaim => None,
         }
     }

@@ -10,6 +10,9 @@ use super::target::{INSTANCE, Target};
 use crate::system::process::StdinPart;
 use crate::text::shell;
 
+/// The key in the start gate's ConfigMap that lists the pods that were given up, one per line.
+pub(crate) const GIVEN_UP_KEY: &str = "givenUp";
+
 /// Returns the ConfigMap that tells the built-in chart's start gate to hold these pods back.
 pub fn start_gate_config_map(name: &str, target: &Target, pods: &[String]) -> Value {
     json!({
@@ -94,11 +97,6 @@ pub fn restart_container(target: &Target, pod: &str, base: &str, broker: &str) -
 
 fn run_script(target: &Target, pod: &str, script: String) -> Op {
     Op::in_pod(kubectl::exec_script(target, pod, &target.container, vec![StdinPart::Text(script)]))
-}
-
-/// Makes a Khepri broker stop waiting for a majority and boot on its own.
-pub fn boot_standalone(target: &Target, pod: &str) -> Op {
-    exec(target, pod, &["rabbitmqctl", "force_standalone_khepri_boot"])
 }
 
 /// Adds a rejoined broker to every quorum queue.

@@ -140,10 +140,14 @@ pub enum Function {
     ForgetBroker,
     #[strum(serialize = "mqctl_members:join")]
     JoinCluster,
-    #[strum(serialize = "mqctl_streams:shrink")]
-    ShrinkStreams,
+    #[strum(serialize = "mqctl_survivors:boot")]
+    BootSurvivors,
+    #[strum(serialize = "mqctl_survivors:take_over")]
+    TakeOverQueues,
     #[strum(serialize = "mqctl_streams:verify")]
     VerifyStreams,
+    #[strum(serialize = "mqctl_members:sizes_to_restore")]
+    SizesToRestore,
     #[strum(serialize = "mqctl_repair:repair")]
     RepairQueues,
 
@@ -153,8 +157,6 @@ pub enum Function {
     AwaitSafeToStop,
     #[strum(serialize = "mqctl_cluster:force_load")]
     ForceLoad,
-    #[strum(serialize = "mqctl_cluster:shrink_quorum_queues")]
-    ShrinkQuorumQueues,
     #[strum(serialize = "mqctl_cluster:require_forgotten")]
     RequireForgotten,
     #[strum(serialize = "mqctl_cluster:register_projections")]
@@ -233,11 +235,12 @@ impl Function {
             | Self::LeaveCluster
             | Self::ForgetBroker
             | Self::JoinCluster
-            | Self::ShrinkStreams
+            | Self::BootSurvivors
+            | Self::TakeOverQueues
             | Self::VerifyStreams
+            | Self::SizesToRestore
             | Self::RepairQueues
             | Self::ForceLoad
-            | Self::ShrinkQuorumQueues
             | Self::RegisterProjections
             | Self::WriteToKhepri => Kind::RepeatableChange,
 

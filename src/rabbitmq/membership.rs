@@ -50,21 +50,27 @@ pub(crate) fn join(peer: &str) -> Call {
     Function::JoinCluster.with(json!({"peer": peer})).within(LIMIT)
 }
 
-/// Removes the `lost` brokers from the stream coordinator and from each stream that has another
-/// member. Fails until those streams are running. This broker must still have its data.
-pub(crate) fn shrink_streams(lost: &[String]) -> Call {
-    Function::ShrinkStreams.with(json!({"lost": lost})).within(LIMIT)
+/// Gets the metadata store working without the `lost` brokers. Fails until this broker is running.
+/// On Mnesia, the other survivors get its metadata.
+pub(crate) fn boot_survivors(survivors: &[String], lost: &[String]) -> Call {
+    Function::BootSurvivors.with(json!({"survivors": survivors, "lost": lost})).within(LIMIT)
 }
 
-/// Fails if a stream has fewer messages than it had after `shrink_streams` in the same pod.
+/// Continues each quorum queue and stream from its most advanced surviving member, restarts all
+/// other queues of the `lost` brokers empty, and forgets those brokers.
+pub(crate) fn take_over_queues(survivors: &[String], lost: &[String]) -> Call {
+    Function::TakeOverQueues.with(json!({"survivors": survivors, "lost": lost})).within(LIMIT)
+}
+
+/// Fails if a stream has fewer messages than it had after `take_over_queues` in the same pod.
 pub(crate) fn verify_streams() -> Call {
     Function::VerifyStreams.without_input().within(LIMIT)
 }
 
-/// Reduces all quorum queues to their member on this broker, so that they work without the lost
-/// members.
-pub(crate) fn shrink_quorum_queues() -> Call {
-    Function::ShrinkQuorumQueues.without_input()
+/// How many members the queues had before brokers were forgotten, by virtual host and name. Omits
+/// queues that are back at that size, or whose declaration says as much.
+pub(crate) fn sizes_to_restore() -> Call<Vec<([String; 2], usize)>> {
+    Function::SizesToRestore.without_input()
 }
 
 /// Makes the Khepri leader send its log to members that have lost theirs. Requires a majority, and

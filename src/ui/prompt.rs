@@ -27,7 +27,7 @@ static PROMPTING: AtomicBool = AtomicBool::new(false);
 
 /// Asks a yes-or-no question. Anything other than `y` or `yes` means no.
 pub(crate) fn confirm(question: &str) -> Result<bool> {
-    let input = Input::<String>::with_theme(&YesOrNo).with_prompt(question).allow_empty(true);
+    let input = Input::<String>::with_theme(&Question).with_prompt(question).allow_empty(true);
     let answer = run_prompt(|| input.interact_text())?;
     Ok(is_yes(&answer))
 }
@@ -35,7 +35,7 @@ pub(crate) fn confirm(question: &str) -> Result<bool> {
 /// Like [`confirm`], but for use while a plan is running. Ctrl-C counts as no, so that the plan can
 /// stop cleanly.
 pub(crate) fn confirm_midway(question: &str) -> bool {
-    let input = Input::<String>::with_theme(&YesOrNo).with_prompt(question).allow_empty(true);
+    let input = Input::<String>::with_theme(&Question).with_prompt(question).allow_empty(true);
     let answer = input.interact_text().inspect_err(|_| output::show_cursor());
     answer.is_ok_and(|answer| is_yes(&answer))
 }
@@ -73,7 +73,8 @@ pub(crate) fn input(
 pub(crate) fn select(prompt: &str, items: &[String]) -> Result<usize> {
     // Kube context and object names are untrusted, and may contain control characters.
     let items: Vec<_> = items.iter().map(|item| one_line(item)).collect();
-    run_prompt(|| Select::new().with_prompt(printable(prompt)).items(&items).default(0).interact())
+    let menu = if prompt.ends_with('?') { Select::with_theme(&Question) } else { Select::new() };
+    run_prompt(|| menu.with_prompt(printable(prompt)).items(&items).default(0).interact())
 }
 
 /// # Errors
@@ -122,10 +123,14 @@ pub(crate) fn restore_terminal() {
     }
 }
 
-/// A prompt style without the trailing colon, since the question already ends with `[y/N]`.
-struct YesOrNo;
+/// A prompt style without the trailing colon, for questions that end with `?` or `[y/N]`.
+struct Question;
 
-impl Theme for YesOrNo {
+impl Theme for Question {
+    fn format_prompt(&self, f: &mut dyn fmt::Write, prompt: &str) -> fmt::Result {
+        f.write_str(prompt)
+    }
+
     fn format_input_prompt(
         &self,
         f: &mut dyn fmt::Write,

@@ -28,7 +28,7 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
     if call.stdin.contains("RABBITMQ_LOG_BASE") {
         return Some(Reply::success(cluster.text(&format!("log-file.{pod}")).unwrap_or_default()));
     }
-    if call.has("force_standalone_khepri_boot") || call.stdin.ends_with("kill -TERM 1") {
+    if call.stdin.ends_with("kill -TERM 1") {
         cluster.start_all_brokers();
     }
     write_feature_flags(cluster, pod, &call.stdin);
@@ -107,6 +107,11 @@ fn call_function(
         }
 
         "mqctl_cluster:evidence" => json!({"running": true}),
+        "mqctl_members:sizes_to_restore" => json!([]),
+        "mqctl_survivors:boot" => {
+            cluster.create_pod(&format!("pod.{pod}"));
+            ok
+        }
         "mqctl_cluster:force_load" => {
             cluster.start_all_brokers();
             ok
@@ -115,7 +120,6 @@ fn call_function(
         | "mqctl_cluster:await_safe_to_stop"
         | "mqctl_cluster:register_projections"
         | "mqctl_cluster:require_forgotten"
-        | "mqctl_cluster:shrink_quorum_queues"
         | "mqctl_cluster:write_to_khepri"
         | "mqctl_definitions:delete"
         | "mqctl_holds:hold"
@@ -124,7 +128,7 @@ fn call_function(
         | "mqctl_members:join"
         | "mqctl_members:leave"
         | "mqctl_members:place"
-        | "mqctl_streams:shrink"
+        | "mqctl_survivors:take_over"
         | "mqctl_streams:verify"
         | "mqctl_users:delete" => ok,
         _ => return None,
@@ -189,11 +193,15 @@ fn credential(cluster: &Cluster, key: &str) -> Option<String> {
     })
 }
 
-/// Every pod has a responsive broker, and all queues are healthy. There are 37 queues with 1204
+/// Every pod that can reach its volume has a responsive broker,
+/// and all queues are healthy. There are 37 queues with 1204
 /// messages to count.
 fn queues(cluster: &Cluster, with_counts: bool) -> Value {
+    let mut pods = cluster.files("pod.");
+    pods.retain(|file| !cluster.text(file).unwrap_or_default().contains("node affinity"));
+
     let brokers: Vec<String> =
-        cluster.files("pod.").iter().map(|file| file.replacen("pod.", "rabbit@", 1)).collect();
+        pods.iter().map(|file| file.replacen("pod.", "rabbit@", 1)).collect();
     let first = &brokers[..brokers.len().min(1)];
 
     let queue = |number: u32| {

@@ -68,6 +68,13 @@ pub(crate) fn run(args: &AbandonArgs, context: &Context) -> Result<ExitCode> {
         live = observe(context, &release)?;
     }
 
+    // Giving up on a broker can't be undone. Only a stale lock or a later operation is left to clear.
+    let is_other_work =
+        live.operation().map_or(live.lease.is_some(), |it| it != OperationKind::Recover);
+    if !live.journal.given_up.is_empty() && !is_other_work {
+        return Err(live.given_up_refusal(&release.profile).into());
+    }
+
     // The last phase of a restore is recorded as an installation.
     let is_restoring = match live.operation() {
         Some(OperationKind::Restore) => true,

@@ -1,11 +1,11 @@
 //! `mqctl force-boot NAME`
 
-use anyhow::{Error, Result};
+use anyhow::Result;
 use clap::{Args, ValueEnum};
 
 use super::show_evidence;
 use crate::context::Context;
-use crate::diagnosis::strategy::{Strategy, StrategyOption, recommended};
+use crate::diagnosis::strategy::{Keep, Request, Strategy, StrategyOption, to_serve_now};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::discovery;
@@ -13,8 +13,11 @@ use crate::live::observe::permissions::RECOVER_PERMISSIONS;
 use crate::live::refusals::require_started;
 use crate::operations::recovery::outage::Outage;
 use crate::operations::recovery::run::run_recovery;
-use crate::operations::recovery::selection::{SelectedStrategy, select_requested};
+use crate::operations::recovery::selection::{
+    SelectedStrategy, continuing, select_if_allowed, select_requested,
+};
 use crate::operations::recovery::start_first::ForceBootMethod;
+use crate::operations::recovery::way_forward;
 use crate::text::mqctl;
 use crate::ui::output;
 
@@ -22,14 +25,18 @@ use crate::ui::output;
 /// took 336 s, including three restarts.
 const RESTART_SECONDS: u32 = 90;
 
-/// Force one Mnesia broker to start from its own data
+/// Serve clients from one broker now, even if that loses data
 ///
 /// Use this only if `mqctl recover` offers no other strategy: any queues, users and messages that
 /// this broker doesn't have will be lost. You must type the release name or pass --confirm RELEASE.
 /// mqctl refuses a force boot that can't help or would lose more than another strategy. In a
 /// terminal, or with --yes or --confirm, it plans the safer strategy instead.
 ///
-/// The other brokers join once this one accepts clients. mqctl asks before it creates temporary
+/// The other brokers join once this one accepts clients. If they can't start and the queues need
+/// them, mqctl gives up on them: it holds them back, keeps their volumes, and exits with 3. Run
+/// `mqctl recover` later to replace them.
+///
+/// mqctl asks before it creates temporary
 /// helper pods to read stopped pods' volumes. If it isn't sure which broker stopped last, it first
 /// copies each data directory on its own volume, which takes as much free space as the original.
 #[derive(Debug, Args)]
@@ -42,7 +49,7 @@ pub struct ForceBootArgs {
     /// Profile or release name
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Force-boot this broker (default: the one that stopped last)
+    /// Keep this broker's data (default: the one that stopped last)
     #[arg(long, value_name = "POD")]
     pub broker: Option<String>,
     /// How to force the boot
@@ -74,42 +81,85 @@ pub(crate) fn run(args: &ForceBootArgs, context: &Context) -> Result<ExitCode> {
         Outage::read(context, args.name.as_deref(), !args.no_helper_pods, &RECOVER_PERMISSIONS)?;
     require_started(&outage.release.profile, &outage.state)?;
     outage.read_volumes(context, "force-boot", false)?;
-    let requested_pod = args.broker.as_deref().map(|broker| outage.release.names.pod_named(broker));
 
-    let mut options = outage.strategies(requested_pod);
+    let pod =
+        args.broker.as_deref().map(|broker| outage.release.names.pod_named(broker).to_owned());
+    let request = pod.as_deref().map_or(Request::Any, |pod| Keep(pod).into());
+
+    // Only one side may ever run, so going back to the old brokers gives up on all others.
+    let revivable = outage.revivable();
+    if pod.as_ref().is_some_and(|pod| revivable.contains(pod)) {
+        outage.change_given_up(outage.evidence().pods_where(|it| !revivable.contains(&it.pod)));
+    }
+    outage.read_queues(context, request)?;
+
+    let mut options = outage.strategies(request);
     for option in options.iter_mut().filter(|option| option.strategy == Strategy::ForceBoot) {
         option.seconds += RESTART_SECONDS * method.restarts(outage.release.profile.replicas);
     }
     show_evidence(context, &outage, &options)?;
 
-    // If the user can't confirm, the reason for the refusal is more useful than a plan that won't
-    // run.
-    let selected = match select_requested(&outage, Strategy::ForceBoot, requested_pod, method) {
-        Ok(selected) => selected,
-        Err(refusal) if context.can_confirm() => select_safer(&options, refusal)?,
-        Err(refusal) => return Err(refusal),
+    let mut selected = match continuing(&outage, Strategy::ForceBoot, request) {
+        Some(interrupted) => return run_recovery(context, &mut outage, &interrupted, "force-boot"),
+        None => select(context, &outage, &options, request)?,
     };
+    if selected.strategy == Strategy::ForceBoot {
+        selected.force_boot_method = method;
+    }
     run_recovery(context, &mut outage, &selected, "force-boot")
 }
 
 /// Falls back to a safer strategy if there is one, since what the user really wants is a running
 /// cluster.
-fn select_safer(options: &[StrategyOption], refusal: Error) -> Result<SelectedStrategy> {
-    let Some(safer) = recommended(options) else { return Err(refusal) };
-    let Ok(details) = safer.details.clone() else { return Err(refusal) };
+fn select(
+    context: &Context,
+    outage: &Outage,
+    options: &[StrategyOption],
+    request: Request<'_>,
+) -> Result<SelectedStrategy> {
+    let Some(best) = to_serve_now(outage.evidence(), options) else {
+        require_not_served(outage, options, request)?;
+        return select_requested(context, outage, Strategy::ForceBoot, request);
+    };
+    if matches!(best.strategy, Strategy::ForceBoot | Strategy::GiveUp) {
+        return select_if_allowed(context, outage, best);
+    }
 
     let force_boot = options.iter().find(|option| option.strategy == Strategy::ForceBoot);
-    let why = match force_boot.map(|option| &option.details) {
-        Some(Err(why)) => format!("Refusing to force-boot: {why}"),
-        _ => refusal.to_string(),
-    };
-    output::print_status(format!(
-        "{why}\nUsing a safer strategy: {} ({})\n",
-        safer.title(),
-        safer.risk
-    ));
+    let why = force_boot.and_then(|option| option.details.clone().err());
+    let why = why.as_deref().unwrap_or("another strategy loses less");
 
-    Ok(SelectedStrategy::new(safer.strategy, details))
+    // If the user can't confirm, the reason is more useful than a plan that won't run.
+    if !context.can_confirm() {
+        let message = format!("cannot use the `force-boot` strategy: {why}");
+        return Err(way_forward::refusal(context, outage, message).into());
+    }
+
+    output::print_status(format!(
+        "Refusing to force-boot: {why}\nUsing a safer strategy: {} ({})\n",
+        best.title(),
+        best.risk
+    ));
+    select_if_allowed(context, outage, best)
+}
+
+/// A script that repeats the command gets the same exit code, and loses nothing more.
+fn require_not_served(
+    outage: &Outage,
+    options: &[StrategyOption],
+    request: Request<'_>,
+) -> Result<(), Failure> {
+    let evidence = outage.evidence();
+    let missing = evidence.pods_where(|node| !node.runs);
+    let is_served = evidence.is_waiting_for_replacements() || options.iter().any(|it| it.can_wait);
+    if !is_served || missing.iter().any(|pod| request == Keep(pod).into()) {
+        return Ok(());
+    }
+
+    let message = format!("clients are already being served, without {}", missing.join(", "));
+    let recover = mqctl!["recover", outage.release.profile.name];
+    Err(Failure::before_changes(ErrorKind::PartialFailure, message)
+        .hint(recover.comment("leads back to full redundancy")))
 }
 
 /// Returns the requested method, if the chart supports it.

@@ -2,16 +2,17 @@
 
 use anyhow::Result;
 
-use super::{RecoverArgs, StrategyChoice};
+use super::{RecoverArgs, StrategyChoice, decision};
 use crate::context::Context;
-use crate::diagnosis::strategy::StrategyOption;
+use crate::diagnosis::strategy::next_step::NextStep;
 use crate::diagnosis::strategy::table::{self, explanation};
+use crate::diagnosis::strategy::{Request, StrategyOption, recommended};
 use crate::error::{ErrorKind, Failure};
 use crate::operations::recovery::outage::Outage;
 use crate::operations::recovery::selection::{
-    SelectedStrategy, require_recommended, resumable, select_if_allowed, select_requested,
+    SelectedStrategy, nothing_to_recommend, require_claims_kept, resumable, select_if_allowed,
+    select_requested,
 };
-use crate::operations::recovery::start_first::ForceBootMethod;
 use crate::text::mqctl;
 use crate::ui::output;
 use crate::ui::prompt::{self, Interactivity};
@@ -23,15 +24,15 @@ pub(super) fn select(
     context: &Context,
     outage: &Outage,
     options: &[StrategyOption],
+    request: Request<'_>,
 ) -> Result<Option<SelectedStrategy>> {
     if let Some(strategy) = args.strategy.and_then(StrategyChoice::strategy) {
-        let pod = args.broker.as_deref().map(|broker| outage.release.names.pod_named(broker));
-        return select_requested(outage, strategy, pod, ForceBootMethod::Live).map(Some);
+        return select_requested(context, outage, strategy, request).map(Some);
     }
 
     // Resume an interrupted recovery, unless an earlier attempt didn't help and its strategy is now
     // refused.
-    if let Some(interrupted) = resumable(outage) {
+    if let Some(interrupted) = resumable(outage, request) {
         let has_not_helped = outage.has_tried(interrupted.strategy, &interrupted.details);
         let is_refused = options
             .iter()
@@ -41,12 +42,22 @@ pub(super) fn select(
         }
     }
 
-    if args.strategy == Some(StrategyChoice::Auto) || context.globals.dry_run {
-        let best = require_recommended(outage, options)?;
-        return select_if_allowed(outage, best).map(Some);
-    }
-    if context.interactivity == Interactivity::Interactive {
-        return ask(context, outage, options);
+    let is_automatic = args.strategy == Some(StrategyChoice::Auto) || context.globals.dry_run;
+    let can_ask = !is_automatic && context.interactivity == Interactivity::Interactive;
+    match (recommended(options), outage.next_step()) {
+        (Some(best), _) if is_automatic => {
+            if args.strategy.is_some() {
+                require_claims_kept(outage, best)?;
+            }
+            return select_if_allowed(context, outage, best).map(Some);
+        }
+        (Some(best), _) if can_ask => return ask(context, outage, options, best),
+        (None, NextStep::Decide(option)) if can_ask => {
+            return decision::ask(context, outage, &option);
+        }
+        (Some(_), _) => {}
+        (None, NextStep::ReadVolumes) if !is_automatic && !can_ask => {}
+        (None, _) => return Err(nothing_to_recommend(context, outage, options).into()),
     }
 
     // The evidence may have been saved, so this is not `before_changes`.
@@ -61,17 +72,17 @@ fn ask(
     context: &Context,
     outage: &Outage,
     options: &[StrategyOption],
+    best: &StrategyOption,
 ) -> Result<Option<SelectedStrategy>> {
-    let best = require_recommended(outage, options)?;
     let allowed: Vec<&StrategyOption> =
-        options.iter().filter(|option| option.details.is_ok()).collect();
+        options.iter().filter(|option| option.is_on_menu()).collect();
     let mut items: Vec<String> = allowed.iter().map(|option| option.title()).collect();
     items.extend(["explain", "show the commands", "quit"].map(str::to_owned));
 
     loop {
         let choice = prompt::select("Choose a recovery", &items)?;
         if let Some(option) = allowed.get(choice) {
-            return select_if_allowed(outage, option).map(Some);
+            return select_if_allowed(context, outage, option).map(Some);
         }
 
         // The items after the strategies.
@@ -81,7 +92,7 @@ fn ask(
                 output::print_prose(explanation(&outage.readings.evidence), Stream::Stderr);
             }
             1 => {
-                let selected = select_if_allowed(outage, best)?;
+                let selected = select_if_allowed(context, outage, best)?;
                 let timeout = context.timeout_or(outage.release.profile.timeouts.boot);
                 let plan = outage.plan(&selected, "recover", None, timeout)?;
                 output::print_status_verbatim(&plan.commands_in_text());

@@ -4,8 +4,11 @@ use anyhow::Result;
 use clap::{Args, ValueEnum};
 
 use crate::context::Context;
+use crate::diagnosis::evidence::absence::Absence;
 use crate::diagnosis::evidence::summary;
-use crate::diagnosis::strategy::{Strategy, StrategyOption, table};
+use crate::diagnosis::strategy::{
+    Discard, Keep, Request, Strategy, StrategyOption, recommended, table,
+};
 use crate::diagnosis::verdict::Verdict;
 use crate::engine::Impact;
 use crate::error::exit_code::ExitCode;
@@ -14,14 +17,14 @@ use crate::live::observe::permissions::RECOVER_PERMISSIONS;
 use crate::live::refusals::require_started;
 use crate::operations::recovery::outage::Outage;
 use crate::operations::recovery::run::run_recovery;
-use crate::operations::recovery::selection;
-use crate::operations::recovery::start_first::ForceBootMethod;
+use crate::operations::recovery::{selection, way_forward};
 use crate::text::Style;
 use crate::ui::output;
 use crate::ui::page::Page;
 use crate::ui::prompt::Interactivity;
 use page::EvidenceReport;
 
+mod decision;
 pub mod force_boot;
 pub(crate) mod json;
 mod menu;
@@ -31,14 +34,14 @@ pub mod queues;
 /// Recover from a full shutdown or a lost broker, or repair queues
 ///
 /// Works out which broker has the newest data, shows what each strategy would lose, and runs the
-/// one you choose. If all brokers are running, it repairs queues, members, virtual hosts and
+/// one you choose. If some brokers can't start, it asks whether to continue without them. If all brokers are running, it repairs queues, members, virtual hosts and
 /// damaged files instead. It also resumes an interrupted recovery, and restores metadata after a
 /// failed upgrade to RabbitMQ 4.3. Run it before you restart any pod, because every start
 /// overwrites some of the evidence.
 ///
 /// mqctl saves the initial evidence in a ConfigMap, and asks before it creates helper pods to read
 /// volumes. If a plan can lose data, you must type the release name or pass --confirm RELEASE.
-/// Exits with 3 if queues are missing or down afterward, 69 if the state is unknown, and 78 if the
+/// Exits with 3 if brokers or queues are missing afterward, 69 if the state is unknown, and 78 if the
 /// strategy can't work.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -89,9 +92,9 @@ pub enum StrategyChoice {
     Forget,
     /// Discard one broker's data, and let it rejoin
     Replace,
-    /// Force one broker to start from its own data (Mnesia)
+    /// Force one broker to start from its own data
     ForceBoot,
-    /// Continue with the only remaining volume (Khepri)
+    /// Continue with a minority of the volumes (Khepri)
     KhepriStandalone,
     /// Start on Khepri after a failed upgrade to RabbitMQ 4.3
     Repair,
@@ -121,19 +124,18 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
     let mut outage =
         Outage::read(context, args.name.as_deref(), !args.no_helper_pods, &RECOVER_PERMISSIONS)?;
 
-    let requested_pod =
+    let pod =
         args.broker.as_deref().map(|broker| outage.release.names.pod_named(broker).to_owned());
-    let requested_pod = requested_pod.as_deref();
-    outage.read_queues(context, requested_pod)?;
 
     // The broker being replaced may be running or unresponsive. The plan checks all the others.
     if args.strategy == Some(StrategyChoice::Replace) {
-        let selected = selection::select_requested(
-            &outage,
-            Strategy::Replace,
-            requested_pod,
-            ForceBootMethod::Live,
-        )?;
+        let stranded =
+            outage.evidence().pods_where(|it| it.absence == Some(Absence::StrandedVolume));
+        let request =
+            pod.as_ref().or(stranded.first()).map_or(Request::Any, |it| Discard(it).into());
+        outage.read_queues(context, request)?;
+
+        let selected = selection::select_requested(context, &outage, Strategy::Replace, request)?;
         return run_recovery(context, &mut outage, &selected, "recover");
     }
 
@@ -159,13 +161,17 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
     // Without a strategy, mqctl shows the evidence even if the user cannot confirm helper pods.
     outage.read_volumes(context, "recover", args.strategy.is_none())?;
     if matches!(args.strategy, None | Some(StrategyChoice::Auto))
-        && let Err(refusal) = selection::require_recoverable(&outage)
+        && let Some(crash) = outage.unrecoverable_crash()
     {
         save_new_evidence(context, &outage)?;
-        return Err(refusal.into());
+        let message = format!("no recovery strategy applies: {crash}");
+        return Err(way_forward::refusal(context, &outage, message).into());
     }
 
-    let mut options = outage.strategies(requested_pod);
+    let request = pod.as_deref().map_or(Request::Any, |pod| Keep(pod).into());
+    outage.read_queues(context, request)?;
+
+    let mut options = outage.strategies(request);
     let shows_menu = context.interactivity == Interactivity::Interactive
         && args.strategy.is_none()
         && !context.globals.dry_run
@@ -177,7 +183,7 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
     }
     show_evidence(context, &outage, &options)?;
 
-    match menu::select(args, context, &outage, &options)? {
+    match menu::select(args, context, &outage, &options, request)? {
         Some(selected) => run_recovery(context, &mut outage, &selected, "recover"),
         None => Ok(ExitCode::Success),
     }
@@ -188,14 +194,14 @@ fn save_evidence_only(args: &RecoverArgs, context: &Context) -> Result<ExitCode>
     let mut outage = Outage::read(context, args.name.as_deref(), !args.no_helper_pods, &[])?;
     outage.read_volumes(context, "recover", true)?;
 
-    // Save the evidence even if no broker can list the queues. `replace` is then shown as refused
-    // for that reason.
-    outage.read_queues(context, None).ok();
+    if !outage.evidence().healthy() {
+        outage.read_queues(context, Request::Any)?;
+    }
     let evidence = &outage.readings.evidence;
 
     let report = EvidenceReport::new(&outage);
     if context.json() {
-        let options = outage.strategies(None);
+        let options = outage.strategies(Request::Any);
         let strategies = Some(options.iter().map(json::EvaluatedStrategy::from).collect());
         output::print_json(json::EvidenceDocument { strategies, ..report.document() });
     } else {
@@ -235,9 +241,8 @@ fn show_evidence(context: &Context, outage: &Outage, options: &[StrategyOption])
     let mut page = if is_verbose { report.page() } else { report.brief_page() };
     page.blank();
 
-    // If no strategy is allowed, the error that follows says why. An interrupted recovery may
-    // resume regardless.
-    if is_verbose || options.iter().any(|option| option.details.is_ok()) {
+    // Without a recommendation, the question, plan or error that follows says what's possible.
+    if is_verbose || recommended(options).is_some() {
         page.line("Recovery strategies");
         page.table(table::allowed(options));
         if is_verbose {

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::json::{BrokerEntry, EvidenceDocument};
+use crate::diagnosis::evidence::absence::Absence;
 use crate::diagnosis::evidence::broker_reading::{BrokerReading, MetadataStore};
 use crate::diagnosis::evidence::reason::Reason;
 use crate::diagnosis::evidence::shutdown_order::{Confidence, ShutdownOrder, StopRecord};
@@ -150,7 +151,9 @@ impl<'a> EvidenceReport<'a> {
     /// Only what it takes to choose a strategy.
     pub(super) fn brief_page(&self) -> Page {
         if self.verdict() == Verdict::Unhealthy && !self.evidence.healthy() {
-            self.evidence_page(Vec::new())
+            // With brokers out of reach, which one is newest is no longer the question.
+            let has_absent = self.evidence.nodes.iter().any(|node| node.absence.is_some());
+            self.evidence_page(if has_absent { Vec::new() } else { self.conclusion() })
         } else {
             self.page()
         }
@@ -159,18 +162,24 @@ impl<'a> EvidenceReport<'a> {
     fn evidence_page(&self, details: Vec<Fact>) -> Page {
         let Evidence { nodes, conclusion, .. } = self.evidence;
         let mut page = Page::new();
-        page.table(Table::new(nodes.iter().map(|node| broker_row(node, conclusion))).indent(2));
-        page.blank();
+        page.table(
+            Table::new(nodes.iter().map(|node| broker_row(node, conclusion, !details.is_empty())))
+                .indent(2),
+        );
 
-        let facts = self.conclusion().into_iter().chain(details).chain(self.warnings());
-        page.table(Table::new(facts.map(|fact| [Text::from(fact.label), fact.text])).indent(2));
+        let facts: Vec<Fact> = details.into_iter().chain(self.warnings()).collect();
+        if !facts.is_empty() {
+            let rows = facts.into_iter().map(|fact| [Text::from(fact.label), fact.text]);
+            page.blank();
+            page.table(Table::new(rows).indent(2));
+        }
         page
     }
 
     /// The records behind the conclusion, and how they were read.
     fn details(&self) -> Vec<Fact> {
         let nodes = &self.evidence.nodes;
-        let mut facts = Vec::new();
+        let mut facts = self.conclusion();
         if let Conclusion::Mnesia(order) = &self.evidence.conclusion {
             let records = order.records.iter().filter(|it| order.newest.contains(&it.witness));
             for StopRecord { witness, stopped, at, place } in records {
@@ -223,9 +232,19 @@ impl<'a> EvidenceReport<'a> {
         let mut warnings = volume_warnings(self.evidence);
 
         let mut failed: Vec<&FailedRead> = self.failed.iter().collect();
+        let mut has_quoted_obstacle = false;
         for node in &self.evidence.nodes {
             let Some(why) = &node.unread else { continue };
-            warnings.push(Fact::new("not read", format!("{}: {why}", node.pod)));
+            match node.absence {
+                None => warnings.push(Fact::new("not read", format!("{}: {why}", node.pod))),
+                // The other pods' messages would only differ in their names.
+                Some(Absence::Blocked) if !has_quoted_obstacle => {
+                    warnings.push(Fact::new("obstacle", format!("{}: {why}", node.pod)));
+                    has_quoted_obstacle = true;
+                }
+                Some(_) => {}
+            }
+
             // That line already covers this broker's failed reads.
             failed.retain(|failed| failed.read != Read::Broker(node.pod.clone()));
         }
@@ -317,11 +336,13 @@ fn draw_order(order: &ShutdownOrder) -> Vec<String> {
     lines
 }
 
-fn broker_row(node: &BrokerEvidence, conclusion: &Conclusion) -> Vec<String> {
+fn broker_row(node: &BrokerEvidence, conclusion: &Conclusion, is_ranked: bool) -> Vec<String> {
     let mut row = vec![node.pod.clone(), node.state.clone()];
     if *conclusion == Conclusion::Mixed {
         row.extend(node.store().map(|store| store.word().to_owned()));
-    } else if let Some(raft) = node.reading.as_ref().and_then(BrokerReading::raft) {
+    } else if let Some(raft) = node.reading.as_ref().and_then(BrokerReading::raft)
+        && is_ranked
+    {
         row.push(format!("log ends at term {}, index {}", raft.term, raft.last_index));
     }
     row

@@ -152,6 +152,11 @@ impl StatusReport<'_> {
         for (name, answer) in self.release.names.pods.iter().zip(&self.answers) {
             let state = match self.pod_state(name) {
                 PodState::Missing if is_scaled_to_zero => "stopped".to_owned(),
+                _ if self.state.awaits_replacements()
+                    && self.state.journal.given_up.contains(name) =>
+                {
+                    "given up and held back".to_owned()
+                }
                 // The usual prefix would push the image name out of the column.
                 PodState::ImagePullFailed(message) => shortened(&message),
                 state => shortened(&state.to_string()),

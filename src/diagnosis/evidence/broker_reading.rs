@@ -20,6 +20,7 @@ use crate::system::units;
 /// A single reading of one broker. Peers are identified by pod name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent observation")]
 pub struct BrokerReading {
     pub pod: String,
     /// The broker's name, `rabbit@…`. Empty on a blank volume.
@@ -54,6 +55,9 @@ pub struct BrokerReading {
     /// every start fail.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub upgrade_lock: bool,
+    /// The volume contains a member of a quorum queue or a stream.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_replicas: bool,
     /// The size of the queue data in bytes, by directory.
     pub bytes: BTreeMap<String, u64>,
     /// The fingerprint of the Erlang cookie.
@@ -115,6 +119,7 @@ impl BrokerReading {
             clean_stop: !section("clean").trim().is_empty(),
             force_load: written.contains_key("force_load"),
             upgrade_lock: written.contains_key("schema_upgrade_lock"),
+            has_replicas: !section("replicas").trim().is_empty(),
             bytes: section("sizes").lines().filter_map(parse_size).collect(),
             cookie: cookie.map(|fingerprint| fingerprint.long()),
             vm: vm_answer.and_then(VmReport::parse),

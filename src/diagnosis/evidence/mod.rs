@@ -6,13 +6,15 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::catalog::FileKind;
+use super::catalog::{FileKind, Name};
 use crate::rabbitmq::BootPhase;
 use crate::system::timestamp::Timestamp;
+use absence::Absence;
 use broker_reading::{BrokerReading, MetadataStore};
 use damage::Damage;
 use shutdown_order::{Confidence, ShutdownOrder};
 
+pub mod absence;
 pub mod broker_reading;
 pub mod damage;
 pub mod last_run;
@@ -40,6 +42,16 @@ pub struct Evidence {
 
 impl Evidence {
     pub fn assess(taken: Timestamp, mut nodes: Vec<BrokerEvidence>) -> Self {
+        // Their volumes belong to a cluster that no longer exists. Going by their member lists, a
+        // lone survivor would look like a stray broker whose data can go.
+        for node in nodes.iter_mut().filter(|node| node.is_given_up()) {
+            node.runs = false;
+            node.is_separate_broker = false;
+            node.reading = None;
+            node.damage = None;
+            node.unread = None;
+        }
+
         mark_separate_brokers(taken, &mut nodes);
         let conclusion = Conclusion::from_nodes(&nodes);
         Self { taken, nodes, conclusion }
@@ -93,7 +105,8 @@ impl Evidence {
 
     /// Returns whether a majority of brokers have intact data, and therefore every confirmed write.
     pub fn has_intact_majority(&self) -> bool {
-        let intact = self.pods_where(|node| node.damage.is_none() && !node.is_blank());
+        let intact = self
+            .pods_where(|node| node.damage.is_none() && node.absence.is_none() && !node.is_blank());
         2 * intact.len() > self.nodes.len()
     }
 
@@ -142,7 +155,40 @@ impl Evidence {
 
     /// Returns the brokers that aren't serving clients and couldn't be read.
     pub fn unknown(&self) -> impl Iterator<Item = &BrokerEvidence> {
-        self.nodes.iter().filter(|node| node.reading.is_none() && !node.runs)
+        self.nodes.iter().filter(|node| node.is_unknown())
+    }
+
+    /// Returns the pods whose brokers no recovery can start, although they aren't blank.
+    pub(crate) fn unstartable(&self) -> Vec<String> {
+        self.pods_where(|node| {
+            let is_beyond_repair =
+                |it: &Damage| it.repairable(self.has_intact_majority()).is_none();
+            node.absence.is_some() || node.damage.as_ref().is_some_and(is_beyond_repair)
+        })
+    }
+
+    /// Returns whether the brokers know of members that the release doesn't have, such as after a
+    /// scale-down by hand.
+    pub(crate) fn has_other_members(&self) -> bool {
+        self.nodes
+            .iter()
+            .flat_map(BrokerEvidence::listed_members)
+            .any(|pod| self.node(pod).is_none())
+    }
+
+    /// Returns whether starting over could destroy data that is still usable.
+    pub(crate) fn may_have_usable_data(&self) -> bool {
+        self.has_other_members()
+            || self.conclusion == Conclusion::Mixed
+            || self.nodes.iter().any(|node| node.runs)
+    }
+
+    /// Returns whether some brokers were given up, and all the others are serving clients.
+    pub fn is_waiting_for_replacements(&self) -> bool {
+        let is_held = |node: &BrokerEvidence| node.absence == Some(Absence::GivenUp);
+        self.nodes.iter().any(is_held)
+            && !self.nodes.iter().all(is_held)
+            && self.nodes.iter().all(|node| node.runs || is_held(node))
     }
 }
 
@@ -158,6 +204,7 @@ pub struct BrokerEvidence {
     pub is_separate_broker: bool,
     /// The container crashed and is waiting to restart.
     pub crashes: bool,
+    pub absence: Option<Absence>,
     pub damage: Option<Damage>,
     /// The errors that ended the last failed start, according to the log.
     pub boot_errors: Vec<String>,
@@ -181,6 +228,25 @@ impl BrokerEvidence {
     /// Returns whether the volume was read and contains no data.
     pub fn is_blank(&self) -> bool {
         self.store() == Some(MetadataStore::Blank)
+    }
+
+    pub(crate) fn is_unknown(&self) -> bool {
+        self.reading.is_none() && !self.runs
+    }
+
+    pub fn is_given_up(&self) -> bool {
+        self.absence.is_some_and(Absence::is_given_up)
+    }
+
+    pub(crate) fn failed_with(&self, error: Name) -> bool {
+        self.boot_errors.iter().any(|line| error.pattern().is_match(line))
+    }
+
+    /// Whether the broker is crashing, and its log shows a reason other than missing peers.
+    pub(crate) fn fails_by_itself(&self) -> bool {
+        let was_waiting = self.failed_with(Name::NoTables) || self.failed_with(Name::NoLeader);
+        let crashes = self.crashes || self.phase == Some(BootPhase::BootFailed);
+        crashes && !self.boot_errors.is_empty() && !was_waiting
     }
 
     pub fn waits_for_tables(&self) -> bool {

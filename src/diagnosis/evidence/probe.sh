@@ -65,6 +65,12 @@ files() {
   section clean
   find "$dir/msg_stores" -name clean.dot 2>/dev/null | head -n 1
 
+  # Each member of a quorum queue or a stream has a directory.
+  section replicas
+  for member in "$dir"/quorum/*/*/ "$dir"/stream/*/; do
+    if [ -d "$member" ]; then echo yes && break; fi
+  done
+
   section sizes
   for entry in msg_stores quorum stream; do
     if [ -n "$node" ] && [ -d "$dir/$entry" ]; then echo "$(du -sk "$dir/$entry" | cut -f1) $entry"; fi

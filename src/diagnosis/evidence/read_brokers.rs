@@ -3,6 +3,7 @@
 
 use anyhow::Result;
 
+use super::absence::Absence;
 use super::broker_reading::BrokerReading;
 use super::damage::Damage;
 use super::last_run::LastRun;
@@ -15,6 +16,7 @@ use crate::diagnosis::catalog::Name;
 use crate::kube::kubectl;
 use crate::kube::target::Target;
 use crate::live::failed_read::{FailedRead, Read};
+use crate::live::observe::events::pod_rejection;
 use crate::live::state::{BrokerPod, ClusterState, PodState};
 use crate::profile::Release;
 use crate::rabbitmq::log::events;
@@ -78,6 +80,7 @@ impl BrokerReadings {
 pub(crate) struct PartialReading {
     pub(crate) pod: BrokerPod,
     pub(crate) claim: String,
+    pub(crate) absence: Option<Absence>,
     pub(crate) reading: Result<BrokerReading, String>,
     /// The tails of the current and previous container logs, with client-supplied text removed.
     pub(crate) logs: [String; 2],
@@ -146,7 +149,7 @@ pub(crate) fn read_brokers(context: &Context, request: &ReadRequest<'_>) -> Resu
 
     let mut brokers = parse_outputs(names, pods, &outputs);
     for broker in &mut brokers {
-        broker.mark_empty_volume(request.taken, request.state);
+        broker.add_cluster_state(request.taken, request.state);
     }
     use_saved_readings(request, &mut brokers);
     Ok(BrokerReadings::new(request, brokers, outputs.failed, Vec::new()))
@@ -198,7 +201,10 @@ pub(crate) fn all_pods(names: &ResourceNames, state: &ClusterState) -> Vec<Broke
     let mut pods = Vec::new();
     for name in &names.pods {
         let existing = state.pods.iter().find(|pod| pod.name == *name);
-        pods.push(existing.cloned().unwrap_or_else(|| BrokerPod::missing(name)));
+        pods.push(existing.cloned().unwrap_or_else(|| {
+            let rejection = pod_rejection(&state.events, name).map(PodState::Rejected);
+            BrokerPod { state: rejection.unwrap_or_default(), ..BrokerPod::missing(name) }
+        }));
     }
     pods
 }
@@ -224,7 +230,7 @@ pub(crate) fn parse_outputs(
         let logs = untrusted_logs.each_ref().map(|log| trusted::trusted(log));
 
         let claim = names.claims[index].clone();
-        brokers.push(PartialReading { pod, claim, reading, logs, untrusted_logs });
+        brokers.push(PartialReading { pod, claim, absence: None, reading, logs, untrusted_logs });
     }
     brokers
 }
@@ -272,10 +278,13 @@ impl PartialReading {
         }
     }
 
-    /// Marks the volume as blank if the claim is unbound, meaning the volume was lost or never
-    /// written to. A running container always has a volume, even if the claim has an unexpected
-    /// name. The built-in chart also reports blank volumes itself.
-    pub(crate) fn mark_empty_volume(&mut self, taken: Timestamp, state: &ClusterState) {
+    /// Adds what only Kubernetes and the journal know.
+    pub(crate) fn add_cluster_state(&mut self, taken: Timestamp, state: &ClusterState) {
+        self.absence = Absence::of(&self.pod, state);
+
+        // An unbound claim means that the volume was lost or never written to. A running container
+        // always has a volume, even if the claim has an unexpected name. The built-in chart also
+        // reports blank volumes itself.
         let is_bound = state
             .claims
             .iter()
@@ -366,8 +375,17 @@ impl PartialReading {
             reading = reading.map(|reading| BrokerReading::blank(&self.pod.name, reading.taken));
         }
 
+        let state = match (self.absence, &phase) {
+            (Some(absence), _) => absence.to_string(),
+            // For example, it has paused because it's in the minority.
+            (None, Some(BootPhase::StartupComplete)) if !runs => "not serving clients".to_owned(),
+            (None, Some(phase)) => phase.to_string(),
+            (None, None) => self.pod.state.to_string(),
+        };
+
         BrokerEvidence {
-            state: phase.as_ref().map_or_else(|| self.pod.state.to_string(), BootPhase::to_string),
+            state,
+            absence: self.absence,
             runs,
             is_separate_broker,
             crashes: matches!(self.pod.state, PodState::Crashed(_)),

@@ -5,7 +5,12 @@ use crate::diagnosis::finding::pods_do;
 use crate::live::state::ClusterState;
 
 pub(crate) fn describe(state: &ClusterState, evidence: &Evidence) -> String {
-    if let Some(strategy) = state.recovery() {
+    if evidence.is_waiting_for_replacements() {
+        return state.describe_given_up();
+    }
+    if let Some(strategy) = state.recovery()
+        && !state.awaits_replacements()
+    {
         return format!("a recovery ({strategy}) was interrupted");
     }
 
@@ -24,7 +29,7 @@ pub(crate) fn describe(state: &ClusterState, evidence: &Evidence) -> String {
         return format!("RabbitMQ was stopped on {}", stopped_by_hand.join(", "));
     }
 
-    let stopped: Vec<&BrokerEvidence> = evidence.nodes.iter().filter(|node| !node.runs).collect();
+    let stopped = evidence.pods_where(|node| !node.runs);
     if stopped.is_empty() {
         return "the start gate will still hold brokers back the next time they start".to_owned();
     }
@@ -33,12 +38,12 @@ pub(crate) fn describe(state: &ClusterState, evidence: &Evidence) -> String {
         0 => "no broker is serving clients".to_owned(),
         running => {
             let are = if running == 1 { "is" } else { "are" };
-            format!("only {running} of {} brokers {are} serving clients", evidence.nodes.len())
+            format!("only {running} of {} brokers {are} running", evidence.nodes.len())
         }
     };
     match deadlock(state, evidence) {
         Some(deadlock) => format!("{extent}: {deadlock}"),
-        None => format!("{extent} ({})", states(&stopped)),
+        None => extent,
     }
 }
 
@@ -58,14 +63,4 @@ fn deadlock(state: &ClusterState, evidence: &Evidence) -> Option<String> {
         "{waiting} is waiting for {uncreated}, which Kubernetes won't create until {waiting} \
          is ready"
     ))
-}
-
-/// `rmq-0, rmq-1: crashed; rmq-2: not created yet`
-fn states(brokers: &[&BrokerEvidence]) -> String {
-    let mut parts = Vec::new();
-    for group in brokers.chunk_by(|broker, next| broker.state == next.state) {
-        let pods: Vec<&str> = group.iter().map(|broker| broker.pod.as_str()).collect();
-        parts.push(format!("{}: {}", pods.join(", "), group[0].state));
-    }
-    parts.join("; ")
 }

@@ -169,6 +169,10 @@ impl Fix {
         self.with_alternative(other, Risk::loss(loss))
     }
 
+    pub(crate) fn without_alternatives(self) -> Self {
+        Self { alternatives: Vec::new(), ..self }
+    }
+
     pub(super) fn with_alternative(mut self, mut fix: Self, risk: Risk) -> Self {
         let further = std::mem::take(&mut fix.alternatives);
         self.alternatives.push(Alternative { fix, risk });

@@ -93,8 +93,10 @@ impl<'a> Health<'a> {
         problems.extend(self.no_open_vhost());
         problems.extend(self.damaged_files());
         problems.extend(self.other_data());
+        let mut members = self.expected.clone();
+        members.pods.retain(|pod| !self.state.journal.given_up.contains(pod));
         for (pod, answer) in &self.answers {
-            problems.extend(self.expected.problems_of(pod, answer, self.secrets));
+            problems.extend(members.problems_of(pod, answer, self.secrets));
         }
         problems.extend(self.secret_mismatch());
         problems.extend(self.pods_not_ready());

@@ -12,7 +12,7 @@ use crate::diagnosis::finding::{Finding, pods_do};
 use crate::diagnosis::fix::{Fix, Risk};
 use crate::diagnosis::lint::needs_booted_broker;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, duration, names};
-use crate::diagnosis::strategy::{Strategy, evaluate, recommended};
+use crate::diagnosis::strategy::{Discard, Strategy, evaluate, recommended};
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::log::events;
 use crate::rabbitmq::{self, BootPhase, pod_of};
@@ -49,7 +49,8 @@ pub(super) fn inconsistent(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opti
     }
 
     // The cluster is running, but has forgotten a broker that still considers itself a member.
-    if let Ok(details) = evaluate(Strategy::Replace, &snapshot.evidence, Some(&peer)).details
+    if let Ok(details) =
+        evaluate(Strategy::Replace, &snapshot.evidence, Discard(&peer).into()).details
         && details.first.contains(&replaced)
     {
         let title =

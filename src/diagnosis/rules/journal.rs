@@ -25,14 +25,46 @@ pub(crate) fn unusable(health: &Health<'_>) -> Option<Finding> {
 }
 
 pub(crate) fn any_unfinished(health: &Health<'_>) -> Vec<Finding> {
+    if !health.state.journal.given_up.is_empty() {
+        return vec![given_up(health)];
+    }
+
     let unfinished = health.state.unfinished_of(&health.expected.profile, &health.target.release);
     unfinished.map(finding).into_iter().collect()
+}
+
+/// Symptom: some pods never become ready, and mqctl refuses to deploy.
+/// Cause: the user chose to continue without them.
+/// Source: the journal.
+fn given_up(health: &Health<'_>) -> Finding {
+    let state = health.state;
+    let recover = Fix::operation(mqctl!["recover", health.expected.profile]);
+    let finding = Finding::error(ErrorCode::GivenUp, state.describe_given_up())
+        .subjects(&state.journal.given_up);
+
+    if !state.awaits_replacements() {
+        return finding
+            .evidence("the recovery was interrupted, or its hold was lifted")
+            .fix(recover);
+    }
+
+    let ready: Vec<&str> = state.ready().collect();
+    finding
+        .evidence_lines(
+            (!ready.is_empty()).then(|| format!("clients can connect to {}", ready.join(", "))),
+        )
+        .fix(recover.note("restores full redundancy with empty volumes"))
+        .risk("the cluster never gets back what only those brokers had")
 }
 
 /// Symptom: pods are held back or missing, or a force boot is still enabled.
 /// Cause: a recovery was killed before it had restored everything.
 /// Source: the journal.
 pub(super) fn interrupted_recovery(snapshot: &Snapshot) -> Option<Finding> {
+    if !snapshot.cluster.journal.given_up.is_empty() {
+        return None;
+    }
+
     let strategy = snapshot.cluster.recovery().or_else(|| held_back_without_recovery(snapshot))?;
     let recover = mqctl!["recover", snapshot.profile.name];
     if let Some(lease) = snapshot.active_lease() {

@@ -76,7 +76,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Helm, Release(helm::other_chart)),
     (Layer::Helm, Release(helm::other_owner)),
     (Layer::Helm, Release(helm::locked)),
-    (Layer::Release, Verdict(&[ErrorCode::Journal])),
+    (Layer::Release, Verdict(&[ErrorCode::Journal, ErrorCode::GivenUp])),
     (Layer::Release, Release(journal::unfinished)),
     (Layer::Release, Release(journal::interrupted_recovery)),
     (Layer::Release, Release(operator::not_reconciled)),
@@ -89,7 +89,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Admission, Release(scheduling::admission)),
     (Layer::Scheduling, Verdict(&[ErrorCode::NodeLost])),
     (Layer::Scheduling, Broker(scheduling::volume_pending)),
-    (Layer::Scheduling, Broker(scheduling::volume_on_lost_node)),
+    (Layer::Scheduling, Release(scheduling::volumes_on_lost_nodes)),
     (Layer::Scheduling, Release(scheduling::unschedulable)),
     (Layer::Scheduling, Release(scheduling::ephemeral)),
     (Layer::Scheduling, Several(logged::node_events)),
@@ -222,6 +222,7 @@ fn run_rules(snapshot: &Snapshot) -> Vec<(Layer, Finding)> {
     logged::add(snapshot, &mut findings);
 
     // Finally, adapt the fixes to the user's setup.
+    scheduling::offer_recovery(snapshot, &mut findings);
     backup::offer_restore(snapshot, &mut findings);
     for (_, finding) in &mut findings {
         without_profile::adapt(snapshot, finding);

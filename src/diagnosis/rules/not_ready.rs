@@ -8,7 +8,7 @@ use crate::diagnosis::finding::{Finding, pods_do};
 use crate::diagnosis::fix::{Fix, Risk};
 use crate::diagnosis::remedy::Remedy;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, TYPICAL_START_TIME, names};
-use crate::diagnosis::strategy::{Strategy, evaluate};
+use crate::diagnosis::strategy::{Discard, Strategy, evaluate};
 use crate::error::code::ErrorCode;
 use crate::live::state::PodState;
 use crate::rabbitmq::log::events;
@@ -184,14 +184,13 @@ fn not_ready(
 fn replacement(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Option<(Command, String)> {
     let [broker] = brokers else { return None };
     let has_same_template = snapshot.running().all(|peer| peer.pod.revision == broker.pod.revision);
-    let option = evaluate(Strategy::Replace, &snapshot.evidence, Some(broker.name()));
+    let option = evaluate(Strategy::Replace, &snapshot.evidence, Discard(broker.name()).into());
     let has_failed_twice = broker.pod.restarts > 1 && is_retrying(snapshot, broker);
     if !(fails_again(broker) || has_failed_twice) || !has_same_template || option.details.is_err() {
         return None;
     }
 
-    let name = &snapshot.profile.name;
-    let replace = mqctl!["recover", name, "--strategy", "replace", "--broker", broker.name()];
+    let replace = option.command(&snapshot.profile.name);
     Some((replace, format!("`replace` {}", option.risk)))
 }
 

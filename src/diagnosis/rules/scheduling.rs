@@ -5,11 +5,14 @@ use std::slice;
 use super::missing_objects;
 use crate::chart::refusal;
 use crate::diagnosis::catalog::Origin;
+use crate::diagnosis::causes::Layer;
+use crate::diagnosis::evidence::absence::Absence;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::fix::{self, Fix, Risk};
 use crate::diagnosis::remedy;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
-use crate::diagnosis::strategy::{self, Strategy};
+use crate::diagnosis::strategy::Strategy;
+use crate::diagnosis::strategy::next_step::{NextStep, last_resort};
 use crate::error::code::ErrorCode;
 use crate::live::state::{PodState, VolumeNode};
 use crate::text::mqctl;
@@ -103,36 +106,85 @@ fn use_existing_class(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Fi
 /// Symptom: a pod stays `Pending` with a message about the node affinity of its volume.
 /// Cause: the volume is local to a node that was deleted or isn't responding.
 /// Source: Kubernetes documentation, Volumes, "local".
-pub(super) fn volume_on_lost_node(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    if !broker.pod.has_lost_its_node() {
-        return None;
-    }
+pub(super) fn volumes_on_lost_nodes(snapshot: &Snapshot) -> Option<Finding> {
+    let brokers =
+        snapshot.brokers_where(|broker| broker.evidence.absence == Some(Absence::StrandedVolume));
+    let first = brokers.first()?;
+    let pods = names(&brokers);
 
-    let pod = broker.name();
-    let node = match &broker.pod.volume_node {
-        VolumeNode::Lost(node) => format!("node {node}, which"),
-        _ => "a node that".to_owned(),
+    let title = match (&pods[..], &first.pod.volume_node) {
+        ([pod], VolumeNode::Lost(node)) => format!("{pod}'s volume is on node {node}, which is"),
+        ([pod], _) => format!("{pod}'s volume is on a node that is"),
+        _ => format!("the volumes of {} are on nodes that are", pods.join(", ")),
     };
-    let finding = Finding::error(
-        ErrorCode::NodeLost,
-        format!("{pod}'s volume is on {node} is gone or unreachable"),
-    )
-    .evidence_lines(scheduler_message(broker));
+    let nodes = if pods.len() == 1 { "node" } else { "nodes" };
+    let finding = Finding::error(ErrorCode::NodeLost, format!("{title} gone or unreachable"))
+        .subjects(pods)
+        .evidence_lines(scheduler_message(first));
 
     let name = &snapshot.profile.name;
-    Some(if strategy::evaluate(Strategy::Replace, &snapshot.evidence, Some(pod)).details.is_ok() {
-        let replace = mqctl!["recover", name, "--strategy", "replace", "--broker", pod];
-        finding
-            .fix(Fix::operation(replace).note("if the node isn't coming back"))
-            .risk(format!("classic queues on {pod} will be lost, along with their messages"))
-    } else {
-        finding
+    Some(match next_step(snapshot) {
+        NextStep::Decide(option) if option.strategy == Strategy::Replace => finding
+            .fix(Fix::operation(option.command(name)).note("if the node isn't coming back"))
+            .risk(format!(
+                "classic queues on {} will be lost, along with their messages",
+                first.name()
+            )),
+        _ => finding
             .fix(
-                Fix::manual("bring the node back")
+                Fix::manual(format!("bring the {nodes} back"))
                     .then(Fix::inspect(mqctl!["doctor", name, "--wait"])),
             )
-            .risk("too few brokers are running to replace this one; do not delete its claim")
+            .risk("queues that need those volumes stay down until then; do not delete the claims"),
     })
+}
+
+/// Adds the step that `recover` would take to the first finding about an absent broker, in case its
+/// own fix is impossible.
+pub(super) fn offer_recovery(snapshot: &Snapshot, findings: &mut [(Layer, Finding)]) {
+    let has_majority = 2 * snapshot.running().count() > snapshot.brokers.len();
+    let absent = snapshot.evidence.pods_where(|node| {
+        let is_outage =
+            |why: Absence| why.is_node_lost() || (why == Absence::Blocked && !has_majority);
+        node.absence.is_some_and(is_outage) && !node.is_blank()
+    });
+    let Some((_, finding)) = findings.iter_mut().find(|(layer, finding)| {
+        matches!(layer, Layer::Admission | Layer::Scheduling)
+            && finding.is_error()
+            && absent.iter().any(|pod| finding.is_about(pod))
+    }) else {
+        return;
+    };
+
+    let name = &snapshot.profile.name;
+    let fix = finding.fix.clone();
+    finding.fix = match next_step(snapshot) {
+        NextStep::Recover(_) | NextStep::ReadVolumes => {
+            fix.or(
+                Fix::operation(mqctl!["recover", name]).note("starts the other brokers, if it can")
+            )
+        }
+        NextStep::Decide(option) if option.strategy != Strategy::Replace => {
+            let note = format!("if you can't wait for {}", absent.join(", "));
+            let wizard =
+                Fix::operation(mqctl!["recover", name]).note("compares both ways, and asks");
+            fix.or_risking(Fix::operation(option.command(name)).note(note), option.risk).or(wizard)
+        }
+        // New volumes only help if the old ones are the obstacle.
+        NextStep::FixCause
+            if finding.code == ErrorCode::NodeLost
+                && !snapshot.evidence.may_have_usable_data()
+                && snapshot.cluster.journal.given_up.is_empty() =>
+        {
+            let (command, loss) = last_resort(name, &snapshot.cluster);
+            fix.or_risking(Fix::operation(command).note("only if the data is gone for good"), loss)
+        }
+        NextStep::Decide(_) | NextStep::FixCause => fix,
+    };
+}
+
+fn next_step(snapshot: &Snapshot) -> NextStep {
+    NextStep::of(&snapshot.evidence, &snapshot.strategies(), true, |_| true)
 }
 
 /// Symptom: pods stay `Pending`.

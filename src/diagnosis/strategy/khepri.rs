@@ -4,8 +4,8 @@
 //! healthy peer's metadata store (seen with 4.2.5) or fail on every start (seen with 4.3.6).
 
 use super::{
-    Evaluation, NO_LOSS, NOTHING_DAMAGED, NOTHING_LOST, Strategy, StrategyDetails, details_without,
-    loss_of_queues, replace,
+    Evaluation, Keep, NO_LOSS, NOTHING_DAMAGED, NOTHING_LOST, Request, Strategy, StrategyDetails,
+    details_without, loss_of_queues, replace,
 };
 use crate::diagnosis::evidence::broker_reading::{BrokerReading, MetadataStore};
 use crate::diagnosis::evidence::{BrokerEvidence, Evidence, Quorum};
@@ -14,7 +14,7 @@ pub(super) fn evaluate(
     strategy: Strategy,
     evidence: &Evidence,
     quorum: &Quorum,
-    requested_pod: Option<&str>,
+    keep: Option<Keep<'_>>,
 ) -> Evaluation {
     match strategy {
         Strategy::Together => together(evidence, quorum),
@@ -30,9 +30,8 @@ pub(super) fn evaluate(
             };
             Err(format!("a force boot has no effect on Khepri{instead}"))
         }
-        Strategy::KhepriStandalone => standalone(evidence, quorum, requested_pod),
-        Strategy::Replace => replace::evaluate(evidence, requested_pod),
-        Strategy::Repair => Err(NOTHING_DAMAGED.to_owned()),
+        Strategy::KhepriStandalone => standalone(evidence, quorum, keep),
+        Strategy::Repair | Strategy::Replace | Strategy::GiveUp => Err(NOTHING_DAMAGED.to_owned()),
     }
 }
 
@@ -57,7 +56,7 @@ pub(super) fn with_running_brokers(
             super::have_blank_volumes(&blank)
         )),
         Strategy::Forget if !has_leader => Err("the running brokers aren't a majority".to_owned()),
-        Strategy::Forget if replace::evaluate(evidence, None).is_ok() => {
+        Strategy::Forget if replace::evaluate(evidence, Request::Any).is_ok() => {
             Err("all other brokers are running; use `replace`".to_owned())
         }
         Strategy::Forget => {
@@ -97,7 +96,7 @@ fn together(evidence: &Evidence, quorum: &Quorum) -> Evaluation {
     Ok((details, rejoin_warning(&blank_members(evidence))))
 }
 
-fn standalone(evidence: &Evidence, quorum: &Quorum, requested_pod: Option<&str>) -> Evaluation {
+fn standalone(evidence: &Evidence, quorum: &Quorum, keep: Option<Keep<'_>>) -> Evaluation {
     if quorum.majority() {
         return Err(
             "a majority of the volumes survived and can boot normally; use `together`".to_owned()
@@ -105,22 +104,17 @@ fn standalone(evidence: &Evidence, quorum: &Quorum, requested_pod: Option<&str>)
     }
     require_all_read(evidence)?;
 
-    let [survivor] = quorum.with_data.as_slice() else {
-        return Err(format!(
-            "several volumes have data ({}), and the second would crash the first one's \
-             metadata store",
-            quorum.with_data.join(", ")
-        ));
-    };
-    if let Some(pod) = requested_pod
-        && pod != survivor
+    let survivors = &quorum.with_data;
+    if let Some(Keep(pod)) = keep
+        && !survivors.iter().any(|survivor| survivor == pod)
     {
-        return Err(format!("{pod} has a blank volume; only {survivor} has data"));
+        return Err(format!("{pod} has a blank volume; the data is on {}", survivors.join(", ")));
     }
 
-    let lost: Vec<String> = quorum.members.iter().filter(|pod| *pod != survivor).cloned().collect();
+    let lost: Vec<String> =
+        quorum.members.iter().filter(|pod| !survivors.contains(pod)).cloned().collect();
     let risk = format!("{}; anything stored only there is lost", rejoin_warning(&lost));
-    Ok((details_without(evidence, vec![survivor.clone()], &lost), risk))
+    Ok((details_without(evidence, survivors.clone(), &lost), risk))
 }
 
 fn require_all_read(evidence: &Evidence) -> Result<(), String> {

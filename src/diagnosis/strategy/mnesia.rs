@@ -2,8 +2,8 @@
 //! to have all the metadata.
 
 use super::{
-    Evaluation, NO_LOSS, NOTHING_DAMAGED, NOTHING_LOST, Strategy, StrategyDetails,
-    blank_volume_refusal, details_without, loss_of_queues,
+    Evaluation, Keep, NO_LOSS, NOTHING_DAMAGED, NOTHING_LOST, Strategy, StrategyDetails,
+    blank_volume_refusal, details_without, loss_of_queues, next_step,
 };
 use crate::diagnosis::evidence::broker_reading::MetadataStore;
 use crate::diagnosis::evidence::shutdown_order::{Confidence, ShutdownOrder};
@@ -13,8 +13,9 @@ pub(super) fn evaluate(
     strategy: Strategy,
     evidence: &Evidence,
     order: &ShutdownOrder,
-    requested_pod: Option<&str>,
+    keep: Option<Keep<'_>>,
 ) -> Evaluation {
+    let requested_pod = keep.map(|Keep(pod)| pod);
     let lost = evidence.pods_where(|node| node.is_blank() && order.rank.contains(&node.pod));
     let shutdown = FullShutdown { evidence, order, requested_pod, lost: &lost };
 
@@ -27,8 +28,7 @@ pub(super) fn evaluate(
         Strategy::Forget => shutdown.forget(),
         Strategy::ForceBoot => shutdown.force_boot(),
         Strategy::KhepriStandalone => Err("the metadata is in Mnesia".to_owned()),
-        Strategy::Replace => super::replace::evaluate(evidence, requested_pod),
-        Strategy::Repair => Err(NOTHING_DAMAGED.to_owned()),
+        Strategy::Repair | Strategy::Replace | Strategy::GiveUp => Err(NOTHING_DAMAGED.to_owned()),
     }
 }
 
@@ -37,9 +37,9 @@ pub(super) fn after_partition(
     strategy: Strategy,
     running: &[String],
     held: &[String],
-    requested_pod: Option<&str>,
+    keep: Option<Keep<'_>>,
 ) -> Evaluation {
-    let is_requested = |pod: &&String| Some(pod.as_str()) == requested_pod;
+    let is_requested = |pod: &&String| Some(Keep(pod)) == keep;
     let chosen = running.iter().chain(held).find(is_requested);
     let (Strategy::ForceBoot, Some(pod)) = (strategy, chosen) else {
         return Err(format!(
@@ -76,6 +76,13 @@ impl FullShutdown<'_> {
             ));
         }
 
+        // Unless one of them knows that it stopped last, Mnesia waits for every member.
+        let absent = self.evidence.unstartable();
+        let needs_all = !self.order.newest_boots_alone;
+        if absent.iter().any(|pod| needs_all || self.order.newest.contains(pod)) {
+            return Err(format!("the brokers would wait for {}", absent.join(", ")));
+        }
+
         let at_gate = self.evidence.pods_where(BrokerEvidence::is_at_gate);
         if !at_gate.is_empty() {
             let pods = at_gate.join(", ");
@@ -86,7 +93,7 @@ impl FullShutdown<'_> {
 
     fn newest_first(&self) -> Evaluation {
         let mut first = self.first_pods()?;
-        if first.len() == self.order.rank.len() {
+        if first.len() == self.order.rank.len() && self.evidence.unstartable().is_empty() {
             // The gate may know more, because it read the files before any start rewrote them.
             first.retain(|pod| self.evidence.node(pod).is_some_and(BrokerEvidence::is_at_gate));
         }
@@ -128,8 +135,10 @@ impl FullShutdown<'_> {
             return Err("the lost member must be forgotten first; use `forget`".to_owned());
         }
 
+        let best = next_step::best_to_keep(self.evidence).unwrap_or_default();
         let pod = match self.requested_pod {
             Some(pod) => pod,
+            None if !self.evidence.unstartable().is_empty() && !best.is_empty() => &best,
             None if order.confidence == Confidence::Tie => {
                 self.require_evidence()?;
                 let tied = order.newest.join(" and ");

@@ -2,13 +2,15 @@
 
 use super::evidence::broker_reading::MetadataStore;
 use super::evidence::metadata_repair::MetadataRepair;
-use super::evidence::{Conclusion, Evidence};
+use super::evidence::{BrokerEvidence, Conclusion, Evidence};
 
 pub use crate::live::journal::recovery::{Strategy, StrategyDetails};
 
 mod damaged_files;
+mod give_up;
 mod khepri;
 mod mnesia;
+pub mod next_step;
 mod replace;
 pub mod table;
 pub mod tried;
@@ -22,6 +24,53 @@ const NOTHING_LOST: &str = "no volume was lost";
 /// How a strategy is carried out and what it loses, or why it is refused.
 type Evaluation = Result<(StrategyDetails, String), String>;
 
+/// The pod of a broker whose data the user wants to continue from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Keep<'a>(pub &'a str);
+
+/// The pod of a broker whose data the user wants to get rid of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Discard<'a>(pub &'a str);
+
+/// What the user meant by `--broker`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Request<'a> {
+    Any,
+    Keep(Keep<'a>),
+    Discard(Discard<'a>),
+}
+
+impl<'a> From<Keep<'a>> for Request<'a> {
+    fn from(keep: Keep<'a>) -> Self {
+        Self::Keep(keep)
+    }
+}
+
+impl<'a> From<Discard<'a>> for Request<'a> {
+    fn from(discard: Discard<'a>) -> Self {
+        Self::Discard(discard)
+    }
+}
+
+impl<'a> Request<'a> {
+    fn keep(self) -> Option<Keep<'a>> {
+        match self {
+            Self::Keep(keep) => Some(keep),
+            Self::Any | Self::Discard(_) => None,
+        }
+    }
+
+    /// Whether a strategy with these details does to the broker what the user meant.
+    pub(crate) fn is_met_by(self, details: &StrategyDetails) -> bool {
+        let discards = |pod| details.lost.iter().any(|lost| lost == pod);
+        match self {
+            Self::Any => true,
+            Self::Keep(Keep(pod)) => !discards(pod),
+            Self::Discard(Discard(pod)) => discards(pod),
+        }
+    }
+}
+
 /// A strategy, and whether the evidence allows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StrategyOption {
@@ -34,6 +83,11 @@ pub struct StrategyOption {
     pub seconds: u32,
     /// The pods whose damaged files the strategy repairs first.
     pub repairs: Vec<String>,
+    /// It gives up data that might still come back, so mqctl never chooses it unasked.
+    pub is_users_choice: bool,
+    /// Clients are served without it, and the missing brokers are likely to return. Only the wizard
+    /// offers it.
+    pub can_wait: bool,
 }
 
 impl StrategyOption {
@@ -42,6 +96,7 @@ impl StrategyOption {
         let Ok(StrategyDetails { first, lost, .. }) = &self.details else {
             return self.strategy.word().to_owned();
         };
+        let it = if lost.len() == 1 { "it" } else { "them" };
         let first = first.join(" and ");
         let lost = lost.join(" and ");
 
@@ -49,12 +104,13 @@ impl StrategyOption {
             Strategy::Together if first.is_empty() => "start all brokers together".to_owned(),
             Strategy::Together => format!("start {first} together, then the others"),
             Strategy::NewestFirst => format!("start {first} first, then the others"),
-            Strategy::Forget => format!("keep {first}, forget {lost}, then let it rejoin"),
-            Strategy::Replace => format!("discard the data on {lost}, then let it rejoin"),
+            Strategy::Forget => format!("keep {first}, forget {lost}, then let {it} rejoin"),
+            Strategy::Replace => format!("discard the data on {lost}, then let {it} rejoin"),
             Strategy::ForceBoot => format!("force-boot {first}, then start the others"),
             Strategy::KhepriStandalone => {
                 format!("continue with {first} alone, then let {lost} rejoin")
             }
+            Strategy::GiveUp => format!("continue without {lost}"),
             Strategy::Repair => {
                 "boot all brokers on Khepri, which now holds the metadata".to_owned()
             }
@@ -66,23 +122,26 @@ impl StrategyOption {
         format!("repair the file on {}, {start}", self.repairs.join(" and "))
     }
 
+    /// Giving up on a broker is only offered once nothing else is left.
+    pub(crate) fn is_on_menu(&self) -> bool {
+        self.details.is_ok() && !(self.strategy == Strategy::GiveUp && self.is_users_choice)
+    }
+
     /// Returns the estimated duration, such as `about 30 s`.
     pub fn time(&self) -> String {
         format!("about {} s", self.seconds)
     }
 }
 
-/// Evaluates every strategy. `requested_pod` is the pod that the user wants to start first.
-pub fn evaluate_all(evidence: &Evidence, requested_pod: Option<&str>) -> Vec<StrategyOption> {
-    Strategy::ALL.into_iter().map(|strategy| evaluate(strategy, evidence, requested_pod)).collect()
+pub fn evaluate_all(evidence: &Evidence, request: Request<'_>) -> Vec<StrategyOption> {
+    Strategy::ALL.into_iter().map(|strategy| evaluate(strategy, evidence, request)).collect()
 }
 
-pub fn evaluate(
-    strategy: Strategy,
-    evidence: &Evidence,
-    requested_pod: Option<&str>,
-) -> StrategyOption {
-    let (details, risk) = match check(strategy, evidence, requested_pod) {
+pub fn evaluate(strategy: Strategy, evidence: &Evidence, request: Request<'_>) -> StrategyOption {
+    let (details, risk) = match check(strategy, evidence, request) {
+        Ok((details, _)) if !request.is_met_by(&details) && !details.lost.is_empty() => {
+            (Err(format!("it would discard {}", details.lost.join(", "))), String::new())
+        }
         Ok((details, risk)) => (Ok(details), risk),
         Err(why) => (Err(why), String::new()),
     };
@@ -90,18 +149,57 @@ pub fn evaluate(
         Strategy::Replace | Strategy::Repair => Vec::new(),
         _ => evidence.repairable_files().map(|(pod, _)| pod.to_owned()).collect(),
     };
-    StrategyOption { strategy, details, risk, seconds: strategy.seconds(), repairs }
+
+    // Finishing what the user has already decided takes no second decision.
+    let given_up = evidence.pods_where(BrokerEvidence::is_given_up);
+    let is_users_choice = match strategy {
+        Strategy::ForceBoot => true,
+        Strategy::GiveUp => details.as_ref().is_ok_and(|details| details.lost != given_up),
+        _ => false,
+    };
+    let can_wait =
+        strategy == Strategy::GiveUp && details.is_ok() && give_up::can_be_put_off(evidence);
+    StrategyOption {
+        can_wait,
+        strategy,
+        details,
+        risk,
+        seconds: strategy.seconds(),
+        repairs,
+        is_users_choice,
+    }
 }
 
-/// Returns the least harmful strategy that is allowed. A force boot is never recommended: the user
-/// has to request it.
+/// Returns the least harmful strategy that mqctl may choose by itself.
 pub fn recommended(options: &[StrategyOption]) -> Option<&StrategyOption> {
     let allowed = || options.iter().filter(|option| option.details.is_ok());
 
     // Forgetting a blank member deletes its empty queues, but simply starting it can wipe full
     // ones.
     let forget = allowed().find(|option| option.strategy == Strategy::Forget);
-    forget.or_else(|| allowed().find(|option| option.strategy != Strategy::ForceBoot))
+    forget.or_else(|| allowed().find(|option| !option.is_users_choice))
+}
+
+/// Returns the least harmful way to get clients served now, from the broker that the user wants to
+/// keep. `options` must have been evaluated for that request.
+pub fn to_serve_now<'a>(
+    evidence: &Evidence,
+    options: &'a [StrategyOption],
+) -> Option<&'a StrategyOption> {
+    let allowed =
+        |strategy| options.iter().find(|it| it.strategy == strategy && it.details.is_ok());
+
+    // Replacing brokers that were given up is a decision of its own.
+    if evidence.is_waiting_for_replacements() {
+        return None;
+    }
+
+    // With all brokers at hand, the user may have a reason to prefer one's metadata.
+    let mut in_order = [recommended(options), allowed(Strategy::ForceBoot)];
+    if evidence.nodes.iter().all(|node| node.absence.is_none()) {
+        in_order.reverse();
+    }
+    in_order.into_iter().flatten().next().or(allowed(Strategy::GiveUp).filter(|it| !it.can_wait))
 }
 
 /// Returns whether a member that was lost when the recovery began has rejoined, with data from the
@@ -127,8 +225,8 @@ pub fn still_missing(evidence: &Evidence, lost: &[String]) -> Vec<String> {
     missing
 }
 
-fn check(strategy: Strategy, evidence: &Evidence, requested_pod: Option<&str>) -> Evaluation {
-    if let Some(pod) = requested_pod
+fn check(strategy: Strategy, evidence: &Evidence, request: Request<'_>) -> Evaluation {
+    if let Request::Keep(Keep(pod)) | Request::Discard(Discard(pod)) = request
         && evidence.node(pod).is_none()
     {
         return Err(format!("the release has no pod `{pod}`"));
@@ -137,20 +235,31 @@ fn check(strategy: Strategy, evidence: &Evidence, requested_pod: Option<&str>) -
         return only_repair(strategy, evidence, "a normal recovery would make the damage worse");
     }
     if strategy == Strategy::Replace {
-        return replace::evaluate(evidence, requested_pod);
+        return replace::evaluate(evidence, request);
     }
     if evidence.healthy() {
         return Err("all brokers are running, so there is nothing to recover".to_owned());
     }
 
+    let given_up = evidence.pods_where(BrokerEvidence::is_given_up);
+    if !given_up.is_empty() && strategy != Strategy::GiveUp {
+        return Err(format!("it would start {}, which you gave up on", given_up.join(", ")));
+    }
+
+    let keep = request.keep();
     let held = evidence.held_after_partition();
-    let (details, risk) = match &evidence.conclusion {
+    let (mut details, risk) = match &evidence.conclusion {
+        Conclusion::Running(_) | Conclusion::Mnesia(_) | Conclusion::Khepri(_)
+            if strategy == Strategy::GiveUp && held.is_empty() =>
+        {
+            give_up::evaluate(evidence, keep)
+        }
         Conclusion::Running(running) if !held.is_empty() => {
-            mnesia::after_partition(strategy, running, &held, requested_pod)
+            mnesia::after_partition(strategy, running, &held, keep)
         }
         Conclusion::Running(running) => with_running_brokers(strategy, evidence, running),
-        Conclusion::Mnesia(order) => mnesia::evaluate(strategy, evidence, order, requested_pod),
-        Conclusion::Khepri(quorum) => khepri::evaluate(strategy, evidence, quorum, requested_pod),
+        Conclusion::Mnesia(order) => mnesia::evaluate(strategy, evidence, order, keep),
+        Conclusion::Khepri(quorum) => khepri::evaluate(strategy, evidence, quorum, keep),
         Conclusion::Blank if evidence.unknown().next().is_some() => {
             Err("none of the readable volumes contain data".to_owned())
         }
@@ -165,7 +274,11 @@ fn check(strategy: Strategy, evidence: &Evidence, requested_pod: Option<&str>) -
         ),
         Conclusion::Unread => Err("no broker could be read".to_owned()),
     }?;
-    damaged_files::with_repairs(evidence, details, risk)
+
+    if strategy != Strategy::GiveUp {
+        details = give_up::without_absent(strategy, evidence, details)?;
+    }
+    Ok((details, damaged_files::with_repairs(evidence, risk)))
 }
 
 /// Allows only the repair. Any start or stop that leaves the brokers' files unchanged makes the
@@ -204,6 +317,9 @@ fn with_running_brokers(strategy: Strategy, evidence: &Evidence, running: &[Stri
             Ok((details_without(evidence, running.to_vec(), &lost), loss_of_queues(&lost)))
         }
         Strategy::Repair => Err(NOTHING_DAMAGED.to_owned()),
+        _ if evidence.nodes.iter().any(|node| node.absence.is_some()) => {
+            Err("it would not bring back the brokers that cannot start".to_owned())
+        }
         _ => Err(format!(
             "not needed, since the stopped brokers will copy their data from {}",
             running.join(", ")
@@ -213,7 +329,7 @@ fn with_running_brokers(strategy: Strategy, evidence: &Evidence, running: &[Stri
 
 /// Adds a caveat for unreadable volumes, since their data is gone if they were replaced.
 fn with_unread_volumes(evidence: &Evidence, risk: String) -> String {
-    let unread: Vec<&str> = evidence.unknown().map(|node| node.pod.as_str()).collect();
+    let unread = evidence.pods_where(|node| node.is_unknown() && node.absence.is_none());
     if unread.is_empty() {
         risk
     } else {

@@ -1,62 +1,40 @@
-//! The strategy that discards one broker's data while all the others are running.
+//! The strategy that discards the data of one broker, or of all that were given up, while the
+//! others are running.
 
-use super::{Evaluation, Strategy, StrategyDetails, StrategyOption, khepri, loss_of_queues};
-use crate::chart::ResourceNames;
-use crate::diagnosis::evidence::Evidence;
-use crate::live::state::{ClusterState, PodState};
+use super::{Discard, Evaluation, Request, StrategyDetails, khepri, loss_of_queues};
+use crate::diagnosis::evidence::{BrokerEvidence, Evidence};
 
-pub(super) fn evaluate(evidence: &Evidence, requested_pod: Option<&str>) -> Evaluation {
-    let damaged = evidence.damaged_files().next().map(|(pod, _)| pod);
-    let blank = khepri::blank_members(evidence);
-    let Some(pod) = requested_pod.or(damaged).or(blank.first().map(String::as_str)) else {
-        return Err("use --broker to choose whose data to discard".to_owned());
+pub(super) fn evaluate(evidence: &Evidence, request: Request<'_>) -> Evaluation {
+    let given_up = evidence.pods_where(BrokerEvidence::is_given_up);
+    let (lost, risk) = if given_up.is_empty() {
+        let lost = vec![broker_to_discard(evidence, request)?];
+        let risk = loss_of_queues(&lost);
+        (lost, risk)
+    } else if evidence.is_waiting_for_replacements() {
+        (given_up, "their old data is never used again".to_owned())
+    } else {
+        return Err("the remaining brokers must be serving clients first".to_owned());
     };
 
-    let others = evidence.pods_where(|node| node.pod != pod);
-    if others.len() < 2 {
-        return Err("at least two other brokers are needed for a majority".to_owned());
-    }
-    if let Some(down) = evidence.nodes.iter().find(|node| node.pod != pod && !node.runs) {
+    let discards = |pod: &str| lost.iter().any(|lost| lost == pod);
+    if let Some(down) = evidence.nodes.iter().find(|node| !discards(&node.pod) && !node.runs) {
         return Err(format!("all other brokers must be running, but {} isn't", down.pod));
     }
-
-    let lost = vec![pod.to_owned()];
-    let risk = loss_of_queues(&lost);
-    Ok((StrategyDetails { first: others, lost, ..StrategyDetails::default() }, risk))
+    let first = evidence.pods_where(|node| !discards(&node.pod));
+    Ok((StrategyDetails { first, lost, ..StrategyDetails::default() }, risk))
 }
 
-impl StrategyOption {
-    /// Factors in what only Kubernetes knows. If a pod's node or volume is unreachable, starting it
-    /// won't help, and no helper pod can mount the volume.
-    pub(crate) fn with_placement(mut self, state: &ClusterState, names: &ResourceNames) -> Self {
-        if self.strategy == Strategy::Together
-            && self.details.is_ok()
-            && let Some(pod) = state.stranded_pods().next()
-        {
-            self.details =
-                Err(format!("{} cannot start because its node or volume was lost", pod.name));
-            self.risk.clear();
-        }
+/// By itself, mqctl only discards data that it has seen to be unusable.
+fn broker_to_discard(evidence: &Evidence, request: Request<'_>) -> Result<String, String> {
+    let damaged = evidence.damaged_files().next().map(|(pod, _)| pod.to_owned());
+    let pod = match request {
+        Request::Discard(Discard(pod)) => Some(pod.to_owned()),
+        _ => damaged.or_else(|| khepri::blank_members(evidence).into_iter().next()),
+    };
 
-        if self.strategy == Strategy::Replace
-            && let Ok(details) = &mut self.details
-        {
-            let mut claims = names.pods.iter().zip(&names.claims);
-            details.deletes_claim = claims
-                .any(|(pod, claim)| details.lost.contains(pod) && !can_mount(state, pod, claim));
-        }
-        self
+    let pod = pod.ok_or("use --broker to choose whose data to discard")?;
+    if evidence.nodes.len() < 3 {
+        return Err("at least two other brokers are needed for a majority".to_owned());
     }
-}
-
-fn can_mount(state: &ClusterState, pod: &str, claim: &str) -> bool {
-    let has_no_node = state.pods.iter().any(|known| {
-        known.name == pod && matches!(known.state, PodState::NodeLost | PodState::Unschedulable(_))
-    });
-    let has_volume = state.claims.iter().any(|known| {
-        known.metadata.name == claim
-            && known.status.phase == "Bound"
-            && known.metadata.deletion_timestamp.is_none()
-    });
-    has_volume && !has_no_node
+    Ok(pod)
 }

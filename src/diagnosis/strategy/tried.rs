@@ -69,5 +69,5 @@ fn fails_to_start(node: &BrokerEvidence, restarting: &[&str]) -> bool {
         || node.damage.is_some()
         || node.phase == Some(BootPhase::BootFailed)
         || restarting.contains(&node.pod.as_str());
-    crashes && !node.runs && !node.waits_for_tables()
+    crashes && !node.runs && node.absence.is_none() && !node.waits_for_tables()
 }

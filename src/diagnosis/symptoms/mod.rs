@@ -248,7 +248,8 @@ impl Observed<'_> {
 
         let events = self.events.iter().filter(|event| {
             if event.involved_object.kind == "PersistentVolumeClaim" {
-                return node.is_none() && claims.contains(&event.involved_object.name.as_str());
+                let is_bound = node.is_some() || self.pod.waits_for_volume_node();
+                return !is_bound && claims.contains(&event.involved_object.name.as_str());
             }
             let is_resolved = node.is_some() && event.reason == "FailedScheduling";
             event.is_about(&object.metadata) && !is_resolved && event.time() >= since

@@ -12,6 +12,7 @@ use anyhow::Result;
 use super::Plan;
 use crate::context::Context;
 use crate::context::operation::OperationKind;
+use crate::diagnosis::health::checkup::answered;
 use crate::error::Failure;
 use crate::kube::lease::{self, Lease};
 use crate::kube::target::Target;
@@ -20,8 +21,10 @@ use crate::live::journal::{Journal, StoredJournal};
 use crate::live::observe::StateQuery;
 use crate::live::state::{Baseline, ClusterState, ProfileMismatch, Unfinished};
 use crate::profile::Release;
+use crate::rabbitmq::{Detail, StatusQuery};
 use crate::system::clock::interruptible_sleep;
 use crate::system::machine;
+use crate::system::secret::SecretStore;
 use crate::ui::output;
 
 pub(crate) use release_lease::{ReleaseLease, WaitForHolderToStop};
@@ -46,6 +49,8 @@ pub struct LeaseRequest {
     pub unfinished: Option<Unfinished>,
     /// The operation in the journal.
     pub record: Option<OperationKind>,
+    /// Whether the journal needs a write even if the plan changes nothing.
+    pub has_spent_record: bool,
     /// Whether the plan abandons that operation.
     pub abandons: bool,
     pub journal_name: String,
@@ -75,6 +80,7 @@ impl LeaseRequest {
             baseline: state.baseline.clone(),
             unfinished: state.unfinished(profile),
             record: state.stored_journal.content().and_then(Journal::operation_kind),
+            has_spent_record: state.has_spent_record,
             abandons: false,
             journal_name: names.journal.clone(),
             journal: state.stored_journal.clone(),
@@ -97,8 +103,8 @@ impl LeaseRequest {
 /// The other process is alive (exit 75), or left an unfinished operation that blocks this one (exit
 /// 78). Nothing was changed. Also propagates errors from [`Live::observe`].
 pub(crate) fn observe_when_free(context: &Context, query: &StateQuery<'_>) -> Result<Live> {
-    let live = observe_after_holder(context, query)?;
-    require_allowed(context, &live)?;
+    let mut live = observe_after_holder(context, query)?;
+    require_allowed(context, &mut live)?;
     Ok(live)
 }
 
@@ -120,22 +126,42 @@ pub(crate) fn refresh(context: &Context, live: &mut Live) -> Result<()> {
 /// # Errors
 /// Describes the unfinished operation and how to finish or abandon it (exit 78). Nothing was
 /// changed.
-pub(crate) fn require_allowed(context: &Context, live: &Live) -> Result<(), Failure> {
+pub(crate) fn require_allowed(context: &Context, live: &mut Live) -> Result<()> {
     let Release { profile, target, names } = live.release();
     if let Some(mismatch) = live.profile_mismatch(profile) {
         context.wrong_context_evidence.set(mismatch.to_string()).ok();
     }
 
     if let Some(problem) = live.stored_journal.problem() {
-        return Err(problem.refusal(target, &names.journal, &profile.name));
+        return Err(problem.refusal(target, &names.journal, &profile.name).into());
     }
+    live.require_hold_kept(profile, context.operation.as_ref())?;
 
-    match (live.unfinished(profile), &context.operation) {
-        (Some(unfinished), Some(next)) if !unfinished.kind.allows(next) => {
-            Err(unfinished.refusal())
-        }
-        _ => Ok(()),
+    if blocker(context, live).is_some() && live.may_have_spent_record() {
+        drop_record_if_spent(context, live)?;
     }
+    blocker(context, live).map_or(Ok(()), |unfinished| Err(unfinished.refusal().into()))
+}
+
+fn blocker(context: &Context, live: &Live) -> Option<Unfinished> {
+    let next = context.operation.as_ref()?;
+    let unfinished = live.unfinished(&live.release().profile)?;
+
+    // A recovery that gave up on brokers can't be abandoned, so it has its own rule.
+    let has_own_rule =
+        unfinished.kind == OperationKind::Recover && !live.journal.given_up.is_empty();
+    (!has_own_rule && !unfinished.kind.allows(next)).then_some(unfinished)
+}
+
+fn drop_record_if_spent(context: &Context, live: &mut Live) -> Result<()> {
+    let no_secrets = SecretStore::default();
+    let username = &live.release().profile.credentials.username;
+    let status = StatusQuery::default().with([Detail::QueueReport]).call(username, &no_secrets);
+
+    let replies = status.ask_each(&context.tools, live.target(), live.ready(), &no_secrets)?;
+    let (pods, answers): (Vec<_>, Vec<_>) = replies.into_iter().unzip();
+    live.drop_spent_record(&answered(&pods, &answers));
+    Ok(())
 }
 
 fn observe_after_holder(context: &Context, query: &StateQuery<'_>) -> Result<Live> {

@@ -48,11 +48,7 @@ const MIN_STOP_LIMIT: Duration = Duration::from_secs(600);
 /// is still unreachable when time runs out (exit 69).
 pub(crate) fn wait_for(run: &Execution<'_>, condition: &Condition) -> Result<()> {
     match condition {
-        Condition::AllReady => until(
-            run,
-            |_| true,
-            |rollout| rollout.stateful_set.as_ref().is_some_and(BrokerSet::all_ready),
-        ),
+        Condition::AllReady => until_all_ready(run),
         Condition::Deleted(pods) => until_gone(run, pods),
         Condition::LoadingMetadata(pods) => until_each(run, pods, |state| {
             *state == PodState::Booting(MetadataStore) || waits_or_serves(state)
@@ -68,26 +64,58 @@ pub(crate) fn wait_for(run: &Execution<'_>, condition: &Condition) -> Result<()>
     }
 }
 
+fn until_all_ready(run: &Execution<'_>) -> Result<()> {
+    let absent = &run.report.absent;
+    until(
+        run,
+        |_| true,
+        |rollout| {
+            if rollout.stateful_set.as_ref().is_some_and(BrokerSet::all_ready) {
+                absent.reasons().clear();
+                return true;
+            }
+
+            let is_settled =
+                |pod: &BrokerPod| pod.state == PodState::Ready || absent.contains(&pod.name);
+            !absent.is_empty() && rollout.pods.iter().all(is_settled)
+        },
+    )
+}
+
 /// Waits until `is_done` returns true, showing the state of each pod that matches `is_shown`.
 fn until(
     run: &Execution<'_>,
     is_shown: impl Fn(&BrokerPod) -> bool,
     is_done: impl Fn(&Rollout) -> bool,
 ) -> Result<()> {
+    let is_awaited = |pod: &BrokerPod| is_shown(pod) && !run.report.absent.contains(&pod.name);
+    let go_on_without = |pod: &BrokerPod, reason: String| {
+        run.report.absent.reasons().insert(pod.name.clone(), reason);
+    };
+
     let mut last = None;
     let mut delays = Delays::default();
     let mut failed_starts = FailedStarts::default();
     let mut stuck_pods = StuckPods::default();
     let reached = poll(run, run.plan.timeout, || {
         let Some(rollout) = Rollout::fetch(run, last.as_ref())? else { return Ok(None) };
-        for pod in rollout.pods.iter().filter(|pod| is_shown(pod)) {
+        let can_do_without = has_enough(run, &rollout);
+        for pod in rollout.pods.iter().filter(|pod| is_awaited(pod)) {
             run.progress.pod(&pod.name, &delays.describe(run, pod), pod.state.tenths());
 
             // Kubernetes may still replace a pod that was created from an earlier template.
             if rollout.is_outdated(pod) {
                 continue;
             }
-            if let Some(symptom) = failed_starts.find(run, &rollout, pod) {
+
+            let symptom = failed_starts.find(run, &rollout, pod);
+            if can_do_without {
+                if let Some(reason) = symptom.or(stuck_pods.reason(run, pod)?) {
+                    go_on_without(pod, reason);
+                }
+                continue;
+            }
+            if let Some(symptom) = symptom {
                 run.progress.clear_pods();
                 return Err(wont_start(run, &rollout, pod, &symptom));
             }
@@ -97,7 +125,27 @@ fn until(
     })?;
 
     run.progress.clear_pods();
-    if reached { Ok(()) } else { Err(not_ready(run, last.as_ref())) }
+    if reached {
+        return Ok(());
+    }
+
+    // A broker that is still booting may only be slow, so it deserves another run.
+    if let Some(rollout) = last.as_ref().filter(|rollout| has_enough(run, rollout)) {
+        let failing = rollout.pods.iter().filter(|pod| !pod.is_running() || pod.fails_to_start());
+        for pod in failing.filter(|pod| is_awaited(pod)) {
+            go_on_without(pod, pod.state.to_string());
+        }
+        if is_done(rollout) {
+            return Ok(());
+        }
+    }
+    Err(not_ready(run, last.as_ref()))
+}
+
+/// Whether the plan can finish with the brokers that are ready.
+fn has_enough(run: &Execution<'_>, rollout: &Rollout) -> bool {
+    let ready = rollout.pods.iter().filter(|pod| pod.state == PodState::Ready).count();
+    run.plan.tolerance.as_ref().is_some_and(|tolerance| ready >= tolerance.enough)
 }
 
 /// Waits until `accepts` returns true for each of these pods.
@@ -106,7 +154,8 @@ fn until_each(
     pods: &[String],
     accepts: impl Fn(&PodState) -> bool,
 ) -> Result<()> {
-    let is_awaited = |pod: &BrokerPod| pods.contains(&pod.name);
+    let is_awaited =
+        |pod: &BrokerPod| pods.contains(&pod.name) && !run.report.absent.contains(&pod.name);
     until(run, is_awaited, |rollout| {
         rollout.pods.iter().filter(|pod| is_awaited(pod)).all(|pod| accepts(&pod.state))
     })

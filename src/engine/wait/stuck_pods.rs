@@ -34,13 +34,32 @@ impl StuckPods {
             None if run.plan.fails_on_stuck_pods => GRACE_SECONDS,
             None => return Ok(()),
         };
-        let now = run.context.now().as_second();
-        let Some(obstacle) = self.lasting_obstacle(pod, grace, now) else { return Ok(()) };
-
-        if matches!(obstacle, PodState::Unschedulable(_)) && awaits_node(run, pod)? {
-            return Ok(());
+        match self.find(run, pod, grace)? {
+            Some(obstacle) => Err(failure(kind_of_failed_start(run), &pod.name, &obstacle).into()),
+            None => Ok(()),
         }
-        Err(failure(kind_of_failed_start(run), &pod.name, &obstacle).into())
+    }
+
+    /// Why the pod has been stuck for a while, if it has.
+    pub(super) fn reason(
+        &mut self,
+        run: &Execution<'_>,
+        pod: &BrokerPod,
+    ) -> Result<Option<String>> {
+        Ok(self.find(run, pod, GRACE_SECONDS)?.map(|obstacle| obstacle.to_string()))
+    }
+
+    fn find(
+        &mut self,
+        run: &Execution<'_>,
+        pod: &BrokerPod,
+        grace: i64,
+    ) -> Result<Option<PodState>> {
+        let obstacle = self.lasting_obstacle(pod, grace, run.context.now().as_second());
+        if matches!(obstacle, Some(PodState::Unschedulable(_))) && awaits_node(run, pod)? {
+            return Ok(None);
+        }
+        Ok(obstacle)
     }
 
     fn lasting_obstacle(&mut self, pod: &BrokerPod, grace: i64, now: i64) -> Option<PodState> {

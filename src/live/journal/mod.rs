@@ -41,6 +41,10 @@ pub struct Journal {
     pub operation: Option<Operation>,
     /// A recovery has its own field, because it may run in the middle of another operation.
     pub recovery: Option<RecoveryInProgress>,
+    /// The pods that must never start from their current volumes, because the cluster went on
+    /// without them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub given_up: Vec<String>,
     /// The StatefulSet that an operation has temporarily deleted.
     pub saved_stateful_set: Option<SavedStatefulSet>,
     /// The broker count before a shutdown other than `mqctl stop`. It can't be inferred from the
@@ -131,6 +135,7 @@ impl Journal {
     /// Drops the state that no longer applies once the volumes are deleted.
     pub(crate) fn forget_volumes(&mut self) {
         self.recovery = None;
+        self.given_up.clear();
         self.saved_stateful_set = None;
         self.timed_out_strategy = None;
         self.orderly_shutdown = None;
@@ -158,6 +163,7 @@ impl Journal {
         let fields = [
             ("operation", self.operation.as_ref().is_none_or(Operation::is_valid)),
             ("recovery", self.recovery.as_ref().is_none_or(|it| it.details.has_valid_names())),
+            ("givenUp", self.given_up.iter().all(|pod| is_dns_name(pod))),
             ("sizeBeforeShutdown", self.size_before_shutdown.is_none_or(is_size)),
             ("replacedSecrets", self.replaced_secrets.iter().all(|name| is_dns_name(name))),
             ("lastGood", self.last_good.as_ref().is_none_or(LastGood::is_valid)),

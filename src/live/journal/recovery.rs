@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use strum::IntoStaticStr;
 
 use super::SavedStatefulSet;
@@ -22,6 +23,23 @@ pub struct RecoveryInProgress {
     /// The volumes contain copies of the brokers' data directories.
     #[serde(default)]
     pub copies: bool,
+    /// The survivors are serving clients. All that's left is to replace the brokers that were given
+    /// up.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_serving: bool,
+}
+
+impl RecoveryInProgress {
+    /// Whether nothing is left to do or undo once all brokers are running from this StatefulSet.
+    pub(crate) fn has_ended_with(&self, live: &Value) -> bool {
+        let saved = &self.stateful_set.manifest()["spec"];
+        let fields = ["replicas", "ordinals", "podManagementPolicy", "updateStrategy", "template"];
+
+        // A repair has to restore the routing tables after the brokers have started.
+        fields.iter().all(|field| live["spec"][field] == saved[field])
+            && !self.by_chart
+            && !matches!(self.strategy, Strategy::Repair | Strategy::GiveUp)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,10 +64,12 @@ pub enum Strategy {
     KhepriStandalone,
     /// Repairs the cluster after RabbitMQ rejected an upgrade to 4.3.
     Repair,
+    /// Continues without the brokers that can't start, and holds them back.
+    GiveUp,
 }
 
 impl Strategy {
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::Together,
         Self::NewestFirst,
         Self::Forget,
@@ -57,22 +77,23 @@ impl Strategy {
         Self::ForceBoot,
         Self::KhepriStandalone,
         Self::Repair,
+        Self::GiveUp,
     ];
 
-    /// The strategy's name on the command line.
+    /// The strategy's name in messages and JSON.
     pub fn word(self) -> &'static str {
         self.into()
     }
 
     /// Whether the strategy can lose data permanently.
     pub fn destroys(self) -> bool {
-        matches!(self, Self::Forget | Self::Replace | Self::ForceBoot | Self::KhepriStandalone)
+        !matches!(self, Self::Together | Self::NewestFirst | Self::Repair)
     }
 
     /// The estimated time to collect the evidence and run the strategy on an idle machine.
     pub(crate) fn seconds(self) -> u32 {
         match self {
-            Self::Together => 30,
+            Self::Together | Self::GiveUp => 30,
             Self::NewestFirst | Self::ForceBoot => 60,
             Self::Forget | Self::Replace | Self::KhepriStandalone | Self::Repair => 90,
         }
@@ -86,13 +107,13 @@ pub struct StrategyDetails {
     /// The brokers that start first, led by the one most likely to have the newest data. The others
     /// are held back until these are serving clients. Empty if no broker is held back.
     pub first: Vec<String>,
-    /// Members whose volumes are lost.
+    /// Members whose data is lost or given up.
     pub lost: Vec<String>,
     /// The members in `lost` that have since started as separate brokers.
     pub separate_brokers: Vec<String>,
-    /// The replaced broker's volume is unreachable, so it gets a new one.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub deletes_claim: bool,
+    /// The replaced brokers whose volumes are unreachable, and which therefore get new ones.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub with_new_claims: Vec<String>,
     /// The repair to run after a rejected upgrade to 4.3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repair: Option<MetadataRepair>,

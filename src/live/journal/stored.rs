@@ -13,7 +13,7 @@ use crate::text::{Command, Text, mqctl};
 
 /// The format version. mqctl rejects newer versions, because its next write would drop anything it
 /// doesn't understand.
-const FORMAT: u64 = 2;
+const FORMAT: u64 = 3;
 const FORMAT_KEY: &str = "format";
 const CONTENT_KEY: &str = "journal.json";
 

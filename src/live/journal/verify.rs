@@ -43,7 +43,11 @@ fn find_problem(tools: &Tools, release: &Release, state: &ClusterState) -> Resul
     let journal = &state.journal;
     let damaged = |reason: &str| Ok(Some(Problem::Damaged(reason.to_owned())));
 
-    let mut pods = journal.recovery.iter().flat_map(|recovery| recovery.details.pods());
+    let mut pods = journal
+        .recovery
+        .iter()
+        .flat_map(|recovery| recovery.details.pods())
+        .chain(&journal.given_up);
     if !pods.all(|pod| names.is_broker_pod(pod))
         || journal.stateful_sets().any(|saved| saved.name() != names.stateful_set)
     {

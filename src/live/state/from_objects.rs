@@ -5,7 +5,8 @@ use serde_json::Value;
 use super::{BrokerPod, BrokerSet, ClusterState, Existence, RetiredSecrets, SecretAnnotations};
 use crate::chart::ResourceNames;
 use crate::error::Failure;
-use crate::kube::objects::{self, Namespace, SecretObject, Service, rabbitmq_cluster};
+use crate::kube::objects::{self, ConfigMap, Namespace, SecretObject, Service, rabbitmq_cluster};
+use crate::kube::recovery::GIVEN_UP_KEY;
 use crate::live::credentials::tls_secret::TlsSecret;
 use crate::live::journal::StoredJournal;
 use crate::system::secret::{SecretKind, SecretStore};
@@ -50,7 +51,13 @@ impl ClusterState {
                 self.add_pod(BrokerPod::read(object, &names.container)?);
             }
             "PersistentVolumeClaim" => self.claims.push(objects::read(object)?),
-            "ConfigMap" if name == names.start_gate => self.pods_held_back = true,
+            "ConfigMap" if name == names.start_gate => {
+                let ConfigMap { data, .. } = objects::read(object)?;
+                let pods = data.get(GIVEN_UP_KEY).into_iter().flat_map(|list| list.lines());
+                self.journal.given_up =
+                    pods.filter(|pod| names.is_broker_pod(pod)).map(str::to_owned).collect();
+                self.pods_held_back = true;
+            }
             "ConfigMap" if name == names.journal => {
                 self.stored_journal = StoredJournal::read(object);
             }

@@ -40,6 +40,7 @@ mod baseline;
 pub mod chart_source;
 pub mod external_service;
 mod from_objects;
+mod given_up;
 pub(crate) mod helm_records;
 pub mod lineage;
 pub(crate) mod operator;
@@ -119,6 +120,8 @@ pub struct ClusterState {
     /// present.
     pub journal: Journal,
     pub stored_journal: StoredJournal,
+    /// The cluster's copy of the journal still records an operation that turned out to be over.
+    pub has_spent_record: bool,
     /// mqctl's own ConfigMap with the saved evidence of an outage.
     pub evidence: Existence<ConfigMap>,
     /// Whether the start gate is holding pods back.
@@ -158,7 +161,7 @@ pub struct ClusterState {
     pub unusable_record: Option<UnusableRecord>,
     /// The chart of a Helm release without a profile. Only `doctor` reads it.
     pub chart_source: Option<chart_source::ChartSource>,
-    /// Namespace and node events. Only `doctor` fetches them, and only if a pod isn't ready.
+    /// Namespace and node events. Only `doctor` and `recover` fetch them, and only if a pod isn't ready.
     pub events: Vec<Event>,
     /// The volume annotations saved in a backup. `backup restore` sets this for its install.
     pub restored_annotations: Option<BTreeMap<String, String>>,
@@ -294,11 +297,6 @@ impl ClusterState {
             target.broker_selector += &format!(",statefulset.kubernetes.io/pod-name!={pod}");
         }
         target
-    }
-
-    /// The pods that cannot start where their volumes are.
-    pub(crate) fn stranded_pods(&self) -> impl Iterator<Item = &BrokerPod> {
-        self.pods.iter().filter(|pod| pod.state == PodState::NodeLost || pod.has_lost_its_node())
     }
 
     /// The names of the pods whose broker container has restarted more than once.

@@ -10,6 +10,7 @@ use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::journal::{Operation, Outcome};
 use crate::profile::Profile;
+use crate::rabbitmq::BrokerStatus;
 use crate::system::secret::SecretKind::{self};
 use crate::system::timestamp::Timestamp;
 use crate::text::{Command, Text, mqctl, text};
@@ -49,7 +50,8 @@ impl ClusterState {
     /// inside another operation, and must finish first.
     pub(crate) fn operation(&self) -> Option<OperationKind> {
         let recorded = self.journal.operation_kind();
-        if self.journal.recovery.is_some() && recorded != Some(OperationKind::Restore) {
+        let is_recovering = self.journal.recovery.is_some() && !self.awaits_replacements();
+        if is_recovering && recorded != Some(OperationKind::Restore) {
             return Some(OperationKind::Recover);
         }
         self.operation_around_recovery()
@@ -81,6 +83,11 @@ impl ClusterState {
         let Some(mut journal) = self.stored_journal.content().cloned() else { return };
         let set = self.stateful_set.as_ref();
 
+        // After the journal was replaced, only the start gate's ConfigMap remembers them.
+        if journal.given_up.is_empty() {
+            journal.given_up.clone_from(&self.journal.given_up);
+        }
+
         journal
             .stop
             .take_if(|stop| !set.is_some_and(|set| stop.applies_to(set.replicas, set.generation)));
@@ -103,6 +110,51 @@ impl ClusterState {
 
         self.stored_journal = self.stored_journal.with_content(journal.clone());
         self.journal = journal;
+    }
+
+    /// Whether the objects show nothing that the unfinished operation would have to put back.
+    pub(crate) fn may_have_spent_record(&self) -> bool {
+        use OperationKind::{Backup, Recover, Start, Stop};
+
+        let Some(set) = &self.stateful_set else { return false };
+        let journal = &self.journal;
+        let is_whole = set.all_ready()
+            && set.replicas > 0
+            && self.lease.as_ref().is_none_or(|lease| lease.is_expired)
+            && !(self.is_lease_hidden || self.pods_held_back || self.is_operator_paused())
+            && !self.pods.iter().any(|pod| pod.full_stop_announced)
+            && journal.saved_stateful_set.is_none()
+            && journal.stop.is_none();
+
+        match (self.operation(), &journal.recovery) {
+            (Some(Backup | Start | Stop), _) => is_whole,
+            (Some(Recover), Some(recovery)) => is_whole && recovery.has_ended_with(&set.manifest),
+            // The others either let a deploy finish them, or always have work left.
+            _ => false,
+        }
+    }
+
+    /// Forgets an interrupted operation if the brokers confirm that it left nothing behind, as when a
+    /// backup's watchdog has put them back in service.
+    pub(crate) fn drop_spent_record(&mut self, answers: &[(&str, &BrokerStatus)]) {
+        let size = self.stateful_set.as_ref().map_or(0, |set| set.replicas as usize);
+        let in_service = answers.iter().filter(|(_, status)| {
+            status.running == Some(true)
+                && [&status.up, &status.members]
+                    .iter()
+                    .all(|it| it.as_ref().map(Vec::len) == Some(size))
+                && status.serving.as_ref().is_some_and(|it| it.closed_ports.is_empty())
+                && status.impaired_queues().is_some_and(|it| it.stopped_vhosts.is_empty())
+        });
+        if !self.may_have_spent_record() || in_service.count() < size {
+            return;
+        }
+
+        if self.journal.recovery.take().is_none() {
+            self.journal.operation = None;
+        }
+        self.stored_journal = self.stored_journal.with_content(self.journal.clone());
+        self.has_spent_record = true;
     }
 
     /// Whether this command finished its work but was killed before releasing its Lease.

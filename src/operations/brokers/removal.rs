@@ -169,10 +169,22 @@ fn delete_brokers(live: &Live) -> Option<Step> {
             .loses([Loss::Everything]);
     let helpers: Vec<_> = names.volume_readers.iter().map(|pod| Kind::Pod.named(pod)).collect();
     let delete = kubectl::delete_pods(target, &pods, Grace::Short).affecting(target, &helpers);
-    Some(statefulset::remove(live, step).run(delete))
+    let mut step = statefulset::remove(live, step);
+
+    // No kubelet would ever confirm their deletion.
+    let lost = live.lost_pods();
+    if !lost.is_empty() {
+        let warning = format!(
+            "{} will be force-deleted, so make sure that every unreachable node is powered off",
+            lost.join(", ")
+        );
+        step.warnings.push(warning.into());
+        step = step.run(kubectl::delete_pods(target, &lost, Grace::Forced));
+    }
+    Some(step.run(delete))
 }
 
-/// Deletes the volumes, and the ConfigMap with the evidence that was saved from them.
+/// Deletes the volumes, and the ConfigMaps that only apply to them.
 fn delete_volumes(live: &Live, claims: &[VolumeClaim]) -> Option<Step> {
     if claims.is_empty() {
         return None;
@@ -183,6 +195,7 @@ fn delete_volumes(live: &Live, claims: &[VolumeClaim]) -> Option<Step> {
         .map(|claim| Kind::PersistentVolumeClaim.named(&claim.metadata.name))
         .collect();
     objects.push(Kind::ConfigMap.named(&live.names().evidence));
+    objects.extend(live.pods_held_back.then(|| Kind::ConfigMap.named(&live.names().start_gate)));
 
     let object = format!("{} ({})", count(claims.len(), "volume"), total_size(claims));
     let step = Step::destroys(

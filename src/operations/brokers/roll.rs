@@ -8,7 +8,6 @@ use super::majorities::{self, MajorityGuard, SmallQueues};
 use crate::engine::{Condition, Step, Verb};
 use crate::error::Failure;
 use crate::live::Live;
-use crate::live::state::PodState;
 
 /// Why the brokers restart.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -79,6 +78,9 @@ pub(crate) fn by_controller(live: &Live, step: Step) -> Step {
 /// Deletes the pods of stuck or abandoned brokers and waits until they're gone, keeping their
 /// volumes. No queue can count on such a broker, so there's no need to wait for majorities.
 pub(crate) fn delete_stuck_pods(live: &Live, step: Step, pods: &[String]) -> Step {
+    // Without its kubelet, a pod would never finish terminating.
+    let lost = live.lost_pods();
+    let pods: &Vec<_> = &pods.iter().filter(|pod| !lost.contains(&pod.as_str())).collect();
     if pods.is_empty() {
         return step;
     }
@@ -90,8 +92,7 @@ pub(crate) fn delete_stuck_pods(live: &Live, step: Step, pods: &[String]) -> Ste
 
 /// Like [`delete_stuck_pods`], for an abandoned broker. If its node isn't responding, the pod is
 /// force-deleted, and the node must stay off.
-pub(crate) fn give_up_pod(live: &Live, step: Step, pod: &str) -> Step {
-    let is_lost = live.pods.iter().any(|it| it.name == pod && it.state == PodState::NodeLost);
-    let grace = if is_lost { Grace::Forced } else { Grace::Short };
+pub(crate) fn give_up_pod(live: &Live, step: Step, pod: &str, is_node_lost: bool) -> Step {
+    let grace = if is_node_lost { Grace::Forced } else { Grace::Short };
     guards::announce_lost_data(live, step.run(kubectl::delete_pods(live.target(), &[pod], grace)))
 }

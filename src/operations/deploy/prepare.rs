@@ -400,12 +400,12 @@ pub(crate) fn read_to_change(
         lists_leftovers: opt_ins.replaces_release,
         ..StateQuery::new(release, &permissions)
     };
-    let state = if is_plan {
+    let mut state = if is_plan {
         Live::observe(&context.tools, &query)?
     } else {
         lease::observe_when_free(context, &query)?
     };
-    lease::require_allowed(context, &state)?;
+    lease::require_allowed(context, &mut state)?;
 
     require_can_change(&state, &release.target)?;
     certificate::planner::require_usable(release, &state, Timestamp(context.now().as_second()))?;

@@ -2,8 +2,8 @@
 //! available or a low memory limit. Until then, an upgrade can't apply a corrected profile.
 
 use super::{Recovery, RecoveryInput};
-use crate::diagnosis::strategy::{Strategy, evaluate};
-use crate::engine::{Action, Impact, Plan};
+use crate::diagnosis::strategy::{Request, Strategy, evaluate};
+use crate::engine::{Action, Impact, Plan, Step, Verb};
 use crate::error::Failure;
 use crate::text::{Text, mqctl, text};
 
@@ -15,20 +15,28 @@ use crate::text::{Text, mqctl, text};
 pub fn abandon(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
     let recovery = Recovery::new(input)?;
 
+    // Ordered pods wait for each other instead of loading stale metadata.
+    let mut loss = loss_warning(input);
+    let stays_ordered = loss.take_if(|_| recovery.afterward != recovery.desired).is_some();
+
     let mut steps = Vec::new();
     steps.extend(recovery.restore_secrets()?);
     if recovery.is_resumed() && input.strategy == Strategy::Replace {
         steps.push(recovery.restore_ordinals());
     } else if recovery.is_resumed() {
-        steps.extend(recovery.start_together());
-        steps.extend(recovery.restore_policy());
+        if stays_ordered {
+            steps.extend(recovery.back_to_ordered());
+        } else {
+            steps.extend(recovery.start_together());
+            steps.extend(recovery.restore_policy());
+        }
         steps.extend(recovery.disable_chart_force_boot());
         steps.retain(|step| !step.actions.iter().all(Action::is_wait));
     }
     steps.push(recovery.delete_progress());
 
     let mut warnings = Vec::from_iter(recovery.image_tag_warning());
-    if let Some(warning) = loss_warning(input) {
+    if let Some(warning) = loss {
         warnings.push(warning);
         for step in &mut steps {
             step.impact = Impact::Destructive;
@@ -39,12 +47,24 @@ pub fn abandon(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
         summary: "Abandon the interrupted recovery".to_owned(),
         warnings,
         next_steps: next_steps(input),
+        tolerance: None,
         ..recovery.into_plan(steps)
     };
     if let Some(request) = &mut plan.lease {
         request.unfinished = None;
     }
     Ok(plan)
+}
+
+impl Recovery<'_> {
+    fn back_to_ordered(&self) -> Vec<Step> {
+        let step = Step::changes(Verb::RESTORE, "ordered startup", "recreates the StatefulSet");
+
+        let mut steps = Vec::from_iter(self.remove_leftover_force_load());
+        steps.push(self.recreate_statefulset(step, &self.afterward, |_| false));
+        steps.extend(self.state.pods_held_back.then(|| self.open_gate()));
+        steps
+    }
 }
 
 /// The outage that led to the recovery is usually still there.
@@ -77,6 +97,6 @@ fn loss_warning(input: &RecoveryInput<'_>) -> Option<Text> {
              happens, use the `replace` strategy";
         return Some(warning.into());
     }
-    let why = evaluate(Strategy::Together, input.evidence, None).details.err()?;
+    let why = evaluate(Strategy::Together, input.evidence, Request::Any).details.err()?;
     Some(format!("all brokers will start together, which can lose data: {why}").into())
 }

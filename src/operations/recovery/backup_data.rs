@@ -3,17 +3,29 @@
 
 use std::time::Duration;
 
+use anyhow::Result;
+
 use super::Recovery;
+use crate::chart::ResourceNames;
 use crate::diagnosis::evidence::Conclusion;
 use crate::diagnosis::evidence::broker_reading::MetadataStore;
 use crate::diagnosis::evidence::shutdown_order::Confidence;
 use crate::diagnosis::strategy::Strategy;
-use crate::engine::{Condition, Step, Verb};
+use crate::engine::execution::Execution;
+use crate::engine::run::run_action;
+use crate::engine::{Condition, Step, Task, Verb};
+use crate::error::{ErrorKind, Failure};
 use crate::kube::helper_pod::{self, HelperPod};
 use crate::kube::objects::Kind;
+use crate::kube::op::Op;
+use crate::kube::target::Target;
 use crate::kube::{kubectl, recovery};
 use crate::system::process::StdinPart;
+use crate::text::{Command, mqctl};
 use crate::text::{Text, shell, text};
+use crate::ui::output;
+use crate::ui::progress::without_bars;
+use crate::ui::prompt;
 
 /// Copying a large volume takes minutes.
 pub(super) const COPY_SECONDS: u32 = 3600;
@@ -24,7 +36,7 @@ impl Recovery<'_> {
     /// This step runs before the recovery is recorded in the journal. A resumed run therefore
     /// already has the copies, and doesn't copy data that has changed since.
     pub(super) fn copy_dirs(&self) -> Option<Step> {
-        if self.is_resumed() || !self.wants_copies() {
+        if self.is_resumed() || !self.should_copy() {
             return None;
         }
 
@@ -40,7 +52,14 @@ impl Recovery<'_> {
             format!("the data on {}", pods.join(", ")),
             "to the same volumes, since it's unclear which broker is newest",
         );
-        Some(self.run_in_helper_pods(step, &scripts, COPY_SECONDS))
+        let copy = match self.unreachable_volume() {
+            Some(why) => Err(why),
+            None => Ok(self.run_in_helper_pods(step.clone(), &scripts, COPY_SECONDS)),
+        };
+
+        let name = &self.profile.name;
+        let without = mqctl!["force-boot", name, "--broker", self.first_pod(), "--no-helper-pods"];
+        Some(step.action(SafetyCopy { copy, without }))
     }
 
     pub(super) fn wants_copies(&self) -> bool {
@@ -65,7 +84,9 @@ impl Recovery<'_> {
     }
 
     fn pods_to_copy(&self) -> Vec<String> {
-        self.evidence.pods_where(|node| node.store() == Some(MetadataStore::Mnesia))
+        self.evidence.pods_where(|node| {
+            node.store() == Some(MetadataStore::Mnesia) && node.absence.is_none()
+        })
     }
 
     pub(super) fn no_backup_warning(&self) -> Option<Text> {
@@ -89,12 +110,11 @@ impl Recovery<'_> {
             return Vec::new();
         }
 
-        let notice = "The volumes still hold copies of the old data. If nothing is missing, delete \
-             them in each pod:";
+        let notice = "If nothing is missing, delete any copies of the old data in each pod:";
         let remove = format!("rm -r {}/mqctl-copy-of-*", shell::quote(&self.names.data_dir));
         vec![
             notice.into(),
-            text!["    ", self.target.exec(&self.names.pods[0], &["sh", "-c", &remove])],
+            text!["    ", self.target.exec(self.earliest_pod(), &["sh", "-c", &remove])],
         ]
     }
 
@@ -151,5 +171,49 @@ impl Recovery<'_> {
             seconds,
         };
         Some((&self.names.volume_readers[ordinal], StdinPart::Text(helper.manifest().to_string())))
+    }
+}
+
+/// Makes the copies. If that turns out to be impossible, only the user may decide to go on.
+#[derive(Debug)]
+struct SafetyCopy {
+    /// The step that does the work, or why there can't be one.
+    copy: Result<Step, String>,
+    /// The same recovery without a copy.
+    without: Command,
+}
+
+impl Task for SafetyCopy {
+    fn ops(&self, target: &Target, names: &ResourceNames) -> Vec<Op> {
+        self.copy.iter().flat_map(|step| step.ops(target, names)).collect()
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let outcome = match &self.copy {
+            Ok(step) => step.actions.iter().try_for_each(|action| run_action(run, action)),
+            Err(why) => Err(Failure::new(ErrorKind::Mismatch, why).into()),
+        };
+        let Err(mut error) = outcome else { return Ok(()) };
+        run.context.stop_if_interrupted()?;
+
+        if run.context.can_prompt() {
+            let goes_on = without_bars(|| {
+                output::print_warning(format!("mqctl cannot make a safety copy: {error:#}"));
+                prompt::confirm_midway("Force the boot without one? [y/N]")
+            });
+            if goes_on {
+                run.done_message = Some("Skipped the safety copy".to_owned());
+                let (target, names) = (&run.plan.target, &run.plan.names);
+                return run
+                    .require(helper_pod::delete(target, &names.volume_readers).command())
+                    .map(drop);
+            }
+        }
+
+        if let Some(failure) = error.downcast_mut::<Failure>() {
+            failure.hints.truncate(1);
+            failure.hints.push(self.without.clone().comment("goes on without a safety copy"));
+        }
+        Err(error)
     }
 }

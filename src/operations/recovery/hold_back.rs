@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::{Recovery, RecoveryInput};
 use crate::chart::ChartRef;
-use crate::diagnosis::strategy::{self, Strategy};
+use crate::diagnosis::strategy::{self, Request, Strategy};
 use crate::engine::{Condition, Impact, Loss, Step, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::Kind;
@@ -132,7 +132,14 @@ impl Recovery<'_> {
     }
 
     pub(super) fn close_start_gate(&self, pods: &[String]) -> Op {
-        let object = recovery::start_gate_config_map(&self.names.start_gate, self.target, pods);
+        self.apply_start_gate(&recovery::start_gate_config_map(
+            &self.names.start_gate,
+            self.target,
+            pods,
+        ))
+    }
+
+    pub(super) fn apply_start_gate(&self, object: &Value) -> Op {
         kubectl::apply(
             self.target,
             &[Kind::ConfigMap.named(&self.names.start_gate)],
@@ -192,7 +199,7 @@ impl Recovery<'_> {
     }
 
     /// Starts any pods that should go first but are waiting at the start gate.
-    fn let_first_through(&self) -> Option<Step> {
+    pub(super) fn let_first_through(&self) -> Option<Step> {
         let pods = self.pods_where(|pod| {
             pod.state == PodState::HeldBack && self.details.first.contains(&pod.name)
         });
@@ -227,7 +234,7 @@ impl Recovery<'_> {
     /// Opens the start gate from inside each of these pods. Otherwise, they'd wait up to a minute
     /// for the kubelet to sync the ConfigMap.
     pub(super) fn release_pods(&self, mut step: Step, pods: &[String]) -> Step {
-        for pod in pods {
+        for pod in pods.iter().filter(|pod| self.absence_of(pod).is_none()) {
             step = step.try_run(recovery::open_start_gate(self.target, pod));
         }
         step
@@ -268,7 +275,8 @@ pub(super) fn missing_statefulset_error(input: &RecoveryInput<'_>) -> Failure {
     let missing =
         format!("StatefulSet `{}` does not exist, and mqctl has no saved copy", names.stateful_set);
 
-    let Err(why) = strategy::evaluate(Strategy::Together, input.evidence, None).details else {
+    let Err(why) = strategy::evaluate(Strategy::Together, input.evidence, Request::Any).details
+    else {
         return Failure::before_changes(ErrorKind::Mismatch, missing)
             .hint(mqctl!["install", name].comment("creates it and starts all brokers together"));
     };

@@ -5,28 +5,29 @@ use super::Recovery;
 use super::start_first::ForceBootMethod;
 use crate::diagnosis::strategy::{self, Strategy};
 use crate::engine::{Condition, Loss, Step, Verb};
+use crate::error::{ErrorKind, Failure};
 use crate::kube::recovery;
 use crate::live::state::PodState;
 use crate::operations::brokers::statefulset;
 use crate::rabbitmq::membership::{self, Placement};
 
 impl Recovery<'_> {
-    pub(super) fn start_others(&self) -> Vec<Step> {
+    pub(super) fn start_others(&self) -> Result<Vec<Step>, Failure> {
         // While the others are still held back.
         let mut steps = Vec::new();
-        match self.input.strategy {
-            Strategy::Forget => steps.extend(self.still_lost().iter().map(|pod| self.forget(pod))),
-            Strategy::ForceBoot => steps.push(self.remove_force_load(self.first_pod())),
-            Strategy::Together
-            | Strategy::NewestFirst
-            | Strategy::Replace
-            | Strategy::KhepriStandalone
-            | Strategy::Repair => {}
+        if self.input.strategy == Strategy::ForceBoot {
+            steps.push(self.remove_force_load(self.first_pod()));
         }
-        steps.extend(self.shrink_queues_and_streams());
+        if self.input.strategy == Strategy::Forget && !self.majority_lost() {
+            steps.extend(self.still_lost().iter().map(|pod| self.forget(pod)));
+        }
 
-        // The others join.
-        steps.extend(self.start_brokers_with_data());
+        // The others join. Any survivor may have a queue's best copy.
+        steps.extend(self.start_brokers_with_data()?);
+        steps.extend(self.must_shrink().then(|| self.take_over_queues()));
+        if !self.has_gate() && self.state.pods_held_back {
+            steps.push(self.open_gate().internal());
+        }
         steps.push(if self.has_gate() {
             self.open_gate().internal()
         } else {
@@ -44,37 +45,49 @@ impl Recovery<'_> {
         // Replicate the messages back to the lost members.
         steps.extend(self.details.lost.iter().map(|pod| self.grow_quorum_queues(pod)));
         steps.extend(self.grow_streams());
-        steps
+        Ok(steps)
     }
 
     /// After a partition, the gate keeps a broker from joining a minority on the other side. A
     /// force boot is the user's decision that it should.
-    fn admit_other_side(&self) -> Option<Step> {
+    fn admit_other_side(&self) -> Vec<Step> {
         if self.input.strategy != Strategy::ForceBoot || !self.pod_spec().prevents_stale_start() {
-            return None;
+            return Vec::new();
         }
 
-        let others = self.held_pods();
-        let step =
-            Step::changes(Verb::START, others.join(", "), "even if they have newer metadata")
-                .wait(Condition::WaitingForPeers(others.clone()))
+        let admit = |pod: String| {
+            let pods = [pod.clone()];
+            let step = Step::changes(Verb::START, pod, "even if it has newer metadata")
+                .wait(Condition::WaitingForPeers(pods.to_vec()))
+                .unless_absent(&pods)
                 .internal();
-        Some(self.pass_gate(step, &others))
+            self.pass_gate(step, &pods)
+        };
+        self.held_pods().into_iter().map(admit).collect()
     }
 
     /// Starts brokers that have data before blank ones. In RabbitMQ 3.10, a broker that encounters
     /// a blank member while booting exits with an error saying that the cluster disagrees.
-    fn start_brokers_with_data(&self) -> Vec<Step> {
+    fn start_brokers_with_data(&self) -> Result<Vec<Step>, Failure> {
         let lost = &self.details.lost;
         let mut blank = lost.clone();
         blank.retain(|pod| !strategy::has_rejoined(self.evidence, pod));
 
         let ready = self.pods_where(|pod| pod.state == PodState::Ready);
         let mut with_data = self.held_pods();
-        with_data.retain(|pod| !lost.contains(pod) && !ready.contains(pod));
+        with_data.retain(|pod| {
+            !lost.contains(pod) && !ready.contains(pod) && self.absence_of(pod).is_none()
+        });
 
+        if !self.has_gate() && !with_data.is_empty() && self.must_shrink() {
+            let message = format!(
+                "this chart cannot start {} ahead of the blank brokers",
+                with_data.join(", ")
+            );
+            return Err(Failure::before_changes(ErrorKind::Mismatch, message));
+        }
         if !self.has_gate() || blank.is_empty() || with_data.is_empty() {
-            return Vec::new();
+            return Ok(Vec::new());
         }
 
         let names = with_data.join(", ");
@@ -82,26 +95,28 @@ impl Recovery<'_> {
         let start = Step::changes(Verb::START, &names, detail).run(self.close_start_gate(&blank));
         let start = self.release_pods(start, &with_data);
         let wait = Step::reads(Verb::WAIT_FOR, format!("{names} to serve clients"), "")
+            .unless_absent(&with_data)
             .wait(Condition::Ready(with_data))
             .done(format!("Clients can also connect to {names}"));
-        vec![start, wait]
+        Ok(vec![start, wait])
     }
 
     /// A forgotten broker may form its own cluster. Since RabbitMQ 4.1, peer discovery lets a blank
     /// first pod do that. In 3.10, a peer can start a stream member on it while it boots, and it
     /// then skips peer discovery because its directory isn't empty.
-    fn join(&self, pod: &str) -> Step {
+    pub(super) fn join(&self, pod: &str) -> Step {
         let peer = self.evidence.name_of(self.serving_pod());
         Step::changes(Verb::JOIN, format!("{pod} to the cluster"), "if it started on its own")
             .wait(Condition::Booted(vec![pod.to_owned()]))
             .repeat(membership::join(&peer).op(self.target, pod))
+            .unless_absent(&[pod])
             .done(format!("{pod} joined the cluster"))
     }
 
     /// A pod that is serving clients now, or will be after the first half of the recovery.
     fn serving_pod(&self) -> &str {
         let serving = self.details.first.iter().find(|pod| self.serves_clients(pod));
-        serving.map_or(self.first_pod(), String::as_str)
+        serving.map_or(self.earliest_pod(), String::as_str)
     }
 
     fn forget(&self, pod: &str) -> Step {
@@ -123,40 +138,18 @@ impl Recovery<'_> {
         }
     }
 
-    /// Shrinks quorum queues and streams to the surviving member. Skipped if lost members rejoined
-    /// during an interrupted run, because they may have confirmed messages that the survivor
-    /// doesn't have.
-    fn shrink_queues_and_streams(&self) -> Vec<Step> {
-        let lost = &self.details.lost;
-        let has_rejoined = lost.iter().any(|pod| strategy::has_rejoined(self.evidence, pod));
-        if !self.majority_lost() || (self.is_resumed() && has_rejoined) {
-            return Vec::new();
-        }
-
-        // RabbitMQ 3.10 doesn't have or need this call. The final queue check shows whether it
-        // worked.
-        let pod = self.first_pod();
-        let detail = format!("to their member on {pod}, the only one with data");
-        let queues = Step::destroys(Verb::SHRINK, "quorum queues", detail)
-            .loses([Loss::ReplicatedMessages])
-            .try_run(membership::shrink_quorum_queues().op(self.target, pod));
-
-        let lost_brokers: Vec<String> = lost.iter().map(|pod| self.evidence.name_of(pod)).collect();
-        let detail = format!("keeps the messages stored on {pod}");
-        let streams = Step::destroys(Verb::SHRINK, "streams", detail)
-            .notes([format!(
-                "Streams with members only on {} will come back empty",
-                lost.join(", ")
-            )])
-            .repeat(membership::shrink_streams(&lost_brokers).op(self.target, pod));
-
-        vec![queues, streams]
+    /// Whether queues have to continue from their surviving members. They mustn't if lost members
+    /// rejoined during an interrupted run, because those may have confirmed newer messages.
+    fn must_shrink(&self) -> bool {
+        let has_rejoined = |pod: &String| strategy::has_rejoined(self.evidence, pod);
+        self.majority_lost() && !(self.is_resumed() && self.details.lost.iter().any(has_rejoined))
     }
 
     fn grow_quorum_queues(&self, pod: &str) -> Step {
         let broker = self.evidence.name_of(pod);
         Step::changes(Verb::ADD, format!("{pod} back to quorum queues"), "")
             .run(recovery::grow_queues(self.target, self.serving_pod(), &broker))
+            .unless_absent(&[pod])
     }
 
     /// Adds members back to the shrunken streams, and verifies that the streams kept their
@@ -172,16 +165,17 @@ impl Recovery<'_> {
                 .op(self.target, pod);
         let detail = "one at a time, waiting for each to catch up";
         let grow = Step::changes(Verb::ADD, "stream members", detail).repeat(place);
+        vec![grow.unless_absent(&self.names.pods), self.verify_streams()]
+    }
 
-        let verify = Step::reads(
+    pub(super) fn verify_streams(&self) -> Step {
+        Step::reads(
             Verb::CHECK,
             "the streams",
             "none may be shorter than before the blank brokers joined",
         )
-        .run(membership::verify_streams().op(self.target, pod))
-        .done("The streams kept their messages");
-
-        vec![grow, verify]
+        .run(membership::verify_streams().op(self.target, self.first_pod()))
+        .done("No stream lost messages")
     }
 
     /// Removes a `force_load` file left by an interrupted run. It wasn't meant for the broker's

@@ -9,9 +9,11 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::chart::{ChartRef, PARALLEL, POLICY, ResourceNames};
+use crate::diagnosis::evidence::absence::Absence;
 use crate::diagnosis::evidence::broker_reading::MetadataStore;
 use crate::diagnosis::evidence::{BrokerEvidence, Evidence};
 use crate::diagnosis::strategy::{Strategy, StrategyDetails};
+use crate::engine::absent::Tolerance;
 use crate::engine::health::{self, VerifyHealth};
 use crate::engine::report::recovered_line;
 use crate::engine::{Condition, ExpectedHealth, Plan, Step, StepId, Verb};
@@ -26,17 +28,18 @@ use crate::live::state::{BrokerPod, ClusterState, PodState};
 use crate::operations::brokers::{start, statefulset};
 use crate::operations::credentials::rotate;
 use crate::profile::{Profile, Release};
+use crate::rabbitmq::queues::ClusterQueues;
 use crate::system::units::{count, format_duration};
 use crate::text::{Text, mqctl, text};
 use deployed_chart::DeployedChart;
 use queues::check::{CountQueueMessages, WaitForQueueLeaders};
 use queues::repair::RestoreMembers;
 use start_first::ForceBootMethod;
-use std::collections::BTreeMap;
 
 pub mod abandon;
 mod backup_data;
 pub mod deployed_chart;
+pub(crate) mod give_up;
 mod hold_back;
 mod join_others;
 pub(crate) mod outage;
@@ -52,6 +55,7 @@ pub(crate) mod selection;
 pub mod start_first;
 mod start_together;
 pub(crate) mod volume_reader;
+pub(crate) mod way_forward;
 
 const SAVE_PROGRESS: StepId = StepId("save the progress");
 
@@ -61,6 +65,8 @@ pub struct RecoveryInput<'a> {
     pub release: &'a Release,
     pub state: &'a Live,
     pub evidence: &'a Evidence,
+    /// Empty if no broker could list them.
+    pub queues: &'a ClusterQueues,
     pub strategy: Strategy,
     pub details: &'a StrategyDetails,
     pub force_boot_method: ForceBootMethod,
@@ -111,7 +117,7 @@ impl<'a> Recovery<'a> {
         let RecoveryInput { state, evidence, details, .. } = *input;
         let mut afterward = desired_statefulset(input)?;
         let mut desired = afterward.clone();
-        if input.strategy != Strategy::Replace {
+        if input.strategy != Strategy::Replace || !state.journal.given_up.is_empty() {
             desired["spec"][POLICY] = json!(PARALLEL);
         }
         // The built-in chart has no other policy to go back to.
@@ -147,9 +153,10 @@ impl<'a> Recovery<'a> {
         } else if self.details.first.is_empty() || self.cannot_hold_blank_back() {
             steps.extend(self.repair_volumes()?);
             steps.extend(self.start_together());
+            steps.extend(self.details.lost.iter().map(|pod| self.join(pod)));
         } else {
             steps.extend(self.first_half()?);
-            steps.extend(self.start_others());
+            steps.extend(self.start_others()?);
         }
 
         // Undo the temporary settings. Helm can't change the policy, so that comes first.
@@ -159,7 +166,7 @@ impl<'a> Recovery<'a> {
         // Check the result and clean up.
         if !self.details.lost.is_empty() || self.evidence.nodes.iter().any(BrokerEvidence::is_blank)
         {
-            steps.push(RestoreMembers::step(self.input.release, self.state, BTreeMap::new()));
+            steps.push(RestoreMembers::step(self.input.release, self.state));
         }
         steps.push(self.verify_brokers());
         steps.push(self.verify_queues());
@@ -183,7 +190,7 @@ impl<'a> Recovery<'a> {
             if !self.still_lost().is_empty() {
                 steps.push(self.save_progress());
                 steps.push(self.hold_back_lost_pods());
-                steps.extend(self.lacks_majority().then(|| self.boot_standalone()));
+                steps.extend(self.lacks_majority().then(|| self.boot_survivors()));
             }
             steps.extend(self.repair_volumes()?);
         } else {
@@ -220,6 +227,7 @@ impl<'a> Recovery<'a> {
 
         let serving = self.evidence.pods_where(|node| node.runs || node.is_separate_broker);
         Plan {
+            tolerance: Some(self.tolerance()),
             starts_from_outage: serving.is_empty(),
             summary: format!("Recovery: {}", self.describe_strategy()),
             warnings,
@@ -227,6 +235,26 @@ impl<'a> Recovery<'a> {
             timeout,
             ..Plan::new(command, release, self.state, steps)
         }
+    }
+
+    fn tolerance(&self) -> Tolerance {
+        let StrategyDetails { first, lost, .. } = self.details;
+        let members = self.names.pods.len().saturating_sub(lost.len());
+        let enough = match self.input.strategy {
+            Strategy::Repair | Strategy::GiveUp => members,
+            _ if self.is_on_khepri() => members / 2 + 1,
+            _ => first.len().max(1),
+        };
+
+        let known = self.evidence.nodes.iter().filter_map(|node| {
+            let absence = match self.input.strategy {
+                Strategy::GiveUp if lost.contains(&node.pod) => Absence::GivenUp,
+                Strategy::Replace | Strategy::Repair => return None,
+                _ => node.absence?,
+            };
+            Some((node.pod.clone(), absence.to_string()))
+        });
+        Tolerance { enough, known: known.collect() }
     }
 
     fn describe_strategy(&self) -> String {
@@ -238,14 +266,16 @@ impl<'a> Recovery<'a> {
             Strategy::Forget => format!("forget {lost}"),
             Strategy::Replace => format!("replace {lost}"),
             Strategy::ForceBoot => format!("force-boot {first}"),
-            Strategy::KhepriStandalone => format!("continue from {first} alone"),
+            Strategy::KhepriStandalone | Strategy::GiveUp => format!("continue without {lost}"),
             Strategy::Repair => "repair the metadata".to_owned(),
         }
     }
 
     fn interruption_warning(&self) -> Option<Text> {
-        let earlier = self.input.in_progress?.strategy;
-        let effect = if earlier == self.input.strategy {
+        let earlier = self.input.in_progress.filter(|earlier| !earlier.is_serving)?.strategy;
+        let effect = if !self.state.journal.given_up.is_empty() {
+            "this plan finishes it"
+        } else if earlier == self.input.strategy {
             "this plan finishes it; use a different `--strategy` to replace it, or `mqctl \
              abandon` to revert it"
         } else {
@@ -309,6 +339,7 @@ impl Recovery<'_> {
                 Some(earlier) => earlier.copies,
                 None => self.wants_copies(),
             },
+            is_serving: false,
         };
 
         Step::changes(
@@ -336,7 +367,10 @@ impl Recovery<'_> {
 
     fn delete_progress(&self) -> Step {
         Step::changes(Verb::CLEAR, "the recovery record", "")
-            .record(self.target, |journal| journal.recovery = None)
+            .record(self.target, |journal| {
+                journal.recovery = None;
+                journal.given_up.clear();
+            })
             .internal()
     }
 
@@ -372,7 +406,8 @@ impl Recovery<'_> {
 
     /// The pod that starts first, or the lowest ordinal if all start together.
     fn earliest_pod(&self) -> &str {
-        self.details.first.first().unwrap_or(&self.names.pods[0])
+        let mut pods = self.details.first.iter().chain(&self.names.pods);
+        pods.find(|pod| !self.details.lost.contains(pod)).unwrap_or(&self.names.pods[0])
     }
 
     fn ordinal(&self, pod: &str) -> Option<usize> {
@@ -415,7 +450,13 @@ fn desired_statefulset(input: &RecoveryInput<'_>) -> Result<Value, Failure> {
 
 /// The StatefulSet as it was before any recovery changed it.
 fn original_statefulset(input: &RecoveryInput<'_>) -> Option<Value> {
-    if let Some(earlier) = input.in_progress {
+    // With the built-in chart, a deploy may have changed it since brokers were given up.
+    let is_live_current = input.release.profile.chart == ChartRef::Builtin
+        && !input.state.journal.given_up.is_empty()
+        && input.state.pod_spec().is_some_and(PodSpec::has_start_gate);
+    if let Some(earlier) = input.in_progress
+        && !is_live_current
+    {
         return Some(earlier.stateful_set.manifest().clone());
     }
     if let Some(live) = &input.state.stateful_set {

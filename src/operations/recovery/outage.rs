@@ -11,14 +11,19 @@ use super::selection::SelectedStrategy;
 use super::start_first::ForceBootMethod;
 use crate::chart::ChartRef;
 use crate::context::Context;
+use crate::diagnosis::catalog::Name;
 use crate::diagnosis::evidence::read_brokers::{BrokerReadings, ReadRequest, read_brokers};
 use crate::diagnosis::evidence::saved_readings::SavedReadings;
+use crate::diagnosis::evidence::{BrokerEvidence, Conclusion, Evidence};
 use crate::diagnosis::health::ExpectedHealth;
 use crate::diagnosis::health::fetch::{HealthQuery, HealthReport};
-use crate::diagnosis::strategy::{self, Strategy, StrategyDetails, StrategyOption, tried};
+use crate::diagnosis::strategy::next_step::NextStep;
+use crate::diagnosis::strategy::{
+    self, Discard, Request, Strategy, StrategyDetails, StrategyOption, tried,
+};
 use crate::diagnosis::unknown::unknown;
 use crate::engine::{Plan, lease};
-use crate::error::{ErrorKind, Failure};
+use crate::error::Failure;
 use crate::helm;
 use crate::kube::kubectl::{self, Permission};
 use crate::kube::objects;
@@ -32,11 +37,12 @@ use crate::live::observe::{
     StateQuery, fetch_volume_nodes, require_permissions_in, require_readable_journal,
 };
 use crate::live::preview::chart_match;
-use crate::live::state::{ClusterState, Existence};
+use crate::live::state::{ClusterState, Existence, PodState};
 use crate::live::{Live, discovery};
 use crate::operations::recovery::volume_reader::read_unread_volumes;
 use crate::operations::recovery::{self, RecoveryInput, save_evidence};
 use crate::profile::{Profile, Release};
+use crate::rabbitmq::BootPhase;
 use crate::rabbitmq::queues::{self, ClusterQueues};
 use crate::system::process::Program;
 use crate::system::timestamp::Timestamp;
@@ -54,8 +60,8 @@ pub(crate) struct Outage {
     pub(crate) rotation: Option<UnfinishedRotation>,
     /// Empty unless all brokers are running, since otherwise the stopped broker is the problem.
     pub(crate) health: HealthReport,
-    /// Empty unless a broker can be replaced.
-    queues: ClusterQueues,
+    /// Empty unless a running broker has listed them.
+    pub(crate) queues: ClusterQueues,
     saved: SavedReadings,
 }
 
@@ -96,6 +102,11 @@ impl Outage {
         require_readable_journal(&state).map_err(|error| unknown(context, target, error))?;
         chart_match::require_match(&release, state.stateful_set_spec(), None)?;
         fetch_volume_nodes(&context.tools, &release, &mut state)?;
+        if state.stateful_set.is_some() && state.pods.len() < release.names.pods.len() {
+            // Only an event shows that a quota or policy rejected a pod.
+            let events = context.tools.read(&kubectl::list_all(target, "events"));
+            state.events = objects::read_all(&events.visible())?;
+        }
 
         let saved = state.evidence.get().map(SavedReadings::read).unwrap_or_default();
         let taken = Timestamp(context.now().as_second());
@@ -121,7 +132,7 @@ impl Outage {
 
         let missing_secrets = fetch_missing_secrets(context, &release, &state)?;
         let rotation = state.secret.as_ref().and_then(UnfinishedRotation::of);
-        Ok(Self {
+        let mut outage = Self {
             release,
             state,
             readings,
@@ -131,7 +142,56 @@ impl Outage {
             health,
             queues: ClusterQueues::default(),
             saved,
-        })
+        };
+        if outage.has_old_cluster_returned() {
+            outage.change_given_up(Vec::new());
+        }
+        Ok(outage)
+    }
+
+    /// Whether brokers that were given up got back in before the cluster could forget them.
+    fn has_old_cluster_returned(&self) -> bool {
+        let given_up = &self.state.journal.given_up;
+        let are_members = |node: &BrokerEvidence| {
+            node.runs && given_up.iter().all(|pod| node.listed_members().contains(pod))
+        };
+        self.readings.nodes.iter().any(|node| node.runs() && given_up.contains(&node.pod.name))
+            && self.evidence().nodes.iter().any(are_members)
+    }
+
+    /// The brokers that were given up and have since returned, if they now hold the only data within
+    /// reach.
+    pub(crate) fn revivable(&self) -> Vec<String> {
+        let evidence = self.evidence();
+        let unstartable = evidence.unstartable();
+        if !evidence
+            .nodes
+            .iter()
+            .all(|it| unstartable.contains(&it.pod) || it.is_blank() || it.fails_by_itself())
+        {
+            return Vec::new();
+        }
+
+        let held = self.state.pods.iter().filter(|pod| pod.state == PodState::HeldBack);
+        held.map(|pod| pod.name.clone())
+            .filter(|pod| self.state.journal.given_up.contains(pod))
+            .collect()
+    }
+
+    /// Reassesses the outage with these pods as the ones that must never start.
+    pub(crate) fn change_given_up(&mut self, pods: Vec<String>) {
+        self.state.change_given_up(pods);
+
+        let taken = self.evidence().taken;
+        let mut nodes = self.readings.nodes.clone();
+        for node in &mut nodes {
+            node.add_cluster_state(taken, &self.state);
+        }
+
+        let request =
+            ReadRequest { release: &self.release, state: &self.state, saved: &self.saved, taken };
+        self.readings =
+            BrokerReadings::new(&request, nodes, self.readings.failed.clone(), Vec::new());
     }
 
     /// Reads the volumes that require helper pods, after the user agrees to create them. If
@@ -159,38 +219,34 @@ impl Outage {
         Ok(())
     }
 
-    /// If a broker can be replaced, lists the queues on one of the others.
+    pub(crate) fn evidence(&self) -> &Evidence {
+        &self.readings.evidence
+    }
+
+    /// Lists the queues on a broker that stays, if one is running. The plans that can't do without
+    /// the list refuse an empty one.
     ///
     /// # Errors
-    /// That broker doesn't respond.
-    pub(crate) fn read_queues(
-        &mut self,
-        context: &Context,
-        requested_pod: Option<&str>,
-    ) -> Result<()> {
-        let interrupted =
-            self.recovery_in_progress().filter(|note| note.strategy == Strategy::Replace);
-        let possible = self.evaluate(Strategy::Replace, requested_pod).details.ok();
-        let details = interrupted.map(|note| note.details).or(possible).unwrap_or_default();
-        let Some(peer) = details.first.first() else {
-            return Ok(());
-        };
+    /// kubectl can't be started.
+    pub(crate) fn read_queues(&mut self, context: &Context, request: Request<'_>) -> Result<()> {
+        let leaving = self.recovery_in_progress().map(|note| note.details.lost).unwrap_or_default();
+        let peer = self.evidence().nodes.iter().find(|node| {
+            node.runs && !leaving.contains(&node.pod) && request != Discard(&node.pod).into()
+        });
 
-        let reply = context.tools.run(&queues::list(&self.release.target, peer))?;
-        self.queues = queues::read(&reply).map_err(|reason| {
-            let message = format!("could not list the queues on `{peer}`: {reason}");
-            Failure::before_changes(ErrorKind::Unreachable, message)
-        })?;
+        if let Some(peer) = peer {
+            let reply = context.tools.run(&queues::list(&self.release.target, &peer.pod))?;
+            self.queues = queues::read(&reply).unwrap_or_default();
+        }
         Ok(())
     }
 
     /// Evaluates each strategy against the evidence. Rules out one that already failed, and any
     /// that mqctl can't plan for this release.
-    pub(crate) fn strategies(&self, requested_pod: Option<&str>) -> Vec<StrategyOption> {
-        let evidence = &self.readings.evidence;
-        let mut options: Vec<StrategyOption> = Strategy::ALL
+    pub(crate) fn strategies(&self, request: Request<'_>) -> Vec<StrategyOption> {
+        let evidence = self.evidence();
+        let mut options: Vec<StrategyOption> = strategy::evaluate_all(evidence, request)
             .into_iter()
-            .map(|strategy| self.evaluate(strategy, requested_pod))
             .map(|option| option.unless_tried(evidence, &self.state))
             .collect();
 
@@ -202,19 +258,39 @@ impl Outage {
         options
     }
 
-    /// If no pod is requested, `replace` targets the pod whose volume is on a lost node.
-    pub(crate) fn evaluate(
-        &self,
-        strategy: Strategy,
-        requested_pod: Option<&str>,
-    ) -> StrategyOption {
-        let stranded = self
-            .state
-            .stranded_pods()
-            .find(|pod| pod.has_lost_its_node() && strategy == Strategy::Replace);
-        let pod = requested_pod.or(stranded.map(|pod| pod.name.as_str()));
-        strategy::evaluate(strategy, &self.readings.evidence, pod)
-            .with_placement(&self.state, &self.release.names)
+    pub(crate) fn next_step(&self) -> NextStep {
+        if self.unrecoverable_crash().is_some() {
+            return NextStep::FixCause;
+        }
+
+        let options = self.strategies(Request::Any);
+        let can_read_more = !self.helper_pods || !self.readings.skipped.is_empty();
+        NextStep::of(self.evidence(), &options, can_read_more, |it| {
+            self.planning_failure(it).is_none()
+        })
+    }
+
+    /// Describes the crash if the brokers that are down would only crash again. That rules out all
+    /// strategies at once, so that a lossy one can't become the next best choice.
+    pub(crate) fn unrecoverable_crash(&self) -> Option<String> {
+        let evidence = self.evidence();
+        let has_other_work = self.state.journal.recovery.is_some()
+            || self.state.pods_held_back
+            || evidence.conclusion == Conclusion::Mixed
+            || evidence.without_metadata().next().is_some();
+        if has_other_work {
+            return None;
+        }
+
+        let has_pod = |name: &str| self.state.pods.iter().any(|pod| pod.name == name);
+        let down = evidence.nodes.iter().filter(|node| !node.runs && has_pod(&node.pod));
+        let causes: Option<Vec<String>> =
+            down.map(|node| unrecoverable_crash(node, evidence.nodes.len())).collect();
+        causes?.into_iter().next()
+    }
+
+    pub(super) fn has_invalid_configuration(&self) -> bool {
+        self.evidence().nodes.iter().any(|node| node.failed_with(Name::InvalidConfiguration))
     }
 
     /// Returns why a strategy that the evidence allows cannot be planned.
@@ -238,6 +314,16 @@ impl Outage {
             (method, _) => method,
         };
 
+        // An interrupted run has deleted the pods that showed which volumes are out of reach.
+        let mut details = selected.details.clone();
+        if selected.strategy == Strategy::Replace && details.with_new_claims.is_empty() {
+            details.with_new_claims = recovery::replace::needing_new_claims(
+                &self.state,
+                &self.release.names,
+                &details.lost,
+            );
+        }
+
         let in_progress = self.recovery_in_progress();
         let input = RecoveryInput {
             command,
@@ -245,7 +331,8 @@ impl Outage {
             state: &self.state,
             evidence: &self.readings.evidence,
             strategy: selected.strategy,
-            details: &selected.details,
+            details: &details,
+            queues: &self.queues,
             force_boot_method,
             helper_pods: self.helper_pods,
             in_progress: in_progress.as_ref(),
@@ -255,12 +342,11 @@ impl Outage {
             timeout,
         };
 
-        if selected.abandons {
-            recovery::abandon::abandon(&input)
-        } else if selected.strategy == Strategy::Replace {
-            recovery::replace::replace(&input, &self.queues)
-        } else {
-            recovery::recover(&input)
+        match selected.strategy {
+            _ if selected.abandons => recovery::abandon::abandon(&input),
+            Strategy::Replace => recovery::replace::replace(&input),
+            Strategy::GiveUp => recovery::give_up::give_up(&input),
+            _ => recovery::recover(&input),
         }
     }
 
@@ -279,6 +365,27 @@ impl Outage {
     pub(crate) fn recovery_in_progress(&self) -> Option<RecoveryInProgress> {
         self.state.journal.recovery.clone()
     }
+}
+
+/// Describes a crash that neither the start order nor a repair can fix.
+fn unrecoverable_crash(node: &BrokerEvidence, brokers: usize) -> Option<String> {
+    let crashes = node.crashes || node.phase == Some(BootPhase::BootFailed);
+    if !crashes || node.damage.is_some() || node.has_upgrade_lock() {
+        return None;
+    }
+
+    let pod = &node.pod;
+    if node.failed_with(Name::InvalidConfiguration) {
+        return Some(format!("{pod} has an invalid configuration"));
+    }
+
+    // After a scale-down, the only broker may still be waiting for its former peers.
+    let has_no_peers = brokers == 1
+        && node.reading.is_some()
+        && node.listed_members().len() <= 1
+        && !node.failed_with(Name::NoTables)
+        && !node.failed_with(Name::NoLeader);
+    has_no_peers.then(|| format!("{pod} keeps crashing, and it has no peers to wait for"))
 }
 
 /// Returns the missing Secrets that the pods need in order to start, either now or once an

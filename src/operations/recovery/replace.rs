@@ -1,32 +1,46 @@
-//! Discards one broker's data and has it rejoin the running cluster.
+//! Discards the data of one broker, or of all that were given up, and has them rejoin the cluster.
 //!
 //! The StatefulSet is deleted while the cluster forgets the broker. With any chart, that keeps the
 //! pod from coming back while the others keep running.
 
+use anyhow::Result;
+use serde_json::json;
+
 use super::backup_data::COPY_SECONDS;
 use super::queues::repair::RestoreMembers;
 use super::{Recovery, RecoveryInput};
-use crate::engine::{Condition, Impact, Loss, Plan, Step, Verb};
+use crate::chart::ResourceNames;
+use crate::diagnosis::evidence::absence::Absence;
+use crate::diagnosis::evidence::read_brokers::all_pods;
+use crate::diagnosis::strategy::Strategy;
+use crate::engine::execution::Execution;
+use crate::engine::{Condition, Impact, Loss, Plan, Step, Task, Verb};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::Kind;
-use crate::kube::op::Effect;
+use crate::kube::op::{Effect, Op};
+use crate::kube::target::Target;
 use crate::kube::{kubectl, recovery};
-use crate::live::state::PodState;
-use crate::operations::brokers::{roll, statefulset};
+use crate::live::state::{ClusterState, PodState};
+use crate::operations::brokers::statefulset;
 use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueType};
 use crate::rabbitmq::{membership, pod_of};
 use crate::system::units::{count, named};
 use crate::text::{mqctl, text};
 
-/// `queues` comes from one of the remaining brokers. After an interruption, the plan starts over,
-/// since every step is safe to repeat.
+/// After an interruption, the plan starts over, since every step is safe to repeat.
 ///
 /// # Errors
 /// The other brokers can't continue without this one, or it's still running on an unresponsive
 /// node.
-pub fn replace(input: &RecoveryInput<'_>, queues: &ClusterQueues) -> Result<Plan, Failure> {
+pub fn replace(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
     let recovery = Recovery::new(input)?;
+    recovery.require_lost_are_down()?;
+    if !input.state.journal.given_up.is_empty() {
+        return replace_given_up(recovery);
+    }
+
+    let queues = input.queues;
     let pod = input.details.lost.first().map_or("", String::as_str);
     let replacement = Replacement { recovery: &recovery, queues, pod };
     replacement.require_others_healthy()?;
@@ -44,7 +58,7 @@ pub fn replace(input: &RecoveryInput<'_>, queues: &ClusterQueues) -> Result<Plan
     // It rejoins. From here on, a plain `recover` can finish the job.
     steps.push(replacement.start_broker());
     steps.push(recovery.delete_progress());
-    steps.push(replacement.restore_members());
+    steps.push(RestoreMembers::step(input.release, input.state));
     steps.push(recovery.verify_brokers());
     steps.push(recovery.verify_queues());
 
@@ -52,6 +66,125 @@ pub fn replace(input: &RecoveryInput<'_>, queues: &ClusterQueues) -> Result<Plan
     let mut plan = Plan { next_steps, ..recovery.into_plan(steps) };
     plan.warnings.extend(queues.stream_warning());
     Ok(plan)
+}
+
+/// The cluster has already forgotten these brokers, so only their volumes are in the way.
+fn replace_given_up(recovery: Recovery<'_>) -> Result<Plan, Failure> {
+    let RecoveryInput { release, state, queues, details, .. } = *recovery.input;
+    let lost = &details.lost;
+    let pods = lost.join(", ");
+
+    // The journal alone is no reason to delete a claim.
+    let is_member = queues.brokers.iter().any(|broker| lost.contains(&pod_of(broker)));
+    if is_member || queues.brokers.is_empty() {
+        let message = format!("the brokers do not confirm that the cluster has forgotten {pods}");
+        return Err(Failure::before_changes(ErrorKind::Mismatch, message));
+    }
+
+    let blocked = all_pods(&release.names, state)
+        .into_iter()
+        .find(|pod| Absence::of_pod(pod) == Some(Absence::Blocked) && !pod.waits_for_volume_node());
+    if let Some(pod) = blocked
+        && recovery.input.helper_pods
+    {
+        let message = format!("a new volume would not help {} start: {}", pod.name, pod.state);
+        let name = &release.profile.name;
+        let anyway = mqctl!["recover", name, "--strategy", "replace", "--no-helper-pods"];
+        return Err(Failure::before_changes(ErrorKind::Mismatch, message)
+            .hint(mqctl!["doctor", name].comment("shows the fix"))
+            .hint(anyway.comment("deletes the old claims anyway, so that you can deploy again")));
+    }
+
+    let mut steps = Vec::from_iter(recovery.restore_secrets()?);
+    steps.push(recovery.save_progress());
+
+    let stop = Step::destroys(Verb::REPLACE, &pods, "loses whatever only they had")
+        .effects(["The other brokers keep serving clients"]);
+    let stop = statefulset::remove(state, stop).done(format!("Deleted the pods of {pods}"));
+    steps.push(lost.iter().fold(stop, |step, pod| recovery.delete_lost_pod(step, pod)));
+    steps.extend(
+        lost.iter().map(|pod| Replacement { recovery: &recovery, queues, pod }.empty_volume()),
+    );
+
+    steps.push(recovery.start_replacements());
+    steps.extend(lost.iter().map(|pod| recovery.join(pod).internal()));
+    let ready = Condition::Ready(release.names.pods.clone());
+    steps.push(
+        Step::reads(Verb::WAIT_FOR, "the new brokers", "")
+            .wait(ready)
+            .unless_absent(lost)
+            .done("All brokers are ready"),
+    );
+    steps.push(RestoreMembers::step(release, state));
+    steps.extend(recovery.restore_chart_settings());
+
+    steps.push(recovery.delete_progress());
+    steps.push(recovery.verify_streams());
+    steps.push(recovery.verify_brokers());
+    steps.push(recovery.verify_queues());
+
+    let mut plan = recovery.into_plan(steps);
+    plan.next_steps[0] = text![&release.profile.name, " has all its brokers again."];
+    Ok(plan)
+}
+
+impl Recovery<'_> {
+    /// From here on, an interrupted run is finished by starting all brokers.
+    fn start_replacements(&self) -> Step {
+        let gate = Kind::ConfigMap.named(&self.names.start_gate);
+        let step = Step::changes(Verb::START, self.details.lost.join(", "), "with empty volumes")
+            .record(self.target, |journal| {
+                journal.given_up.clear();
+                if let Some(recovery) = &mut journal.recovery {
+                    recovery.strategy = Strategy::Together;
+                    recovery.details.first.clear();
+                }
+            })
+            .run(kubectl::delete(self.target, &[gate]));
+
+        // A survivor's pod may have the added gate. It mustn't restart until its queues have copies.
+        let mut manifest = self.desired.clone();
+        if !self.has_gate() {
+            manifest["spec"]["updateStrategy"] = json!({"type": "OnDelete"});
+        }
+        statefulset::apply(self.state, step, &manifest)
+    }
+
+    fn restore_chart_settings(&self) -> Option<Step> {
+        if self.has_gate() {
+            return self.restore_policy();
+        }
+
+        let detail = "a pod that was created since the outage restarts once";
+        let step = Step::changes(Verb::RESTORE, "the chart's StatefulSet", detail);
+        Some(
+            statefulset::recreate(self.state, step, &[], &self.afterward).wait(Condition::AllReady),
+        )
+    }
+}
+
+/// The pods among `lost` whose volumes no helper pod could mount.
+pub(super) fn needing_new_claims(
+    state: &ClusterState,
+    names: &ResourceNames,
+    lost: &[String],
+) -> Vec<String> {
+    let can_mount = |pod: &String, claim: &String| {
+        let has_no_node = state.pods.iter().any(|known| {
+            let is_stuck = matches!(known.state, PodState::NodeLost | PodState::Unschedulable(_));
+            known.name == *pod && is_stuck
+        });
+        let has_volume = state.claims.iter().any(|known| {
+            known.metadata.name == *claim
+                && known.status.phase == "Bound"
+                && known.metadata.deletion_timestamp.is_none()
+        });
+        has_volume && !has_no_node
+    };
+
+    let unreachable =
+        names.pods.iter().zip(&names.claims).filter(|(pod, claim)| !can_mount(pod, claim));
+    unreachable.map(|(pod, _)| pod.clone()).filter(|pod| lost.contains(pod)).collect()
 }
 
 struct Replacement<'a> {
@@ -77,11 +210,6 @@ impl Replacement<'_> {
         if let Some(other) = recovery.details.first.iter().find(|other| !runs(other)) {
             return Err(refusal(format!("`{other}` is not responding to the other brokers")));
         }
-        if self.is_node_lost() && runs(pod) {
-            return Err(refusal(format!(
-                "`{pod}` is still running, and only its kubelet is unresponsive"
-            )));
-        }
 
         let endangered = self
             .queues_here()
@@ -98,7 +226,7 @@ impl Replacement<'_> {
 
     fn stop_broker(&self) -> Step {
         let Self { recovery, pod, .. } = *self;
-        let detail = if self.is_node_lost() {
+        let detail = if recovery.is_beyond_reach(pod) {
             "by force, so its node must stay off"
         } else {
             "the other pods keep running"
@@ -106,7 +234,7 @@ impl Replacement<'_> {
 
         let step = Step::changes(Verb::DELETE, format!("pod {pod} and the StatefulSet"), detail);
         let step = statefulset::remove(recovery.state, step);
-        roll::give_up_pod(recovery.state, step, pod).done(format!("Stopped {pod}"))
+        recovery.delete_lost_pod(step, pod).done(format!("Stopped {pod}"))
     }
 
     fn forget(&self) -> Step {
@@ -143,7 +271,9 @@ impl Replacement<'_> {
 
     fn empty_volume(&self) -> Step {
         let Self { recovery, pod, .. } = *self;
-        if recovery.details.deletes_claim || !recovery.input.helper_pods {
+        if recovery.details.with_new_claims.iter().any(|it| it == pod)
+            || !recovery.input.helper_pods
+        {
             return self.delete_claim();
         }
 
@@ -168,8 +298,8 @@ impl Replacement<'_> {
             .loses([Loss::Claim(name.clone())]);
         if let Some(claim) = claim.filter(|claim| !claim.spec.volume_name.is_empty()) {
             let volume = &claim.spec.volume_name;
-            step.detail = format!("retains volume {volume} if you're allowed to patch it");
-            step = step.try_run(recovery::retain_volume(target, volume));
+            step.detail = format!("also deletes volume {volume}, unless mqctl may retain it");
+            step = step.action(RetainVolume { claim: name.clone(), volume: volume.clone() });
         }
 
         let delete = kubectl::delete(target, &[Kind::PersistentVolumeClaim.named(name)]);
@@ -186,12 +316,8 @@ impl Replacement<'_> {
             .wait(Condition::Booted(vec![pod.to_owned()]))
             .repeat(membership::join(&peer).op(recovery.target, pod))
             .wait(Condition::AllReady)
+            .unless_absent(&[pod])
             .done(format!("{pod} joined the cluster"))
-    }
-
-    fn restore_members(&self) -> Step {
-        let sizes = self.queues_here().map(|queue| (queue.names(), queue.members.len())).collect();
-        RestoreMembers::step(self.recovery.input.release, self.recovery.state, sizes)
     }
 
     fn queues_here(&self) -> impl Iterator<Item = &Queue> {
@@ -199,9 +325,36 @@ impl Replacement<'_> {
             |queue: &&Queue| queue.members.iter().any(|broker| pod_of(broker) == self.pod);
         self.queues.queues.iter().filter(has_member)
     }
+}
 
-    fn is_node_lost(&self) -> bool {
-        let pods = &self.recovery.state.pods;
-        pods.iter().any(|pod| pod.name == self.pod && pod.state == PodState::NodeLost)
+/// Keeps a volume from being deleted along with its claim, if the user is allowed to.
+#[derive(Debug)]
+struct RetainVolume {
+    claim: String,
+    volume: String,
+}
+
+impl Task for RetainVolume {
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![recovery::retain_volume(target, &self.volume)]
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let Self { claim, volume } = self;
+        let patch = recovery::retain_volume(&run.plan.target, volume);
+        let reply = run.run(patch.command())?;
+
+        let fate = if reply.success() {
+            format!("volume {volume} stays until you delete it")
+        } else if reply.stderr.contains("(Forbidden)") {
+            format!("you're not allowed to retain volume {volume}")
+        } else if reply.stderr.contains("(NotFound)") {
+            "its volume was already gone".to_owned()
+        } else {
+            // A passing error must not cost the volume.
+            return Err(kubectl::from_output(&patch.command().name(), &reply).into());
+        };
+        run.done_message = Some(format!("Deleted PVC {claim}; {fate}"));
+        Ok(())
     }
 }

@@ -8,7 +8,7 @@ use super::selection::SelectedStrategy;
 use super::start_first::ForceBootMethod;
 use super::volume_reader;
 use crate::context::Context;
-use crate::diagnosis::strategy::tried;
+use crate::diagnosis::strategy::{Strategy, tried};
 use crate::engine::{Impact, journal};
 use crate::error::exit_code::ExitCode;
 use crate::helm;
@@ -51,7 +51,9 @@ pub(crate) fn run_recovery(
         let serving = outage.readings.evidence.nodes.iter().filter(|node| node.runs);
         let pods: Vec<&str> = serving.map(|node| node.pod.as_str()).collect();
         export_first::if_possible(context, &outage.release.target, &pods)?.begin(&mut plan);
-        plan.warnings.extend(offer::restore_instead(&outage.release, &outage.state));
+        if outage.state.journal.given_up.is_empty() {
+            plan.warnings.extend(offer::restore_instead(&outage.release, &outage.state));
+        }
     }
 
     // One confirmation also covers the replacement of saved readings from an earlier outage.
@@ -121,7 +123,7 @@ fn fetch_chart(
     Ok((None, Some(text!["mqctl won't run Helm, because ", reason, "; ", consequence])))
 }
 
-/// Records a strategy that timed out, so that the next run knows. Success clears the record.
+/// Records a strategy that left brokers down, so that the next run knows. Success clears the record.
 fn remember_outcome(
     context: &Context,
     outage: &Outage,
@@ -130,7 +132,10 @@ fn remember_outcome(
 ) {
     let has_record = outage.state.journal.timed_out_strategy.is_some();
     let timed_out = match outcome {
-        ExitCode::TimedOut if !is_still_preparing(context, &outage.release) => {
+        ExitCode::TimedOut | ExitCode::PartialFailure
+            if selected.strategy != Strategy::GiveUp
+                && !is_still_preparing(context, &outage.release) =>
+        {
             Some(TimedOutStrategy {
                 strategy: selected.strategy,
                 attempt: tried::digest(&selected.details, &outage.readings.evidence, &outage.state),

@@ -3,17 +3,17 @@
 use anyhow::Result;
 
 use super::outage::Outage;
+use super::replace::needing_new_claims;
 use super::start_first::ForceBootMethod;
-use crate::diagnosis::catalog::Name;
-use crate::diagnosis::evidence::{BrokerEvidence, Conclusion};
-use crate::diagnosis::strategy::table::{last_resort, rebuild_hint};
+use super::way_forward;
+use crate::context::Context;
+use crate::diagnosis::strategy::next_step::NextStep;
 use crate::diagnosis::strategy::{
-    Strategy, StrategyDetails, StrategyOption, evaluate_all, recommended,
+    Keep, Request, Strategy, StrategyDetails, StrategyOption, evaluate, evaluate_all, recommended,
 };
 use crate::error::{ErrorKind, Failure};
 use crate::live::journal::recovery::RecoveryInProgress;
-use crate::rabbitmq::BootPhase;
-use crate::text::{Text, mqctl};
+use crate::text::mqctl;
 
 pub(crate) struct SelectedStrategy {
     pub(crate) strategy: Strategy,
@@ -35,54 +35,80 @@ impl From<RecoveryInProgress> for SelectedStrategy {
     }
 }
 
-/// Selects the strategy and first broker that the user asked for. They replace a recovery in
-/// progress if the evidence allows it. Otherwise, that recovery continues.
+/// Selects the strategy and broker that the user asked for. They replace a recovery in progress if
+/// the evidence allows it. Otherwise, that recovery continues.
 pub(crate) fn select_requested(
+    context: &Context,
     outage: &Outage,
     strategy: Strategy,
-    requested_pod: Option<&str>,
-    force_boot_method: ForceBootMethod,
+    request: Request<'_>,
 ) -> Result<SelectedStrategy> {
-    let evidence = &outage.readings.evidence;
-    let requested = outage.evaluate(strategy, requested_pod);
-    let is_refused = requested.details.is_err();
-
-    if let Some(interrupted) = resumable(outage) {
-        let is_same_strategy = interrupted.strategy == strategy;
-        let has_requested_pod = requested_pod
-            .is_none_or(|pod| interrupted.details.first.iter().any(|first| first == pod));
-
-        let continues = if interrupted.strategy == Strategy::Repair {
-            // Nothing replaces a repair.
-            true
-        } else if evidence.nodes.iter().any(|node| node.runs) {
-            is_same_strategy || is_refused
-        } else {
-            // Once a broker has loaded its own copy, it's the newest, even while it's still
-            // booting. The evidence may then rule out the strategy that got it there, but that
-            // strategy can still be finished.
-            is_refused && is_same_strategy && has_requested_pod
-        };
-        if continues {
-            return Ok(interrupted);
-        }
+    match continuing(outage, strategy, request) {
+        Some(interrupted) => Ok(interrupted),
+        None => select_if_allowed(context, outage, &evaluate(strategy, outage.evidence(), request)),
     }
-
-    Ok(SelectedStrategy { force_boot_method, ..select_if_allowed(outage, &requested)? })
 }
 
-/// Returns the recovery in progress. A necessary repair replaces every other strategy.
-pub(crate) fn resumable(outage: &Outage) -> Option<SelectedStrategy> {
+/// Returns the recovery in progress, unless the requested strategy replaces it.
+pub(crate) fn continuing(
+    outage: &Outage,
+    strategy: Strategy,
+    request: Request<'_>,
+) -> Option<SelectedStrategy> {
+    let evidence = outage.evidence();
+    let interrupted = resumable(outage, request)?;
+
+    let is_refused = evaluate(strategy, evidence, request).details.is_err();
+    let is_same_strategy = interrupted.strategy == strategy;
+    let starts_requested_pod = match request {
+        Request::Keep(Keep(pod)) => interrupted.details.first.iter().any(|first| first == pod),
+        Request::Any | Request::Discard(_) => true,
+    };
+
+    let continues = match interrupted.strategy {
+        // Nothing replaces a repair.
+        Strategy::Repair => true,
+        // A request to get clients served is no consent to delete claims.
+        Strategy::Replace => is_same_strategy,
+        _ if evidence.nodes.iter().any(|node| node.runs) => is_same_strategy || is_refused,
+        // Once a broker has loaded its own copy, it's the newest, even while it's still booting.
+        // The evidence may then rule out the strategy that got it there, but that strategy can
+        // still be finished.
+        _ => is_refused && is_same_strategy && starts_requested_pod,
+    };
+    continues.then_some(interrupted)
+}
+
+/// Returns the recovery in progress if it can still succeed, and doesn't contradict the request.
+pub(crate) fn resumable(outage: &Outage, request: Request<'_>) -> Option<SelectedStrategy> {
     let note = outage.recovery_in_progress()?;
-    let needs_repair = outage.readings.evidence.damaged().next().is_some();
-    if needs_repair && note.strategy != Strategy::Repair {
-        return None;
-    }
-    Some(note.into())
+    let evidence = outage.evidence();
+    let StrategyDetails { first, lost, .. } = &note.details;
+
+    let running = evidence.pods_where(|node| node.runs);
+    let is_serving =
+        first.iter().any(|pod| running.contains(pod)) || 2 * running.len() > evidence.nodes.len();
+    let has_absent = evidence.nodes.iter().any(|node| node.absence.is_some());
+
+    let can_succeed = match note.strategy {
+        Strategy::Repair => return Some(note.into()),
+        _ if evidence.damaged().next().is_some() => false,
+        Strategy::GiveUp if evidence.healthy() => {
+            // All that's left is to lift the hold.
+            return Some(SelectedStrategy::new(Strategy::Together, StrategyDetails::default()));
+        }
+        // The evidence leads back to it for as long as it's needed.
+        Strategy::GiveUp => false,
+        Strategy::Replace => !has_absent || first.iter().all(|pod| running.contains(pod)),
+        _ => outage.state.journal.given_up.is_empty() && (is_serving || !has_absent),
+    };
+    let is_wanted = lost.is_empty() || request.is_met_by(&note.details);
+    (can_succeed && is_wanted).then(|| note.into())
 }
 
 /// If the strategy is refused, the error says why, and what can be done instead.
 pub(crate) fn select_if_allowed(
+    context: &Context,
     outage: &Outage,
     option: &StrategyOption,
 ) -> Result<SelectedStrategy> {
@@ -91,62 +117,11 @@ pub(crate) fn select_if_allowed(
         Err(why) => why,
     };
 
-    let name = &outage.release.profile.name;
     let message = format!("cannot use the `{}` strategy: {why}", option.strategy.word());
-    let mut failure = Failure::before_changes(ErrorKind::Mismatch, message);
-    if let Some(best) = recommended(&outage.strategies(None)) {
-        let recover = mqctl!["recover", name, "--strategy", best.strategy.word()];
-        failure = failure.hint(recover.comment(format!("{}: {}", best.title(), best.risk)));
+    if outage.evidence().healthy() {
+        return Err(Failure::before_changes(ErrorKind::Mismatch, message).into());
     }
-    failure.hints.extend(last_resort(name, &outage.readings.evidence));
-    Err(failure.into())
-}
-
-/// Refuses to recommend anything if the brokers that are down would only crash again. This rules
-/// out all strategies at once, so that a lossy one can't become the next best choice.
-pub(crate) fn require_recoverable(outage: &Outage) -> Result<(), Failure> {
-    let evidence = &outage.readings.evidence;
-    let has_other_work = resumable(outage).is_some()
-        || outage.state.pods_held_back
-        || evidence.conclusion == Conclusion::Mixed
-        || evidence.without_metadata().next().is_some();
-    if has_other_work {
-        return Ok(());
-    }
-
-    let has_pod = |name: &str| outage.state.pods.iter().any(|pod| pod.name == name);
-    let down = evidence.nodes.iter().filter(|node| !node.runs && has_pod(&node.pod));
-    let causes: Option<Vec<String>> =
-        down.map(|node| unrecoverable_crash(node, evidence.nodes.len())).collect();
-    let Some(cause) = causes.into_iter().flatten().next() else { return Ok(()) };
-
-    let message = format!("no recovery strategy applies: {cause}");
-    let doctor = mqctl!["doctor", outage.release.profile.name];
-    Err(Failure::before_changes(ErrorKind::Mismatch, message)
-        .hint(doctor.comment("explains why it won't start")))
-}
-
-/// Describes a crash that neither the start order nor a repair can fix.
-fn unrecoverable_crash(node: &BrokerEvidence, brokers: usize) -> Option<String> {
-    let crashes = node.crashes || node.phase == Some(BootPhase::BootFailed);
-    if !crashes || node.damage.is_some() || node.has_upgrade_lock() {
-        return None;
-    }
-
-    let pod = &node.pod;
-    let failed_with =
-        |name: Name| node.boot_errors.iter().any(|error| name.pattern().is_match(error));
-    if failed_with(Name::InvalidConfiguration) {
-        return Some(format!("{pod} has an invalid configuration"));
-    }
-
-    // After a scale-down, the only broker may still be waiting for its former peers.
-    let has_no_peers = brokers == 1
-        && node.reading.is_some()
-        && node.listed_members().len() <= 1
-        && !failed_with(Name::NoTables)
-        && !failed_with(Name::NoLeader);
-    has_no_peers.then(|| format!("{pod} keeps crashing, and it has no peers to wait for"))
+    Err(way_forward::refusal(context, outage, message).into())
 }
 
 /// Ends a dry run that can't recommend anything because it skipped a volume. The real run reads
@@ -156,10 +131,11 @@ pub(crate) fn require_evidence_for_dry_run(
     options: &[StrategyOption],
 ) -> Result<(), Failure> {
     let readings = &outage.readings;
-    let unread = readings
-        .evidence
-        .pods_where(|node| node.reading.is_none() && readings.skipped.contains(&node.pod));
-    if unread.is_empty() || recommended(options).is_some() || resumable(outage).is_some() {
+    let unread = readings.evidence.pods_where(|node| {
+        node.is_unknown() && node.absence.is_none() && readings.skipped.contains(&node.pod)
+    });
+    let has_plan = recommended(options).is_some() || resumable(outage, Request::Any).is_some();
+    if unread.is_empty() || has_plan {
         return Ok(());
     }
 
@@ -172,49 +148,48 @@ pub(crate) fn require_evidence_for_dry_run(
         .hint(recover.comment("reads it, shows the plan, and asks first")))
 }
 
-pub(crate) fn require_recommended<'a>(
-    outage: &Outage,
-    options: &'a [StrategyOption],
-) -> Result<&'a StrategyOption, Failure> {
-    if let Some(best) = recommended(options) {
-        return Ok(best);
+/// A script that retries `--strategy auto` must not go from restoring service to deleting the claims
+/// that were kept on purpose.
+pub(crate) fn require_claims_kept(outage: &Outage, option: &StrategyOption) -> Result<(), Failure> {
+    let given_up = &outage.state.journal.given_up;
+    let mut pods = needing_new_claims(&outage.state, &outage.release.names, given_up);
+    if !outage.helper_pods {
+        pods.clone_from(given_up);
+    }
+    if option.strategy != Strategy::Replace || pods.is_empty() {
+        return Ok(());
     }
 
-    // The planner's error has hints that the strategy table doesn't show.
-    let by_evidence = evaluate_all(&outage.readings.evidence, None);
-    if let Some(failure) = recommended(&by_evidence).and_then(|best| outage.planning_failure(best))
-    {
-        return Err(failure);
-    }
-
-    let name = &outage.release.profile.name;
-    let first_refusal = options.iter().find_map(|option| option.details.clone().err());
-    let message =
-        format!("no recovery strategy is possible: {}", first_refusal.unwrap_or_default());
-    let failure = Failure::before_changes(ErrorKind::Mismatch, message);
-
-    // A last resort is only justified if a plan has failed and no volume is left to read.
-    let has_failed = by_evidence.iter().any(|option| {
-        option.details.as_ref().is_ok_and(|details| outage.has_tried(option.strategy, details))
-    });
-    if has_failed && outage.readings.evidence.unknown().next().is_none() {
-        return Err(failure
-            .hint(mqctl!["doctor", name].comment("explains why the brokers won't start"))
-            .hint(replace_hint(outage).unwrap_or_else(|| rebuild_hint(name))));
-    }
-    let mut failure =
-        failure.hint(mqctl!["recover", name, "--evidence-only"].comment("shows the evidence"));
-    failure.hints.extend(last_resort(name, &outage.readings.evidence));
-    Err(failure)
+    let message = format!(
+        "restoring full redundancy deletes the claims of {}, which `auto` never decides",
+        pods.join(", ")
+    );
+    let replace = mqctl!["recover", outage.release.profile.name, "--strategy", "replace"];
+    Err(Failure::before_changes(ErrorKind::Mismatch, message)
+        .hint(replace.comment("if you no longer need their old data")))
 }
 
-/// Returns the command that discards the data of the one broker that is down, which loses less than
-/// a rebuild. It's never recommended, because the data may not be the cause.
-fn replace_hint(outage: &Outage) -> Option<Text> {
-    let pod = &outage.readings.evidence.nodes.iter().find(|node| !node.runs)?.pod;
-    let option = outage.evaluate(Strategy::Replace, Some(pod));
+/// The error for an outage in which none of these options is recommended.
+pub(crate) fn nothing_to_recommend(
+    context: &Context,
+    outage: &Outage,
+    options: &[StrategyOption],
+) -> Failure {
+    let is_decision = matches!(outage.next_step(), NextStep::Decide(_));
 
-    let name = &outage.release.profile.name;
-    let replace = mqctl!["recover", name, "--strategy", "replace", "--broker", pod];
-    option.details.is_ok().then(|| replace.comment(format!("last resort: {}", option.risk)))
+    // The planner's error has hints that the strategy table doesn't show.
+    let by_evidence = evaluate_all(outage.evidence(), Request::Any);
+    if let Some(failure) = recommended(&by_evidence).and_then(|best| outage.planning_failure(best))
+        && !(is_decision || failure.hints.is_empty())
+    {
+        return failure;
+    }
+
+    let why = options.iter().find_map(|option| option.details.clone().err()).unwrap_or_default();
+    let message = if is_decision {
+        format!("mqctl cannot recover without a risk of loss: {why}")
+    } else {
+        format!("no recovery strategy is possible: {why}")
+    };
+    way_forward::refusal(context, outage, message)
 }

@@ -47,7 +47,7 @@ impl Recovery<'_> {
             // A majority of Khepri members boots by itself.
             Strategy::Together => return Ok(vec![self.first_ready()]),
             Strategy::Forget if self.is_on_khepri() => return Ok(vec![self.first_ready()]),
-            Strategy::KhepriStandalone => self.boot_standalone(),
+            Strategy::KhepriStandalone | Strategy::GiveUp => self.boot_survivors(),
             Strategy::ForceBoot => match self.input.force_boot_method {
                 ForceBootMethod::Live => self.release_waiting_broker(Impact::Destructive),
                 ForceBootMethod::File => self.force_by_file(),
@@ -66,7 +66,7 @@ impl Recovery<'_> {
         &self.details.first[0]
     }
 
-    fn first_ready(&self) -> Step {
+    pub(super) fn first_ready(&self) -> Step {
         let first = &self.details.first;
         Step::reads(Verb::WAIT_FOR, format!("{} to serve clients", first.join(", ")), "")
             .wait(Condition::Ready(first.clone()))
@@ -81,15 +81,6 @@ impl Recovery<'_> {
         let step = Step::new(impact, Verb::UNBLOCK, pod, detail)
             .wait(Condition::WaitingForPeers(self.details.first.clone()));
         self.pass_gate(step, &[pod.to_owned()]).run(membership::force_load().op(self.target, pod))
-    }
-
-    /// Lets one Khepri member continue alone. The command is retried until it succeeds, since it
-    /// fails harmlessly if it runs too early.
-    pub(super) fn boot_standalone(&self) -> Step {
-        let pod = self.first_pod();
-        let detail = "retries rabbitmqctl force_standalone_khepri_boot until it succeeds";
-        Step::destroys(Verb::FORCE_BOOT, format!("{pod} on its own"), detail)
-            .repeat(recovery::boot_standalone(self.target, pod))
     }
 
     /// Writes the `force_load` file and restarts the container. If the container keeps crashing,

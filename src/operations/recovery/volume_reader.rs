@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::chart::ResourceNames;
 use crate::context::Context;
+use crate::diagnosis::evidence::absence::Absence;
 use crate::diagnosis::evidence::broker_reading::BrokerReading;
 use crate::diagnosis::evidence::probe_script::script;
 use crate::diagnosis::evidence::read_brokers::{BrokerReadings, ReadRequest};
@@ -54,7 +55,8 @@ pub(crate) fn read_unread_volumes(
     let mut unread = Vec::new();
     let mut helpers = Vec::new();
     for (ordinal, node) in nodes.iter_mut().enumerate() {
-        if node.reading.is_ok() || node.runs() {
+        // Whatever keeps the broker's pod from starting would hold up a helper pod too.
+        if node.reading.is_ok() || node.runs() || node.absence.is_some() {
             continue;
         }
         if let Some(lease) = request.state.lease.as_ref().filter(|lease| !lease.is_expired) {
@@ -81,13 +83,25 @@ pub(crate) fn read_unread_volumes(
         let read = context.run_reading_plan(&plan, is_optional)?;
         let VolumeOutputs(outputs) = read.unwrap_or_else(|| {
             skipped.extend(pods.iter().map(|&pod| pod.to_owned()));
-            VolumeOutputs(vec![Err(why_skipped(context).to_owned()); pods.len()])
+            VolumeOutputs(vec![
+                Err(Unread {
+                    reason: why_skipped(context).to_owned(),
+                    absence: None
+                });
+                pods.len()
+            ])
         });
 
         for ((node, helper), output) in unread.into_iter().zip(&helpers).zip(outputs) {
-            if output.is_ok() {
-                readers.extend(name_of(helper));
+            match &output {
+                Ok(_) => readers.extend(name_of(helper)),
+                // A pod that has a place doesn't need the room that its helper lacked.
+                Err(unread) if node.pod.restarts == 0 && !node.pod.is_running() => {
+                    node.absence = unread.absence;
+                }
+                Err(_) => {}
             }
+            let output = output.map_err(|unread| unread.reason);
             node.read_again(
                 output.and_then(|text| BrokerReading::parse(&text)?.require_expected_location()),
             );
@@ -221,8 +235,14 @@ impl Task for ReadVolumes {
         let outputs = if reply.success() {
             collect_output(run, &self.helpers)
         } else {
-            let why = kubectl::from_output("kubectl create", &reply).message;
-            Ok(vec![Err(why); self.helpers.len()])
+            // A policy that rejects helper pods may well admit the brokers. So may a quota that had
+            // room for some of them.
+            let reason = kubectl::from_output("kubectl create", &reply).message;
+            let is_full = reply.stderr.matches("exceeded quota").count() == self.helpers.len();
+            Ok(vec![
+                Err(Unread { reason, absence: is_full.then_some(Absence::Blocked) });
+                self.helpers.len()
+            ])
         };
         run.progress.clear_pods();
 
@@ -240,13 +260,20 @@ impl Task for ReadVolumes {
 
 /// What each helper pod read, or why it couldn't.
 #[derive(Default)]
-struct VolumeOutputs(Vec<Result<String, String>>);
+struct VolumeOutputs(Vec<Result<String, Unread>>);
+
+#[derive(Clone)]
+struct Unread {
+    reason: String,
+    /// What the helper pod's fate says about the broker's own pod.
+    absence: Option<Absence>,
+}
 
 impl TaskOutput for VolumeOutputs {}
 
 /// Waits until the helper pods have printed everything. Their output is complete a second or two
 /// before Kubernetes reports that they've exited.
-fn collect_output(run: &Execution<'_>, helpers: &[String]) -> Result<Vec<Result<String, String>>> {
+fn collect_output(run: &Execution<'_>, helpers: &[String]) -> Result<Vec<Result<String, Unread>>> {
     let context = run.context;
     let target = &run.plan.target;
     let read_logs = || -> Result<Vec<String>> {
@@ -265,7 +292,9 @@ fn collect_output(run: &Execution<'_>, helpers: &[String]) -> Result<Vec<Result<
 
         // A failed script doesn't print the end marker. It may have printed more before it exited.
         pods = fetch_pods(context, target, helpers)?;
-        let ended = pods.iter().filter(|pod| Stage::of(&pod.object.status).has_ended());
+        let ended = pods
+            .iter()
+            .filter(|pod| Stage::of(&pod.object.status).has_ended() || pod.has_lost_its_node());
         if ended.count() == helpers.len() {
             texts = read_logs()?;
             return Ok(Break(true));
@@ -287,9 +316,19 @@ fn collect_output(run: &Execution<'_>, helpers: &[String]) -> Result<Vec<Result<
     }
 
     let outputs = helpers.iter().zip(texts).map(|(helper, text)| {
-        if text.is_empty() { Err(explain_no_output(helper, &pods)) } else { Ok(text) }
+        if !text.is_empty() {
+            return Ok(text);
+        }
+        let absence = pods.iter().find(|pod| pod.name == *helper).and_then(absence_like);
+        Err(Unread { reason: explain_no_output(helper, &pods), absence })
     });
     Ok(outputs.collect())
+}
+
+/// A helper pod that is still waiting for its container can't get at the volume.
+fn absence_like(helper: &BrokerPod) -> Option<Absence> {
+    let is_starting = Stage::of(&helper.object.status) == Stage::Starting;
+    Absence::of_pod(helper).or(is_starting.then_some(Absence::Blocked))
 }
 
 fn explain_no_output(helper: &str, pods: &[BrokerPod]) -> String {

@@ -226,6 +226,13 @@ fn describe(
     backup: &Backup,
     now: Timestamp,
 ) -> Option<ReplacedRelease> {
+    // If the restore is abandoned, the volumes of brokers that were given up must stay aside.
+    let names = live.names();
+    let is_given_up = |volume: &BrokerVolume| {
+        let mut claims = names.pods.iter().zip(&names.claims);
+        claims.any(|(pod, claim)| *claim == volume.claim && live.journal.given_up.contains(pod))
+    };
+    let volumes: Vec<_> = volumes.iter().filter(|volume| !is_given_up(volume)).collect();
     if volumes.is_empty() {
         return None;
     }

@@ -1,7 +1,7 @@
 %% The broker side of restart and recovery. The broker may still be waiting for its peers.
 -module(mqctl_cluster).
 
--export([evidence/1, await_safe_to_stop/1, force_load/1, shrink_quorum_queues/1, require_forgotten/1]).
+-export([evidence/1, await_safe_to_stop/1, force_load/1, require_forgotten/1]).
 -export([register_projections/1, write_to_khepri/1]).
 
 
@@ -56,13 +56,6 @@ force_load(_Input) ->
         {false, true} -> mqctl_errors:fail("the broker stores its metadata in Khepri");
         {false, _} -> ok = rabbit_table:force_load()
     end.
-
-
-%% Reduces all quorum queues to their member on this broker.
--spec shrink_quorum_queues(map()) -> ok.
-shrink_quorum_queues(_Input) ->
-    rabbit_quorum_queue:force_all_queues_shrink_member_to_current_member(),
-    ok.
 
 
 %% Khepri routes messages through tables called projections, whose names differ between versions. In

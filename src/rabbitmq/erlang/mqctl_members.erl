@@ -3,6 +3,7 @@
 -module(mqctl_members).
 
 -export([place/1, leave/1, forget/1, join/1, restore_stream_coordinator/0, lock/0, ordinal/1]).
+-export([record_sizes/0, sizes_to_restore/1]).
 
 
 %% If mqctl is killed, its call keeps running until the next safe point. A new call waits here for
@@ -182,6 +183,7 @@ forget(#{<<"broker">> := Name}) ->
 
     %% The connection to a powered-off node takes a minute to time out.
     erlang:disconnect_node(Broker),
+    record_sizes(),
     mqctl_versions:uses_khepri() =:= true orelse keep_streams_led_by(Broker),
     IsMember = fun() -> lists:member(Broker, mqctl_versions:members()) end,
     Result = IsMember() andalso mqctl_errors:tolerate(fun() -> mqctl_versions:forget(Broker, node()) end),
@@ -192,6 +194,48 @@ forget(#{<<"broker">> := Name}) ->
     [ mqctl_errors:tolerate(fun() -> delete_member(Queue, Broker, []) end)
       || Queue <- mqctl_queues:shared(), mqctl_queues:type(Queue) =:= stream, lists:member(Broker, mqctl_versions:member_brokers(Queue)) ],
     ok.
+
+
+%% Remembers the queues that have more members than their declarations say, because it may be a later
+%% run that replaces a lost broker. A retry keeps the counts from before the first attempt.
+-spec record_sizes() -> ok.
+record_sizes() ->
+    Larger = [ {mqctl_queues:names(Queue), Size} || {Queue, Size} <- current_sizes(), Size > mqctl_queues:declared_size(Queue) ],
+    write_sizes(lists:usort(Larger ++ read_sizes())).
+
+
+%% Returns `[[Vhost, Name], Size]` for each queue that is smaller than any broker has recorded, in
+%% ascending order. Deletes the records once there are none.
+-spec sizes_to_restore(map()) -> [list()].
+sizes_to_restore(_Input) ->
+    Current = maps:from_list([ {mqctl_queues:names(Queue), Size} || {Queue, Size} <- current_sizes() ]),
+    Pending = [ {Names, Size} || {Names, Size} <- read_sizes(), maps:get(Names, Current, Size) < Size ],
+    Pending =:= [] andalso [ on_sizes_file(Broker, delete, []) || Broker <- [node() | nodes()] ],
+    lists:map(fun erlang:tuple_to_list/1, Pending).
+
+
+current_sizes() ->
+    [ {Queue, length(mqctl_versions:member_brokers(Queue))} || Queue <- mqctl_queues:shared(), lists:member(mqctl_queues:type(Queue), [quorum, stream]) ].
+
+
+read_sizes() ->
+    Files = [ on_sizes_file(Broker, read_file, []) || Broker <- [node() | nodes()] ],
+    lists:usort([ Entry || {ok, Bytes} <- Files, Entry <- mqctl_errors:or_else(fun() -> binary_to_term(Bytes) end, []) ]).
+
+
+%% A full disk must not stop a recovery.
+write_sizes(Sizes) ->
+    Sizes =/= [] andalso on_sizes_file(node(), write_file, [term_to_binary(Sizes), [sync]]),
+    ok.
+
+
+%% The serial file is in the broker's data directory on all versions.
+on_sizes_file(Broker, Function, Arguments) ->
+    Call = fun() ->
+                   Directory = filename:dirname(erpc:call(Broker, rabbit_guid, filename, [], 5000)),
+                   erpc:call(Broker, file, Function, [filename:join(Directory, "mqctl-queue-sizes") | Arguments], 5000)
+           end,
+    mqctl_errors:tolerate(Call).
 
 
 %% RabbitMQ 3.10 deletes a stream along with its recorded leader's broker, even while the other

@@ -2,7 +2,7 @@
 %% that empty something lose messages.
 -module(mqctl_repair).
 
--export([repair/1]).
+-export([repair/1, start_classic_queue/1]).
 
 
 %% Runs in `broker`, unless that broker is lost. `names` lists virtual hosts, or pairs of virtual
@@ -197,6 +197,7 @@ repair_store(Vhost) ->
 
 
 %% Makes the same calls as a broker booting after a crash, so that the queue checks its files.
+-spec start_classic_queue(tuple()) -> term().
 start_classic_queue(Queue) ->
     Pid = mqctl_versions:start_queue_process(Queue),
     {new, _} = gen_server2:call(Pid, {init, {self(), non_clean_shutdown}}, infinity),

@@ -2,45 +2,63 @@
 %% coordinator has lost its data.
 -module(mqctl_streams).
 
--export([shrink/1, verify/1, replace_coordinator/0, announce/1, while_stopped/2]).
+-export([shrink/2, verify/1, replace_coordinator/0, announce/1, while_stopped/2]).
 
 
-%% Gets the streams running without the `lost` brokers, and records each stream's last offset.
+%% Gets the streams running without the lost brokers, and records each stream's last offset.
 %%
 %% This must happen before those brokers come back with blank volumes. Two empty members out of
 %% three would elect one of themselves, and the member with the messages would truncate its files to
 %% match (seen on 4.3.6).
--spec shrink(map()) -> ok.
-shrink(#{<<"lost">> := Names}) ->
-    mqctl_members:lock(),
+-spec shrink([node()], [node()]) -> ok.
+shrink(Survivors, Lost) ->
+    Id = rabbit_stream_coordinator,
 
-    %% There is no coordinator until the first stream is declared. RabbitMQ 3.10 can't shrink it, so
-    %% its streams stay down.
-    case is_pid(whereis(rabbit_stream_coordinator)) andalso mqctl_versions:can_shrink_raft_cluster() of
-        true -> remove([ binary_to_atom(Name, utf8) || Name <- Names ]);
-        false -> ok
+    %% There is no coordinator until the first stream is declared.
+    case [ Broker || Broker <- Survivors, is_pid(erpc:call(Broker, erlang, whereis, [Id], 20000)) ] of
+        [] ->
+            ok;
+        Running ->
+            mqctl_raft:shrink(Id, Running),
+            Coordinator = {Id, hd(Running)},
+            mqctl_errors:retry(fun() -> element(1, ra:members(Coordinator)) end, 8),
+            [ remove_members(Coordinator, Stream, Lost) || Stream <- surviving(Lost) ],
+            record_offsets(Lost)
     end.
 
 
-remove(Lost) ->
-    [ mqctl_errors:fail("`~s` is running again", [Broker]) || Broker <- nodes(), lists:member(Broker, Lost) ],
-    shrink_coordinator(Lost),
+%% Deleting a replica stops all members, which then elect the most advanced one. But if the writer had
+%% already stopped for lack of a majority, the coordinator waits forever for it to stop again (seen on
+%% 3.10.8). So that member first rejoins as a replica. `member_deleted` leaves its files alone.
+remove_members(Coordinator, Stream, Lost) ->
+    mqctl_limits:safe_point(),
+    Send = fun(Command, Broker) -> {ok, _, _} = ra:process_command(Coordinator, {Command, id(Stream), #{node => Broker}}) end,
+    Staying = mqctl_versions:member_brokers(Stream) -- Lost,
 
-    %% `rabbit_stream_queue:delete_replica` refuses a broker that the cluster has forgotten.
-    [ {ok, ok, _} = rabbit_stream_coordinator:delete_replica(id(Stream), Broker)
-      || Stream <- surviving(Lost), Broker <- mqctl_versions:member_brokers(Stream), lists:member(Broker, Lost) ],
+    case [ Broker || Broker <- maps:keys(members(Stream)), lists:member(Broker, Lost) ] of
+        [] ->
+            ok;
+        [Last | Others] = Leaving ->
+            case length(Staying) > length(Leaving) of
+                true -> mqctl_errors:retry(fun() -> is_integer(last_offset(mqctl_queues:current(Stream))) andalso ok end, 120);
+                false -> [ Send(Command, Broker) || Broker <- Staying, Command <- [member_deleted, add_replica] ]
+            end,
+            [ Send(member_deleted, Broker) || Broker <- Others ],
+            Send(delete_replica, Last),
+            Send(member_deleted, Last)
+    end.
+
+
+members(Stream) ->
+    {ok, Members} = rabbit_stream_coordinator:members(id(Stream)),
+    Members.
+
+
+record_offsets(Lost) ->
     mqctl_errors:retry(fun() -> require_running_without(Lost) end, 120),
 
     Offsets = maps:from_list([ {id(Stream), last_offset(Stream)} || Stream <- surviving(Lost) ]),
     ok = file:write_file(offsets_file(), term_to_binary(Offsets), [sync]).
-
-
-shrink_coordinator(Lost) ->
-    Coordinator = {rabbit_stream_coordinator, node()},
-    {ok, Servers, _} = ra:members({local, Coordinator}),
-    [ Broker || {_, Broker} <- Servers, lists:member(Broker, Lost) ] =/= [] andalso
-    (ok = ra_server_proc:force_shrink_members_to_current_member(Coordinator)),
-    mqctl_errors:retry(fun() -> element(1, ra:members(Coordinator)) end, 8).
 
 
 require_running_without(Lost) ->

@@ -6,7 +6,7 @@
 
 -export([members/0, members_known_to/1, running_members/0, uses_khepri/0, data_dir/0, forget/2, join/1]).
 -export([queues/0, durable_queues/0, durable_queues/1, member_brokers/1, mirrors/1, renew_member_id/1, start_queue_process/1, add_voter/3, delete_stream_member/2]).
--export([can_shrink_raft_cluster/0, register_projections/0, setting_aliases/1, sessions/1, global_counters/1, stream_counters/1]).
+-export([can_shrink_raft_cluster/0, record_members/2, deletion_key/1, register_projections/0, setting_aliases/1, sessions/1, global_counters/1, stream_counters/1]).
 -export([write_ahead_log/0, quorum_dir/0, member_ids/1, member_dirs/1, restart_member/1, force_delete_member/1, recover_member/1, add_user/4, pending_acks/1, transfer_stream/2]).
 
 
@@ -138,6 +138,27 @@ renew_member_id(Queue) ->
             rabbit_amqqueue:update(amqqueue:get_name(Queue), fun(Current) -> amqqueue:set_type_state(Current, Renewed) end);
         _ ->
             Queue
+    end.
+
+
+%% Reduces the members in a quorum queue's record to these brokers.
+-spec record_members(tuple(), [node()]) -> term().
+record_members(Queue, Brokers) ->
+    Reduce = fun(Identifiers) when is_map(Identifiers) -> maps:with(Brokers, Identifiers); (_List) -> Brokers end,
+    Change = fun(Current) -> amqqueue:set_type_state(Current, maps:update_with(nodes, Reduce, amqqueue:get_type_state(Current))) end,
+    Update = fun() -> rabbit_amqqueue:update(amqqueue:get_name(Queue), Change) end,
+    case series(node()) >= {3, 12} of
+        true -> Update();
+        false -> {atomic, _} = mnesia:sync_transaction(Update)
+    end.
+
+
+%% What `rabbit_amqqueue:internal_delete` takes.
+-spec deletion_key(tuple()) -> tuple().
+deletion_key(Queue) ->
+    case series(node()) >= {3, 12} of
+        true -> Queue;
+        false -> amqqueue:get_name(Queue)
     end.
 
 

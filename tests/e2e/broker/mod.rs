@@ -449,20 +449,17 @@ fn members(caller: &Caller<'_>) {
         caller.assert_fails(Function::WriteToKhepri, json!({}), "does not use Khepri");
         caller.assert_fails(Function::RegisterProjections, json!({}), "does not use Khepri");
     }
-    caller.call_twice(Function::ShrinkStreams, json!({"lost": ["rabbit@gone"]}));
+    for function in [Function::BootSurvivors, Function::TakeOverQueues] {
+        caller.call_twice(function, json!({"survivors": [node], "lost": ["rabbit@gone"]}));
+    }
     caller.call_twice(Function::VerifyStreams, json!({}));
+    assert_eq!(caller.call_twice(Function::SizesToRestore, json!({})), json!([]));
 
     eval(caller.world, "mq-0", "ra:stop_server(quorum_queues, {'%2F_quorum', node()}).");
     let start = json!({"repair": "start", "broker": node, "names": [["/", "quorum"]]});
     assert_eq!(caller.call_twice(Function::RepairQueues, start), json!([]));
     assert_eq!(caller.client().empty("quorum").len(), 5);
 
-    if caller.world.has_version(OLD) {
-        let reason = "lacks the internal function `rabbit_quorum_queue:force_all_queues_shrink";
-        caller.assert_fails(Function::ShrinkQuorumQueues, json!({}), reason);
-    } else {
-        caller.call_twice(Function::ShrinkQuorumQueues, json!({}));
-    }
     caller.call_twice(Function::ForceLoad, json!({}));
 }
 

@@ -156,7 +156,8 @@ fn with_traffic(world: &World) -> String {
     let password = world.credentials().password().to_owned();
 
     let broker = Broker::of(&world.namespace, "mq-0", &password);
-    broker.fill("archive", Kind::Classic, ARCHIVED, Some("client-local"));
+    let locator = (world.brokers().len() > 1).then_some("client-local");
+    broker.fill("archive", Kind::Classic, ARCHIVED, locator);
     broker.fill("audit", Kind::Quorum, MESSAGES, None);
     broker.fill_stream("events", MESSAGES);
 

@@ -111,6 +111,8 @@ impl Book {
 pub(crate) struct Ledger {
     namespace: String,
     pods: Vec<&'static str>,
+    /// Clients that would connect to these pods use another one.
+    avoided: Vec<&'static str>,
     is_on_3_10: bool,
     book: Arc<Mutex<Book>>,
 }
@@ -153,8 +155,13 @@ impl Ledger {
         world.namespace.shell(first, &create_user);
 
         let namespace = world.namespace.0.clone();
-        let ledger =
-            Self { namespace, pods, is_on_3_10: world.has_version(OLD), book: Arc::default() };
+        let ledger = Self {
+            namespace,
+            pods,
+            avoided: Vec::new(),
+            is_on_3_10: world.has_version(OLD),
+            book: Arc::default(),
+        };
         let declared = ledger.through(first, async |Client { channel, .. }| {
             declare_exchange(channel, EXCHANGE, false).await?;
             ledger.declare_queue(channel, QUORUM, "quorum", FieldTable::default()).await?;
@@ -170,6 +177,11 @@ impl Ledger {
 
         assert_eq!(ledger.declare_classic_queues(), [""; 0]);
         ledger
+    }
+
+    /// The same ledger, for the time while these brokers are missing.
+    pub(super) fn avoiding(&self, pods: &[&'static str]) -> Self {
+        Self { avoided: pods.to_vec(), ..self.clone() }
     }
 
     /// Seeds each queue with a message from before the fault, then publishes through each broker in
@@ -421,6 +433,9 @@ impl Ledger {
         pod: &str,
         work: impl AsyncFnOnce(&Client<'_>) -> lapin::Result<T>,
     ) -> Result<T, String> {
+        let mut candidates = std::iter::once(pod).chain(self.pods.iter().copied());
+        let pod = candidates.find(|pod| !self.avoided.contains(pod)).expect("a surviving broker");
+
         let broker = Broker::forward(&self.namespace, pod, PASSWORD)?.with_user(USER);
         let count = if self.is_on_3_10 { 2 } else { 1 };
 

@@ -17,6 +17,7 @@ pub(crate) mod backup;
 mod drain;
 mod faults;
 pub(crate) mod ledger;
+mod lost_nodes;
 mod release;
 mod remedies;
 pub(crate) mod soak;
@@ -47,6 +48,7 @@ pub(crate) fn tests() -> Vec<Test> {
 
     let mut tests = applications::tests();
     tests.extend(start_order::tests());
+    tests.extend(lost_nodes::tests());
     tests.extend(unmanaged::tests());
     tests.push(drain::test());
     for (_, rows) in by_setup {

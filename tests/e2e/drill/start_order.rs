@@ -212,7 +212,11 @@ impl Cluster {
         );
         let broker = Broker::of(namespace, pod, &self.password);
         broker.fill(&new, Kind::Classic, MESSAGES, None);
-        self.release.ledger.write_through(pod);
+
+        // One of two brokers is no majority for the ledger's quorum queues and stream.
+        if namespace.pods().len() > 1 {
+            self.release.ledger.write_through(pod);
+        }
     }
 
     /// A single broker shuts down cleanly, and a group crashes.

@@ -43,11 +43,13 @@ fn down(world: &mut World) {
         );
     }
 
-    // The chart still gets the release's values rather than the profile's.
+    // The chart still gets the release's values rather than the profile's. Without helper pods,
+    // mqctl can't find a safer strategy.
     world.read_profile();
     world.set_field("/values/podLabels", json!({"edit": "unapplied"}));
+    let force_boot = ["force-boot", NAME, "--broker", "mq-0", "--confirm", NAME];
     let forced = world
-        .mqctl(&["force-boot", NAME, "--broker", "mq-0", "--method", "chart", "--confirm", NAME])
+        .mqctl(&[&force_boot[..], &["--method", "chart", "--no-helper-pods"]].concat())
         .expect(0);
     assert_hidden(&forced.everything());
     assert!(

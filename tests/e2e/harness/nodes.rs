@@ -2,6 +2,9 @@
 
 use std::process::Command;
 
+use serde_json::{Value, json};
+
+use super::outage::BOOT;
 use super::world::World;
 
 /// Runs a shell script next to the control plane, where it can see every node's processes and
@@ -75,4 +78,46 @@ impl Drop for SilentNode {
     fn drop(&mut self) {
         self.signal_kubelet("CONT");
     }
+}
+
+/// Local volumes that are tied to a node that doesn't exist. Their pods stay pending after their next
+/// deletion, and no other release is affected.
+pub(crate) struct StrandedVolumes(Vec<(u32, Value)>);
+
+impl StrandedVolumes {
+    pub(crate) fn of(world: &World, ordinals: &[u32]) -> Self {
+        Self(ordinals.iter().map(|it| (*it, move_volume(world, *it, json!("gone")))).collect())
+    }
+
+    pub(crate) fn bring_back(self, world: &World) {
+        for (ordinal, node) in self.0 {
+            move_volume(world, ordinal, node);
+        }
+    }
+}
+
+/// Returns the previous node. A volume's affinity is immutable, so the object has to be recreated.
+fn move_volume(world: &World, ordinal: u32, node: Value) -> Value {
+    const NODE: &str =
+        "/spec/nodeAffinity/required/nodeSelectorTerms/0/matchExpressions/0/values/0";
+
+    let namespace = &world.namespace;
+    let claim = || namespace.object("persistentvolumeclaim", &world.claim(ordinal));
+    let name = claim()["spec"]["volumeName"].as_str().expect("a bound claim").to_owned();
+
+    let mut volume = namespace.object("persistentvolume", &name);
+    volume["metadata"] = json!({"name": name, "annotations": volume["metadata"]["annotations"]});
+    volume["status"] = json!({});
+    let previous = std::mem::replace(volume.pointer_mut(NODE).expect("a local volume"), node);
+
+    namespace.kubectl(&["delete", "persistentvolume", &name, "--wait=false"]);
+    namespace
+        .patch(&format!("persistentvolume/{name}"), &json!({"metadata": {"finalizers": null}}));
+    namespace.apply(&[volume]);
+
+    // The annotation saves waiting for the controller's next round.
+    let nudge = json!({"metadata": {"annotations": {"left": previous}}});
+    namespace.patch(&format!("persistentvolumeclaim/{}", world.claim(ordinal)), &nudge);
+    namespace.until("the claim is bound again", BOOT, |_| claim()["status"]["phase"] == "Bound");
+    previous
 }

@@ -85,7 +85,8 @@ pub(crate) fn cut(world: &World, ordinals: &[u32]) {
 }
 
 pub(crate) fn is_held(pod: &Value) -> bool {
-    pod.pointer("/status/initContainerStatuses/0/state/running").is_some()
+    let mut statuses = pod["status"]["initContainerStatuses"].as_array().into_iter().flatten();
+    statuses.any(|status| status["name"] == "start-gate" && status["state"]["running"].is_object())
 }
 
 /// Returns whether the built-in chart has refused to start a blank member.

@@ -19,6 +19,17 @@ pub(crate) fn open_terminal(world: &World, args: &[&str]) -> PtySession {
 /// Answers all questions, checks for success, and returns the output after the last answer.
 #[track_caller]
 pub(crate) fn at_terminal(world: &World, args: &[&str], answers: &[(&str, &str)]) -> String {
+    at_terminal_until(0, world, args, answers)
+}
+
+/// Like [`at_terminal`], for a command that should end with this exit code.
+#[track_caller]
+pub(crate) fn at_terminal_until(
+    code: i32,
+    world: &World,
+    args: &[&str],
+    answers: &[(&str, &str)],
+) -> String {
     let mut session = open_terminal(world, args);
     for (question, answer) in answers {
         let heard = session.exp_string(question);
@@ -27,6 +38,9 @@ pub(crate) fn at_terminal(world: &World, args: &[&str], answers: &[(&str, &str)]
     }
     let rest = session.exp_eof().expect("an end");
     let ended = session.process().wait().expect("an end");
-    assert!(matches!(ended, WaitStatus::Exited(_, 0)), "mqctl {args:?}: {ended:?}\n{rest}");
+    assert!(
+        matches!(ended, WaitStatus::Exited(_, it) if it == code),
+        "mqctl {args:?}: {ended:?}\n{rest}"
+    );
     rest
 }

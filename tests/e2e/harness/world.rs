@@ -222,18 +222,13 @@ impl World {
     }
 
     pub(crate) fn pod(&self, ordinal: u32) -> &'static str {
-        self.pods()[ordinal as usize]
+        [&self.pods()[..], &["mq-3", "mq-4"]].concat()[ordinal as usize]
     }
 
     /// Returns the broker pods that the profile asks for, up to five.
     pub(crate) fn brokers(&self) -> Vec<&'static str> {
         let replicas = self.profile["replicas"].as_u64().expect("the suite says how many");
-        self.pods()
-            .into_iter()
-            .chain(["mq-3", "mq-4"])
-            .zip(0..replicas)
-            .map(|(pod, _)| pod)
-            .collect()
+        (0..u32::try_from(replicas).unwrap()).map(|ordinal| self.pod(ordinal)).collect()
     }
 
     /// Returns the name of a broker's volume claim.

@@ -57,6 +57,7 @@ fn lists_all_codes() {
     SPLIT                one Service routes to several separate clusters
     PARTITION            a network partition is separating the brokers
     NODE-LOST            a broker's node is unresponsive or gone
+    GIVEN-UP             the cluster is running without brokers that you gave up on
     NODE-WARNING         a broker's node reported a problem
     FROZEN               a broker booted but is no longer responding
     APP-STOPPED          RabbitMQ was stopped, but its Erlang VM is still running
@@ -367,6 +368,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         | ErrorCode::Backup
         | ErrorCode::Partition
         | ErrorCode::NodeLost
+        | ErrorCode::GivenUp
         | ErrorCode::NodeWarning
         | ErrorCode::AppStopped
         | ErrorCode::DataLost

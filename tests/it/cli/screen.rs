@@ -8,6 +8,7 @@ use super::prompts::{PATIENCE_MS, to_the_end};
 use crate::harness::objects::{self, COOKIE};
 use crate::harness::world::{PROFILE, World};
 use crate::plan::layout::edited;
+use crate::recover::give_up::{given_up, two_nodes_lost};
 use crate::recover::trap;
 use crate::upgrade::{DEPLOYED, changed};
 use crate::{doctor, expose, init};
@@ -324,4 +325,43 @@ fn status_names_a_command_while_a_broker_starts() {
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::running(false)));
     let run = world.run(&STATUS).assert_exit(4);
     assert!(run.stdout.ends_with("Next: mqctl doctor prodmq\n"), "{run}");
+}
+
+#[test]
+fn each_screen_of_a_recovery_fits_a_standard_terminal() {
+    let walks = [
+        (two_nodes_lost(), [("No, continue without them", "j\r"), ("to continue:", "\r")]),
+        (given_up(), [("quit", "\r"), ("to continue:", "\r")]),
+        (trap(), [("quit", "\r"), ("[y/N]", "\r")]),
+    ];
+
+    let mut screens = Vec::new();
+    for (world, answers) in walks {
+        let mut session = start(&world, 80, "", &["recover", "prodmq"]);
+        for (prompt, keys) in answers {
+            let screen = rows(&emulate(&(session.exp_string(prompt).unwrap() + prompt), 80));
+            assert!(screen.lines().count() <= 24, "{screen}");
+            screens.push(screen);
+
+            session.send(keys).unwrap();
+            session.flush().unwrap();
+        }
+        to_the_end(session);
+    }
+    assert_snapshot!(screens[0], @"
+    problem: only 1 of 3 brokers is running
+
+      prodmq-0   ready
+      prodmq-1   its volume is on a node that is gone or unreachable
+      prodmq-2   its volume is on a node that is gone or unreachable
+
+      If you wait       Nothing changes and nothing is lost. mqctl shows what to
+                        fix.
+      If you continue   No known queue depends on prodmq-1, prodmq-2. The newest
+                        queues and users may be lost. No volume is deleted.
+
+    Will prodmq-1 or prodmq-2 come back?
+    > Yes, or I'm not sure
+      No, continue without them
+    ");
 }

@@ -19,7 +19,7 @@ fn assert_replaces_the_last_broker(scenario: &Scenario) {
     let strategies = evidence["strategies"].as_array().unwrap().iter();
     let allowed = strategies.filter(|option| option["allowed"] == true);
     let allowed: Vec<_> = allowed.map(|option| &option["strategy"]).collect();
-    assert_eq!(allowed, ["replace"], "{run}");
+    assert_eq!(allowed, ["replace", "give-up"], "{run}");
 }
 
 #[test]

@@ -19,6 +19,7 @@ fn waiting_for(label: &str) -> World {
     let world = probed(World::installed());
     let condition = json!({"type": "PodScheduled", "status": "False", "message": UNNAMED_TAINT});
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &json!({"conditions": [condition]})));
+    world.remove("cluster/probe.prodmq-2");
 
     let mut claim = objects::claim("data-prodmq-2");
     claim["spec"]["volumeName"] = json!("pv-2");

@@ -23,6 +23,8 @@ pub fn given(state: &str) -> World {
         "a changed definitions file" => crate::definitions::sync::with_removed_queue(),
         "a full shutdown" => recover::deadlock(),
         "a tie after a full shutdown" => recover::trap(),
+        "two lost nodes" => recover::give_up::two_nodes_lost(),
+        "brokers that were given up" => recover::give_up::given_up(),
         "queues that do not run" => recover::queues::given("stopped-processes"),
         "a broker with a classic queue" => recover::replace::whole(),
         "dead letters" => crate::messages::with_dead_letters(),

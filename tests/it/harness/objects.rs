@@ -106,7 +106,7 @@ pub fn journal(content: &Value) -> Value {
             "name": "prodmq-mqctl-journal", "namespace": "rabbitmq", "labels": labels,
             "resourceVersion": "1",
         },
-        "data": {"format": "2", "journal.json": content.to_string()},
+        "data": {"format": "3", "journal.json": content.to_string()},
     })
 }
 

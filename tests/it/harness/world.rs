@@ -305,7 +305,17 @@ impl World {
     /// Kills a command before and after each of its changes, each time in a new world, and then
     /// calls `check`. If nothing is written between two changes, their shared state is checked once.
     pub fn after_each_kill(new: impl Fn() -> Self, args: &[&str], check: impl Fn(&Self)) {
-        let changes = new().run(args).assert_exit(0).plan_changes().len();
+        Self::after_each_kill_before_exit(0, new, args, check);
+    }
+
+    /// The same for a command that exits with this code if it isn't killed.
+    pub fn after_each_kill_before_exit(
+        code: i32,
+        new: impl Fn() -> Self,
+        args: &[&str],
+        check: impl Fn(&Self),
+    ) {
+        let changes = new().run(args).assert_exit(code).plan_changes().len();
         assert!(changes > 0, "{args:?} changes nothing");
 
         let mut seen = BTreeSet::new();

@@ -65,6 +65,11 @@ pub(super) fn stops_one_broker(call: &Call) -> bool {
 
 pub(super) fn destroys(call: &Call) -> bool {
     let deletes_claim = call.verb() == "delete" && call.fits("* persistentvolumeclaim*");
-    let functions = ["mqctl_messages:purge", "mqctl_members:forget", "mqctl_definitions:delete"];
+    let functions = [
+        "mqctl_messages:purge",
+        "mqctl_members:forget",
+        "mqctl_survivors:take_over",
+        "mqctl_definitions:delete",
+    ];
     deletes_claim || call.function().is_some_and(|function| functions.contains(&function))
 }

@@ -14,6 +14,8 @@ use crate::recover::queues::recorded;
 use crate::recover::resume::nothing_is_left;
 use crate::recover::{AUTO, khepri, stateful_set, trap};
 
+const LOGS: &str = "mqctl logs prodmq --tail 100";
+
 /// `prodmq-0` is serving clients, and `prodmq-1` is crash-looping.
 pub fn one_fails() -> World {
     let world = trap();
@@ -50,20 +52,19 @@ fn failing_with(error: &str) -> World {
 }
 
 #[track_caller]
-fn assert_only_suggests_doctor(world: &World) {
+fn hints_without_strategy(world: &World) -> Vec<String> {
     let run = world.run(&AUTO).assert_exit(78);
     assert!(run.stderr.contains("no recovery strategy applies"), "{run}");
-    assert!(run.stderr.contains("hint: mqctl doctor prodmq"), "{run}");
-    assert_eq!(run.stderr.matches("hint:").count(), 1, "{run}");
     assert!(!run.stderr.contains("Recovery strategies"), "{run}");
+    run.stderr.lines().filter_map(|line| line.strip_prefix("hint: ")).map(str::to_owned).collect()
 }
 
 #[test]
 fn no_strategy_applies_to_an_invalid_configuration() {
-    assert_only_suggests_doctor(&failing_with("{error,failed_to_prepare_configuration}"));
-
-    // This is how 3.10 reports a syntax error.
-    assert_only_suggests_doctor(&failing_with("{error,failed_to_parse_configuration_file}"));
+    // The second is how 3.10 reports a syntax error.
+    for reason in ["failed_to_prepare_configuration", "failed_to_parse_configuration_file"] {
+        assert_eq!(hints_without_strategy(&failing_with(&format!("{{error,{reason}}}"))), [LOGS]);
+    }
 }
 
 fn only_broker_fails() -> World {
@@ -87,7 +88,7 @@ fn only_broker_fails() -> World {
 
 #[test]
 fn no_strategy_applies_to_a_crashing_broker_without_peers() {
-    assert_only_suggests_doctor(&only_broker_fails());
+    assert_eq!(hints_without_strategy(&only_broker_fails()), [LOGS, "mqctl rebuild prodmq"]);
 }
 
 #[test]
@@ -179,7 +180,7 @@ fn tried_together(world: World) -> World {
         let before = fs::read_to_string(world.path(&format!("cluster/pod.{pod}"))).unwrap();
         world.write(&format!("chart/pod.{pod}"), &before);
     }
-    let run = world.run(&[&AUTO[..], &["--timeout", "1s"]].concat()).assert_exit(75);
+    let run = world.run(&[&AUTO[..], &["--timeout", "1s"]].concat()).assert_exit(3);
     assert!(world.journal()["timedOutStrategy"].is_object(), "{run}");
     world
 }
@@ -193,10 +194,9 @@ fn does_not_repeat_a_strategy_that_did_not_help() {
 
     let run = world.run(&[&AUTO[..], &["--timeout", "1s"]].concat()).assert_exit(78);
     assert!(run.stderr.contains("and prodmq-1 still cannot start"), "{run}");
-    assert!(run.stderr.contains("mqctl doctor prodmq"), "{run}");
     world
         .run(&["recover", "prodmq", "--strategy", "together", "--yes", "--timeout", "1s"])
-        .assert_exit(75);
+        .assert_exit(3);
 }
 
 #[test]
@@ -219,8 +219,8 @@ fn the_last_resort_for_one_broker_is_to_replace_it() {
     assert!(!run.stderr.contains("mqctl rebuild"), "{run}");
 
     let command = run.hint_with("--strategy replace");
-    let cost = "# last resort: loses the classic queues on prodmq-1 and their messages";
-    assert!(run.stderr.contains(&format!("{command}\n      {cost}\n")), "{run}");
+    let cost = "loses the classic queues on prodmq-1 and their messages";
+    assert!(run.stderr.contains(cost), "{run}");
 
     let replace =
         world.run(&command.split_whitespace().skip(1).collect::<Vec<_>>()).assert_exit(64);
@@ -229,13 +229,13 @@ fn the_last_resort_for_one_broker_is_to_replace_it() {
 }
 
 #[test]
-fn the_last_resort_for_two_brokers_is_a_rebuild() {
+fn the_last_resort_for_two_brokers_is_to_continue_without_them() {
     let world = one_fails();
     fail_second_broker(&world);
     let world = tried_together(world);
 
     let run = world.run(&AUTO).assert_exit(78);
-    assert!(run.stderr.contains("hint: mqctl rebuild prodmq"), "{run}");
+    assert!(run.stderr.contains("hint: mqctl force-boot prodmq --broker prodmq-0"), "{run}");
 }
 
 #[test]

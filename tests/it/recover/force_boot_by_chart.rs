@@ -150,8 +150,8 @@ fn resets_the_force_boot_value_of_the_chart() {
     let world = stopped("stable");
     assert_snapshot!(abbreviate(&story(&world.run(&FORCE).assert_exit(0))), @r#"
     prodmq is back up.
-    The volumes still hold copies of the old data. If nothing is missing, delete them in each pod:
-        kubectl TARGET exec prodmq-0 --container rabbitmq -- sh -c 'rm -r /opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
+    If nothing is missing, delete any copies of the old data in each pod:
+        kubectl TARGET exec prodmq-2 --container rabbitmq -- sh -c 'rm -r /opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
     Recovery strategies
       1   start prodmq-2 and prodmq-1 first, then the others   loses nothing stored on prodmq-2              about 60 s    recommended
       2   force-boot prodmq-2, then start the others           loses anything stored only on other brokers   about 330 s

@@ -418,5 +418,6 @@ fn copies_folders_on_the_nodes_of_their_pods() {
         ),
         "{plan}"
     );
-    assert!(!plan.stdout.contains("Back up the data on"), "{plan}");
+    let run = world.run(&FORCED).assert_exit(78);
+    assert!(run.hint_with("--no-helper-pods").starts_with("mqctl force-boot"), "{run}");
 }

@@ -3,10 +3,12 @@
 mod chart_secret;
 mod crash_loops;
 pub mod damaged_files;
+mod every_outage;
 pub mod evidence;
 pub mod force_boot_by_chart;
 mod force_boot_interrupted;
 mod force_boot_script;
+pub mod give_up;
 mod helper_pod_admission;
 mod helper_pod_consent;
 pub mod helper_pods;
@@ -339,6 +341,7 @@ fn forgets_a_lost_member_only_after_typed_consent() {
     kubectl TARGET exec prodmq-1 --container start-gate -- touch /tmp/go
     kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- sh -s mqctl_members:join {"peer":"rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local"}
     kubectl TARGET exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmq-queues grow rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local all
+    kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_members:sizes_to_restore {}
     "#);
 }
 
@@ -353,20 +356,10 @@ fn with_one_khepri_volume() -> World {
 }
 
 #[test]
-fn names_the_streams_that_the_only_volume_cannot_keep() {
-    let run =
-        with_one_khepri_volume().run(&[&STANDALONE[..], &["--dry-run"]].concat()).assert_exit(0);
-    assert!(
-        run.stdout.contains("Streams with members only on prodmq-0, prodmq-1 will come back empty"),
-        "{run}"
-    );
-}
-
-#[test]
 fn holds_blank_brokers_back_until_the_streams_run_without_them() {
     let world = with_one_khepri_volume();
     world.refuse(
-        "*streams:shrink",
+        "*survivors:take_over",
         "some streams are not running without the lost brokers (1 in total)",
     );
 
@@ -396,13 +389,13 @@ fn starts_the_only_khepri_volume_alone() {
       1   continue with prodmq-2 alone, then let prodmq-0 and prodmq-1 rejoin   classic queues on prodmq-0, prodmq-1 come back empty; anything stored only there is lost   about 90 s   recommended
 
        0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
-    test / rabbitmq / prodmq     Recovery: continue from prodmq-2 alone
+    test / rabbitmq / prodmq     Recovery: continue without prodmq-0, prodmq-1
 
       ~  Hold back prodmq-0, prodmq-1        at the start gate (ConfigMap prodmq-hold)
-      !  Force-boot prodmq-2 on its own      DESTRUCTIVE: retries rabbitmqctl force_standalone_khepri_boot until it succeeds
-      !  Shrink quorum queues                DESTRUCTIVE: to their member on prodmq-2, the only one with data
-      !  Shrink streams                      DESTRUCTIVE: keeps the messages stored on prodmq-2
-           Streams with members only on prodmq-0, prodmq-1 will come back empty
+      !  Force-boot prodmq-2                 DESTRUCTIVE: may lose the newest queues and users
+      !  Forget prodmq-0, prodmq-1           DESTRUCTIVE: moves all queues to the survivors
+           Quorum queues and streams keep their messages, except perhaps the newest
+           Classic queues on prodmq-0, prodmq-1 come back empty
       ·  Wait for 3 brokers                  up to 10m
       +  Add prodmq-0 back to quorum queues
       +  Add prodmq-1 back to quorum queues
@@ -411,19 +404,18 @@ fn starts_the_only_khepri_volume_alone() {
 
     warning: no broker can export the definitions first; there are no backups in ~/home/.local/state/mqctl/prodmq
 
-    Use -v to see all 16 steps.
+    Use -v to see all 15 steps.
 
        0.0s Held back prodmq-0, prodmq-1
-       0.0s Force-booted prodmq-2 on its own
+       0.0s Force-booted prodmq-2
        0.0s prodmq-2 ready
        0.0s Clients can connect to prodmq-2
-       0.0s Shrank quorum queues
-       0.0s Shrank streams
+       0.0s Forgot prodmq-0, prodmq-1
        0.0s (3 brokers become ready)
        0.0s Added prodmq-0 back to quorum queues
        0.0s Added prodmq-1 back to quorum queues
        0.0s Added stream members
-       0.0s The streams kept their messages
+       0.0s No stream lost messages
        0.0s Restored queue members
        0.0s The cluster is healthy, and `user` can log in
        0.0s 37 queues, each with a leader, 1,204 messages
@@ -431,9 +423,8 @@ fn starts_the_only_khepri_volume_alone() {
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=false' pod/prodmq-0 pod/prodmq-1
-    kubectl TARGET exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmqctl force_standalone_khepri_boot
-    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_cluster:shrink_quorum_queues {}
-    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_streams:shrink {"lost":["rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local","rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local"]}
+    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_survivors:boot {"lost":["rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local","rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local"],"survivors":["rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local"]}
+    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_survivors:take_over {"lost":["rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local","rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local"],"survivors":["rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local"]}
     kubectl TARGET delete --ignore-not-found '--wait=false' configmap/prodmq-hold
     kubectl TARGET exec prodmq-0 --container start-gate -- touch /tmp/go
     kubectl TARGET exec prodmq-1 --container start-gate -- touch /tmp/go
@@ -441,5 +432,6 @@ fn starts_the_only_khepri_volume_alone() {
     kubectl TARGET exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmq-queues grow rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local all
     kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_members:place {"onlyTooSmall":true,"seconds":90,"size":3}
     kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_streams:verify {}
+    kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_members:sizes_to_restore {}
     "#);
 }

@@ -42,13 +42,11 @@ fn suggests_a_purge_if_no_strategy_is_possible() {
     let forced = ["force-boot", "prodmq", "--broker", "prodmq-2", "--confirm", "prodmq"];
     assert_snapshot!([told(&AUTO), told(&forced)].join("\n"), @"
     error: no recovery strategy is possible: no volume contains data, so there is nothing to recover; nothing was changed
-    hint: mqctl recover prodmq --evidence-only
-          # shows the evidence
     hint: mqctl rebuild prodmq
-          # last resort: loses all messages and imports the latest backup
+          # last resort: loses all messages, and imports the last saved definitions
     error: cannot use the `force-boot` strategy: no volume contains data, so there is nothing to recover; nothing was changed
     hint: mqctl rebuild prodmq
-          # last resort: loses all messages and imports the latest backup
+          # last resort: loses all messages, and imports the last saved definitions
     ");
 }
 

@@ -130,7 +130,7 @@ fn not_given_up(node: &str, elsewhere: &str, why: &str) {
         "\n@@ id\npod=prodmq-1 node={node} now=1795345200\n@@ elsewhere\n{elsewhere}\n@@ times\n\n@@ end\n"
     );
     world.write("cluster/probe.prodmq-1", &read);
-    let run = world.run(&["recover", "prodmq", "--yes"]).assert_exit(64);
+    let run = world.run(&["recover", "prodmq", "--yes"]).assert_exit(78);
     let words = run.output();
     assert!(words.contains(why) && !words.contains("recommended"), "{run}");
 }

@@ -183,8 +183,6 @@ fn keeps_a_broker_without_khepri_files() {
     run.assert_unchanged();
     assert_snapshot!(story(&run), @"
     error: no recovery strategy is possible: a normal recovery would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start; nothing was changed
-    hint: mqctl recover prodmq --evidence-only
-          # shows the evidence
     hint: mqctl explain METADATA-LOST
           # if an upgrade to 4.3 was refused; copy the volumes first
     ");
@@ -297,8 +295,6 @@ fn rejects_mixed_metadata_stores_without_missing_tables() {
     };
     assert_snapshot!([refusal(&all_stopped(8, "4.0.5")), refusal(&all_stopped(0, "4.3.8"))].join("\n"), @"
     error: no recovery strategy is possible: the brokers' files belong to different metadata stores, and `repair` is not possible: no broker has lost its Mnesia tables; nothing was changed
-    hint: mqctl recover prodmq --evidence-only
-          # shows the evidence
     hint: mqctl explain METADATA-LOST
           # if an upgrade to 4.3 was refused; copy the volumes first
     error: cannot tell which version was running before rabbitmq:4.3.8-management; nothing was changed

@@ -135,8 +135,8 @@ fn force_boots_a_running_container() {
     nothing_is_left(&world);
     assert_snapshot!(story(&run), @r#"
     prodmq is back up.
-    The volumes still hold copies of the old data. If nothing is missing, delete them in each pod:
-        kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- sh -c 'rm -r /var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
+    If nothing is missing, delete any copies of the old data in each pod:
+        kubectl --context test --namespace rabbitmq exec prodmq-2 --container rabbitmq -- sh -c 'rm -r /var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
     Recovery strategies
       1   start prodmq-2 and prodmq-1 first, then the others   loses nothing stored on prodmq-2              about 60 s   recommended
       2   force-boot prodmq-2, then start the others           loses anything stored only on other brokers   about 60 s
@@ -195,8 +195,8 @@ fn counts_the_attempts_of_a_force_boot_by_file() {
     nothing_is_left(&world);
     assert_snapshot!(abbreviate(&story(&run)), @r#"
     prodmq is back up.
-    The volumes still hold copies of the old data. If nothing is missing, delete them in each pod:
-        kubectl TARGET exec prodmq-0 --container rabbitmq -- sh -c 'rm -r /var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
+    If nothing is missing, delete any copies of the old data in each pod:
+        kubectl TARGET exec prodmq-2 --container rabbitmq -- sh -c 'rm -r /var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
     (the strategies if prodmq-1 and prodmq-2 tie, with --broker prodmq-2)
 
        0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
@@ -244,8 +244,8 @@ fn removes_the_force_boot_command_from_the_statefulset() {
     nothing_is_left(&world);
     assert_snapshot!(abbreviate(&story(&run)), @r#"
     prodmq is back up.
-    The volumes still hold copies of the old data. If nothing is missing, delete them in each pod:
-        kubectl TARGET exec prodmq-0 --container rabbitmq -- sh -c 'rm -r /var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
+    If nothing is missing, delete any copies of the old data in each pod:
+        kubectl TARGET exec prodmq-2 --container rabbitmq -- sh -c 'rm -r /var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
     Recovery strategies
       1   start prodmq-2 and prodmq-1 first, then the others   loses nothing stored on prodmq-2              about 60 s    recommended
       2   force-boot prodmq-2, then start the others           loses anything stored only on other brokers   about 150 s

@@ -21,7 +21,7 @@ pub fn nodes(scenario: &str) -> Vec<BrokerEvidence> {
     text.split("\n## ").skip(1).map(|text| node(BrokerReading::parse(text).unwrap())).collect()
 }
 
-fn node(reading: BrokerReading) -> BrokerEvidence {
+pub fn node(reading: BrokerReading) -> BrokerEvidence {
     BrokerEvidence {
         pod: reading.pod.clone(),
         state: "not created yet".to_owned(),
@@ -29,6 +29,7 @@ fn node(reading: BrokerReading) -> BrokerEvidence {
         is_separate_broker: false,
         crashes: false,
         boot_errors: Vec::new(),
+        absence: None,
         damage: None,
         phase: None,
         started: None,

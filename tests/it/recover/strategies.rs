@@ -5,8 +5,9 @@ use std::fmt::Write as _;
 use insta::assert_snapshot;
 use mqctl::diagnosis::evidence::broker_reading::{BrokerReading, MetadataStore, VmReport};
 use mqctl::diagnosis::evidence::{BrokerEvidence, Evidence};
-use mqctl::diagnosis::strategy::table::last_resort;
-use mqctl::diagnosis::strategy::{Strategy, StrategyOption, evaluate_all, recommended};
+use mqctl::diagnosis::strategy::{
+    Keep, Request, Strategy, StrategyOption, evaluate_all, recommended,
+};
 use mqctl::system::timestamp::Timestamp;
 
 use crate::doctor::scenarios::recorded;
@@ -24,7 +25,7 @@ fn blank(nodes: &mut [BrokerEvidence], lost: &[usize]) {
 
 /// Returns one line per strategy.
 fn told(evidence: &Evidence, node: Option<&str>) -> String {
-    let rungs = evaluate_all(evidence, node);
+    let rungs = evaluate_all(evidence, node.map_or(Request::Any, |pod| Keep(pod).into()));
     let best = recommended(&rungs).map(|rung| rung.strategy);
     let mut text = String::new();
     for rung in &rungs {
@@ -39,7 +40,10 @@ fn told(evidence: &Evidence, node: Option<&str>) -> String {
 }
 
 fn rung(evidence: &Evidence, strategy: Strategy, node: Option<&str>) -> StrategyOption {
-    evaluate_all(evidence, node).into_iter().find(|rung| rung.strategy == strategy).unwrap()
+    evaluate_all(evidence, node.map_or(Request::Any, |pod| Keep(pod).into()))
+        .into_iter()
+        .find(|rung| rung.strategy == strategy)
+        .unwrap()
 }
 
 #[test]
@@ -47,7 +51,7 @@ fn recommends_a_strategy_for_each_recorded_outage() {
     let mut table = String::new();
     for name in scenarios() {
         let evidence = weighed(nodes(&name));
-        let rungs = evaluate_all(&evidence, None);
+        let rungs = evaluate_all(&evidence, Request::Any);
         let best = recommended(&rungs).unwrap();
         assert!(!best.strategy.destroys(), "nothing is lost after a stop of whole volumes: {name}");
         writeln!(table, "{name:<34} {}", best.title()).unwrap();
@@ -103,6 +107,7 @@ fn recommends_a_strategy_for_a_tie() {
        force-boot        refused: rmq-1 and rmq-2 are tied; use `newest-first`, or pick one with --broker
        khepri-standalone refused: the metadata is in Mnesia
        repair            refused: no broker is running without its metadata
+       give-up           refused: every broker can start
     ");
 }
 
@@ -113,19 +118,21 @@ fn accepts_a_named_broker() {
        together          refused: it would load rmq-0's copy and lose queues and users created after it stopped
     -> newest-first      start rmq-2 and rmq-1 first, then the others: loses nothing stored on rmq-2
        forget            refused: no volume was lost
-       replace           refused: all other brokers must be running, but rmq-0 isn't
+       replace           refused: use --broker to choose whose data to discard
        force-boot        force-boot rmq-2, then start the others: loses anything stored only on other brokers
        khepri-standalone refused: the metadata is in Mnesia
        repair            refused: no broker is running without its metadata
+       give-up           refused: every broker can start
     ");
     assert_snapshot!(told(&trap, Some("rmq-0")), @"
     together          refused: it would load rmq-0's copy and lose queues and users created after it stopped
     newest-first      refused: rmq-0 stopped before rmq-1, rmq-2
     forget            refused: no volume was lost
-    replace           refused: all other brokers must be running, but rmq-1 isn't
+    replace           refused: use --broker to choose whose data to discard
     force-boot        force-boot rmq-0, then start the others: loses queues and users created after rmq-0 stopped, and their messages
     khepri-standalone refused: the metadata is in Mnesia
     repair            refused: no broker is running without its metadata
+    give-up           refused: every broker can start
     ");
     assert!(
         rung(&trap, Strategy::Together, Some("rmq-7"))
@@ -133,32 +140,6 @@ fn accepts_a_named_broker() {
             .unwrap_err()
             .contains("no pod `rmq-7`")
     );
-}
-
-#[test]
-fn handles_one_lost_volume() {
-    let mut mnesia = nodes("4.0-clean-ordered-012");
-    blank(&mut mnesia, &[1]);
-    assert_snapshot!(told(&weighed(mnesia), None), @"
-       together          refused: rmq-1 has a blank volume and would start empty, outside the cluster
-       newest-first      refused: rmq-1 has a blank volume and would start empty, outside the cluster
-    -> forget            keep rmq-2, forget rmq-1, then let it rejoin: loses the classic queues on rmq-1 and their messages
-       replace           refused: use --broker to choose whose data to discard
-       force-boot        refused: the lost member must be forgotten first; use `forget`
-       khepri-standalone refused: the metadata is in Mnesia
-       repair            refused: no broker is running without its metadata
-    ");
-    let mut khepri = nodes("4.3-kill9-all");
-    blank(&mut khepri, &[1]);
-    assert_snapshot!(told(&weighed(khepri), None), @"
-       together          start rmq-0 and rmq-2 together, then the others: classic queues on rmq-1 come back empty
-       newest-first      refused: the start order doesn't matter on Khepri
-    -> forget            keep rmq-0 and rmq-2, forget rmq-1, then let it rejoin: loses the classic queues on rmq-1 and their messages
-       replace           refused: all other brokers must be running, but rmq-0 isn't
-       force-boot        refused: a force boot has no effect on Khepri; use `together`
-       khepri-standalone refused: a majority of the volumes survived and can boot normally; use `together`
-       repair            refused: no broker is running without its metadata
-    ");
 }
 
 #[test]
@@ -173,21 +154,7 @@ fn handles_the_loss_of_the_newest_volume() {
        force-boot        refused: the lost member must be forgotten first; use `forget`
        khepri-standalone refused: the metadata is in Mnesia
        repair            refused: no broker is running without its metadata
-    ");
-}
-
-#[test]
-fn handles_a_lost_khepri_majority() {
-    let mut khepri = nodes("4.3-kill9-all");
-    blank(&mut khepri, &[0, 1]);
-    assert_snapshot!(told(&weighed(khepri), None), @"
-       together          refused: without a majority of the volumes, blank brokers would form a new, empty cluster
-       newest-first      refused: the start order doesn't matter on Khepri
-       forget            refused: forgetting a member requires a majority of the volumes
-       replace           refused: all other brokers must be running, but rmq-1 isn't
-       force-boot        refused: a force boot has no effect on Khepri; use `khepri-standalone`
-    -> khepri-standalone continue with rmq-2 alone, then let rmq-0 and rmq-1 rejoin: classic queues on rmq-0, rmq-1 come back empty; anything stored only there is lost
-       repair            refused: no broker is running without its metadata
+       give-up           continue without rmq-2: classic queues on rmq-2 come back empty; anything stored only there is lost
     ");
 }
 
@@ -203,6 +170,7 @@ fn handles_an_unread_broker_that_may_be_the_newest() {
     force-boot        refused: rmq-2 may be newer but hasn't been read
     khepri-standalone refused: the metadata is in Mnesia
     repair            refused: no broker is running without its metadata
+    give-up           refused: every broker can start
     ");
 }
 
@@ -238,6 +206,7 @@ fn handles_an_empty_broker_that_started_alone() {
        force-boot        refused: not needed, since the stopped brokers will copy their data from rmq-0, rmq-2
        khepri-standalone refused: not needed, since the stopped brokers will copy their data from rmq-0, rmq-2
        repair            refused: no broker is running without its metadata
+       give-up           continue without rmq-1: classic queues on rmq-1 come back empty; anything stored only there is lost
     ");
     let details = rung(&evidence, Strategy::Forget, None).details.unwrap();
     assert_eq!(
@@ -248,59 +217,14 @@ fn handles_an_empty_broker_that_started_alone() {
 }
 
 #[test]
-fn recommends_joining_the_running_brokers() {
-    let mut part = nodes("4.0-clean-ordered-012");
-    serves(&mut part[0], &["rmq-0", "rmq-1", "rmq-2"]);
-    assert_snapshot!(told(&weighed(part.clone()), None), @"
-    -> together          start all brokers together: loses nothing
-       newest-first      refused: not needed, since the stopped brokers will copy their data from rmq-0
-       forget            refused: no volume was lost
-       replace           refused: use --broker to choose whose data to discard
-       force-boot        refused: not needed, since the stopped brokers will copy their data from rmq-0
-       khepri-standalone refused: not needed, since the stopped brokers will copy their data from rmq-0
-       repair            refused: no broker is running without its metadata
-    ");
-    for n in [1, 2] {
-        serves(&mut part[n], &["rmq-0", "rmq-1", "rmq-2"]);
-    }
-    assert!(
-        rung(&weighed(part), Strategy::ForceBoot, None)
-            .details
-            .unwrap_err()
-            .contains("nothing to recover")
-    );
-}
-
-#[test]
-fn recommends_nothing_without_evidence() {
-    let all_blank = ["4.0-kill9-all", "4.3-kill9-all"].map(nodes).map(|mut nodes| {
-        blank(&mut nodes, &[0, 1, 2]);
-        nodes
-    });
-    for nodes in all_blank {
-        assert_eq!(recommended(&evaluate_all(&weighed(nodes), None)), None);
-    }
+fn recommends_nothing_for_mixed_stores() {
     let mut mixed = nodes("4.0-kill9-all");
     mixed[2] = nodes("4.3-kill9-all").remove(2);
     assert_eq!(
-        recommended(&evaluate_all(&weighed(mixed), None)),
+        recommended(&evaluate_all(&weighed(mixed), Request::Any)),
         None,
         "a migration was cut short"
     );
-}
-
-/// The brokers know of members beyond the profile's replica count, and one of those may be the
-/// newest.
-#[test]
-fn suggests_a_rebuild_only_if_all_volumes_are_empty() {
-    let suggested = |nodes| last_resort("prodmq", &weighed(nodes));
-    let mut lost = nodes("4.0-kill9-all");
-    blank(&mut lost, &[0, 1, 2]);
-    assert!(suggested(lost).unwrap().to_string().contains("mqctl rebuild prodmq"));
-    for count in [1, 2] {
-        let known = nodes("4.0-kill9-all").into_iter().take(count).collect();
-        assert_eq!(suggested(known), None, "{count} of 3 members");
-    }
 }
 
 #[test]
@@ -338,7 +262,7 @@ fn repairs_a_failed_upgrade_after_a_full_shutdown() {
     assert!(told.contains("-> repair            boot all brokers on Khepri"), "{told}");
     assert_eq!(
         told.matches("belong to different metadata stores; use `repair`").count(),
-        5,
+        6,
         "{told}"
     );
     let repair = rung(&evidence, Strategy::Repair, None).details.unwrap().repair.unwrap();
@@ -388,6 +312,7 @@ fn recommends_only_the_repair_after_a_failed_upgrade_to_4_3() {
        force-boot        refused: a normal recovery would make the damage worse; use `repair`
        khepri-standalone refused: a normal recovery would make the damage worse; use `repair`
     -> repair            boot all brokers on Khepri, which now holds the metadata: loses nothing
+       give-up           refused: a normal recovery would make the damage worse; use `repair`
     ");
     let repair = rung(&evidence, Strategy::Repair, None).details.unwrap().repair.unwrap();
     assert_snapshot!(repair.file(), @"

@@ -17,6 +17,8 @@ use stand_in::Call;
 fn come_up(world: &World) {
     let mut set = stateful_set("Parallel", true);
     set["status"]["readyReplicas"] = json!(3);
+    set["status"]["updateRevision"] = json!("latest");
+    set["status"]["currentRevision"] = json!("latest");
     world.object("statefulset.prodmq", &set);
 
     for name in PODS {
@@ -63,7 +65,9 @@ fn recreates_unscheduled_pods() {
     for pod in PODS {
         world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS, &[], ""));
     }
-    world.object("pod.prodmq-1", &objects::pod("prodmq-1", &objects::unscheduled()));
+    let mut pod = objects::pod("prodmq-1", &objects::unscheduled());
+    pod["metadata"]["labels"]["controller-revision-hash"] = "earlier".into();
+    world.object("pod.prodmq-1", &pod);
     come_up(&world);
     let run = world.run(&AUTO).assert_exit(0);
     let made_anew = |call: &&Call| call.args.contains(&"10".to_owned()) && call.verb() == "delete";

@@ -138,7 +138,7 @@ fn unusable_journals() -> Vec<Value> {
     let mut cut_off = objects::journal(&json!({}));
     cut_off["data"]["journal.json"] = r#"{"operation":"#.into();
     let mut newer = objects::journal(&json!({"somethingNew": true}));
-    newer["data"]["format"] = "3".into();
+    newer["data"]["format"] = "4".into();
 
     let mut other_pod = recovery(&stateful_set("Parallel", false));
     other_pod["details"]["lost"] = json!(["database-0"]);

@@ -14,7 +14,8 @@ use crate::engine::{Impact, Task, wait};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
-use crate::rabbitmq::queues::{self, QueueOverview};
+use crate::rabbitmq::pod_of;
+use crate::rabbitmq::queues::{self, Queue, QueueOverview};
 use crate::system::units::{count, format_number, named};
 use crate::text::{Text, mqctl};
 
@@ -65,21 +66,37 @@ impl Task for WaitForQueueLeaders {
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let list_queues = queues::list_with_counts(&run.plan.target, &self.pod);
+        let absent = &run.report.absent;
+        let mut pods = std::iter::once(&self.pod).chain(&run.plan.names.pods);
+        let pod = pods.find(|pod| !absent.contains(pod)).unwrap_or(&self.pod);
+        let needs_absent = |queue: &&Queue| {
+            let present = queue.members.iter().filter(|it| !absent.contains(&pod_of(it)));
+            !queue.is_majority(present.count())
+        };
+
+        let list_queues = queues::list_with_counts(&run.plan.target, pod);
+        let mut down: Vec<String> = Vec::new();
         let mut overview = QueueOverview::default();
         let has_leaders = wait::poll(run, run.plan.short_timeout(LIMIT), || {
             let reply = run.run(&list_queues)?;
             let Ok(answer) = queues::read(&reply) else { return Ok(Some(false)) };
+            down = answer.queues.iter().filter(needs_absent).map(Queue::title).collect();
             overview = answer.into();
+            overview.leaderless.retain(|queue| !down.contains(queue));
             Ok(Some(overview.leaderless.is_empty()))
         })?;
         if !has_leaders {
-            return Err(leaderless_error(&self.pod, &overview).into());
+            return Err(leaderless_error(pod, &overview).into());
         }
 
         let counts = run.report.output::<CountCheck>();
+        let state = if down.is_empty() {
+            "each with a leader".to_owned()
+        } else {
+            format!("{} down", down.len())
+        };
         let mut message = format!(
-            "{}, each with a leader, {}",
+            "{}, {state}, {}",
             count(overview.queues.len(), "queue"),
             count(overview.messages, "message")
         );
@@ -89,6 +106,7 @@ impl Task for WaitForQueueLeaders {
         run.progress.message(&message);
 
         counts.is_loss_confirmed = run.plan.impact() == Impact::Destructive;
+        counts.down = down;
         counts.after = Some(overview);
         Ok(())
     }
@@ -113,6 +131,8 @@ pub(crate) struct CountCheck {
     pub(crate) after: Option<QueueOverview>,
     /// The user confirmed a plan that deletes data, so unreplicated queues may be missing.
     pub(crate) is_loss_confirmed: bool,
+    /// The queues that need a broker that couldn't start.
+    down: Vec<String>,
 }
 
 impl CountCheck {
@@ -172,9 +192,16 @@ impl TaskOutput for CountCheck {
     /// Warns about missing queues and messages. A lower count doesn't necessarily mean a loss,
     /// because clients may have consumed messages during the recovery.
     fn warnings(&self) -> Vec<String> {
-        let (Some(before), Some(after)) = (&self.before, &self.after) else { return Vec::new() };
         let mut warnings = Vec::new();
+        if !self.down.is_empty() {
+            let queues = count(self.down.len(), "queue");
+            warnings.push(format!(
+                "{queues} will be down until all brokers are back or given up: {}",
+                quoted(&self.down)
+            ));
+        }
 
+        let (Some(before), Some(after)) = (&self.before, &self.after) else { return warnings };
         let missing = self.missing();
         if !missing.is_empty() {
             let expected = if self.has_losses() { "" } else { ", as expected for lost volumes" };
@@ -220,7 +247,7 @@ mod tests {
                 messages,
             })
         };
-        let counted = |before, after| CountCheck { before, after, is_loss_confirmed: false };
+        let counted = |before, after| CountCheck { before, after, ..CountCheck::default() };
         let all = || queues(&["/ a", "/ b"], 9);
 
         let lacks = counted(all(), queues(&["/ a", "/ new"], 9));

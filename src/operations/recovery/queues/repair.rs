@@ -17,7 +17,7 @@ use crate::live::state::ClusterState;
 use crate::profile::Release;
 use crate::rabbitmq::broker::Call;
 use crate::rabbitmq::queue_repair::{FailedRepair, Repair};
-use crate::rabbitmq::queues;
+use crate::rabbitmq::{membership, queues};
 use crate::system::units::named;
 
 /// How long to wait for elections and for the stream coordinator, which tries to start a member
@@ -95,30 +95,28 @@ impl Task for VerifyQueues {
 pub(crate) struct RestoreMembers {
     check: QueueCheck,
     expected: ExpectedHealth,
-    /// The queues' previous member counts, by virtual host and name. All other queues get as many
-    /// members as they were declared with.
-    sizes: BTreeMap<[String; 2], usize>,
 }
 
 impl RestoreMembers {
-    pub(crate) fn step(
-        release: &Release,
-        state: &ClusterState,
-        sizes: BTreeMap<[String; 2], usize>,
-    ) -> Step {
+    pub(crate) fn step(release: &Release, state: &ClusterState) -> Step {
         let check = QueueCheck::new(release, state);
         Step::changes(
             Verb::RESTORE,
             "queue members",
             "for quorum queues, streams and the stream coordinator",
         )
-        .action(Self { check, expected: ExpectedHealth::of(release), sizes })
+        .action(Self { check, expected: ExpectedHealth::of(release) })
+        .unless_absent(&release.names.pods)
     }
 }
 
 impl Task for RestoreMembers {
     fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
-        vec![Repair::Add.call("", &[]).within(LIMIT).op(target, &target.first_pod())]
+        let pod = &target.first_pod();
+        vec![
+            membership::sizes_to_restore().op(target, pod),
+            Repair::Add.call("", &[]).within(LIMIT).op(target, pod),
+        ]
     }
 
     /// Ignores anything it can't repair, because a health check follows.
@@ -130,8 +128,14 @@ impl Task for RestoreMembers {
             let health = query.fetch(&run.context.tools)?;
             let reply = run.run(&queues::list(target, &target.first_pod()))?;
             let Ok(mut cluster) = queues::read(&reply) else { return Ok(Some(false)) };
+
+            let call = membership::sizes_to_restore();
+            let reply = run.run(&call.on(target, &target.first_pod()))?;
+            let Ok(sizes) = call.read(&reply).map(BTreeMap::from_iter) else {
+                return Ok(Some(false));
+            };
             for queue in &mut cluster.queues {
-                queue.size = self.sizes.get(&queue.names()).copied().unwrap_or(queue.size);
+                queue.size = sizes.get(&queue.names()).copied().unwrap_or(queue.size);
             }
 
             // The user has not agreed to any loss here.

@@ -14,6 +14,7 @@ pub(super) fn rows() -> Vec<Fault> {
         Fault {
             says: &["Forgot mq-"],
             lost_volumes: &[1, 2],
+            leaves_whole: false, // the classic queues move to the survivor
             ..Fault::new("two volumes are lost", ON_MNESIA, two_are_lost, "BOOT-MNESIA")
         },
         Fault {
@@ -33,6 +34,7 @@ pub(super) fn rows() -> Vec<Fault> {
         },
         Fault {
             lost_volumes: &[1],
+            leaves_whole: false, // the classic queues move to the survivor
             ..Fault::new(
                 "one of two volumes is lost, stable",
                 TWO_ON_STABLE,
@@ -41,8 +43,9 @@ pub(super) fn rows() -> Vec<Fault> {
             )
         },
         Fault {
-            says: &["Shrank streams"],
+            says: &["No stream lost messages"],
             lost_volumes: &[1, 2],
+            leaves_whole: false, // the classic queues move to the survivor
             ..Fault::new("two volumes are lost, Khepri", ON_KHEPRI, two_are_lost, "KHEPRI-LEADER")
         },
         Fault {
@@ -67,6 +70,7 @@ pub(super) fn rows() -> Vec<Fault> {
         },
         Fault {
             lost_volumes: &[1, 2],
+            leaves_whole: false, // the classic queues move to the survivor
             ..Fault::new(
                 "two blank brokers start with the third, Khepri",
                 ON_KHEPRI,

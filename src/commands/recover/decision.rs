@@ -1,0 +1,81 @@
+//! Asks what mqctl can't know: whether a broker will come back.
+
+use anyhow::Result;
+
+use crate::context::Context;
+use crate::diagnosis::evidence::absence::Absence;
+use crate::diagnosis::strategy::{Strategy, StrategyOption};
+use crate::operations::recovery::give_up::consequences;
+use crate::operations::recovery::outage::Outage;
+use crate::operations::recovery::selection::{SelectedStrategy, select_if_allowed};
+use crate::operations::recovery::way_forward::find_cause;
+use crate::text::{mqctl, text};
+use crate::ui::page::{Page, Table};
+use crate::ui::{output, prompt};
+
+/// Offers the choice between waiting and this lossy option. Returns `None` if the user waits.
+pub(super) fn ask(
+    context: &Context,
+    outage: &Outage,
+    option: &StrategyOption,
+) -> Result<Option<SelectedStrategy>> {
+    let selected = select_if_allowed(context, outage, option)?;
+    let lost = &selected.details.lost;
+    let missing = outage.evidence().pods_where(|node| {
+        (node.absence.is_some() || lost.contains(&node.pod)) && !node.is_given_up()
+    });
+
+    let (question, answers) = if missing.is_empty() {
+        ("Can this wait?".to_owned(), ["Yes".to_owned(), format!("No, {}", option.title())])
+    } else {
+        let them = if missing.len() == 1 { "it" } else { "them" };
+        let answers = ["Yes, or I'm not sure".to_owned(), format!("No, continue without {them}")];
+        (format!("Will {} come back?", missing.join(" or ")), answers)
+    };
+
+    let mut page = Page::new();
+    let outcomes = [
+        ["If you wait".to_owned(), if_waiting(outage)],
+        ["If you continue".to_owned(), if_continuing(outage, option, lost)],
+    ];
+    page.table(Table::new(outcomes).indent(2));
+    page.blank();
+    output::print_status_always(page);
+
+    if prompt::select(&question, &answers)? == 1 {
+        return Ok(Some(selected));
+    }
+    output::print_result(how_to_wait(context, outage));
+    Ok(None)
+}
+
+fn if_waiting(outage: &Outage) -> String {
+    let mut text = "Nothing changes and nothing is lost. mqctl shows what to fix.".to_owned();
+    if outage.evidence().nodes.iter().any(|node| node.absence == Some(Absence::SilentNode)) {
+        text += " Choose this if the volumes can move to other nodes.";
+    }
+    text
+}
+
+fn if_continuing(outage: &Outage, option: &StrategyOption, lost: &[String]) -> String {
+    if option.strategy != Strategy::GiveUp {
+        return format!("mqctl will {}. That {}.", option.title(), option.risk);
+    }
+
+    let mut sentences = consequences(&outage.queues, lost);
+    sentences.push("The newest queues and users may be lost".to_owned());
+    sentences.push("No volume is deleted.".to_owned());
+    sentences.join(". ")
+}
+
+fn how_to_wait(context: &Context, outage: &Outage) -> Page {
+    let mut page = Page::from("Nothing was changed.");
+    if let Some(cause) = find_cause(context, outage) {
+        page.line(cause.title.as_str());
+        page.append(cause.fix.page(&cause.risk).indent(2));
+    }
+
+    let recover = mqctl!["recover", outage.release.profile.name];
+    page.line(text!["If the brokers don't come back, or you change your mind: ", recover]);
+    page
+}

@@ -1,0 +1,91 @@
+//! What to tell the user when mqctl has no strategy that it may choose by itself.
+
+use super::outage::Outage;
+use crate::context::Context;
+use crate::diagnosis::causes::group_by_cause;
+use crate::diagnosis::collect::{DoctorInput, examine};
+use crate::diagnosis::evidence::Conclusion;
+use crate::diagnosis::evidence::absence::Absence;
+use crate::diagnosis::finding::Finding;
+use crate::diagnosis::rules;
+use crate::diagnosis::strategy::next_step::{NextStep, last_resort};
+use crate::error::{ErrorKind, Failure};
+use crate::live::credentials;
+use crate::live::state::BrokerPod;
+use crate::text::{Text, mqctl};
+
+/// Returns an error whose hints lead on: first the way that loses nothing, if there is one.
+pub(crate) fn refusal(context: &Context, outage: &Outage, mut message: String) -> Failure {
+    let name = &outage.release.profile.name;
+    let step = outage.next_step();
+
+    let mut hints = Vec::new();
+    if matches!(step, NextStep::Decide(_) | NextStep::FixCause)
+        && let Some(cause) = find_cause(context, outage)
+    {
+        message += &format!("\n  {}", cause.title);
+        hints.push(Text::from(&cause.fix));
+    }
+
+    hints.extend(match step {
+        NextStep::Recover(option) | NextStep::Decide(option) => {
+            Some(option.command(name).comment(format!("{}: {}", option.title(), option.risk)))
+        }
+        NextStep::ReadVolumes => {
+            let recover = mqctl!["recover", name, "--strategy", "auto"];
+            Some(recover.comment("reads the volumes with helper pods, and asks first"))
+        }
+        NextStep::FixCause => if_cause_remains(outage),
+    });
+    if hints.is_empty() {
+        hints.push(mqctl!["doctor", name].comment("explains why the brokers won't start"));
+    }
+
+    Failure { hints, ..Failure::before_changes(ErrorKind::Mismatch, message) }
+}
+
+/// Returns `doctor`'s first error whose fix isn't a recovery, without the alternatives that are.
+pub(crate) fn find_cause(context: &Context, outage: &Outage) -> Option<Finding> {
+    let release = &outage.release;
+    let secrets = &credentials::to_compare(context, release).ok()?.secrets;
+    let snapshot = examine(context, &DoctorInput { release, secrets }).ok()?;
+
+    let causes = group_by_cause(rules::findings(&snapshot)).into_iter().map(|group| group.finding);
+    let mut errors = causes.filter(Finding::is_error);
+    let cause =
+        errors.find(|it| !it.fix.runs_any(&["recover", "force-boot", "rebuild", "backup"]))?;
+    Some(Finding { fix: cause.fix.clone().without_alternatives(), ..cause })
+}
+
+/// Starting over is only suggested if no data is within reach.
+fn if_cause_remains(outage: &Outage) -> Option<Text> {
+    let evidence = &outage.readings.evidence;
+    if evidence.conclusion == Conclusion::Mixed || evidence.without_metadata().next().is_some() {
+        let explain = mqctl!["explain", "METADATA-LOST"].offline();
+        return Some(explain.comment("if an upgrade to 4.3 was refused; copy the volumes first"));
+    }
+
+    if let Some(pod) = outage.revivable().first() {
+        let force_boot = mqctl!["force-boot", outage.release.profile.name, "--broker", pod];
+        return Some(
+            force_boot
+                .comment("goes back to the brokers you gave up on, and loses everything since"),
+        );
+    }
+
+    // New volumes would run into the same quota or configuration.
+    let is_blocked = evidence.nodes.iter().any(|node| node.absence == Some(Absence::Blocked))
+        && !outage.state.pods.iter().any(BrokerPod::waits_for_volume_node);
+    if evidence.may_have_usable_data() || is_blocked || outage.has_invalid_configuration() {
+        return None;
+    }
+    if let Some(node) = evidence.unknown().find(|node| node.absence.is_none()) {
+        let pod = &node.pod;
+        return Some(
+            format!("fix what keeps mqctl from reading {pod}'s volume, then try again").into(),
+        );
+    }
+
+    let (command, loss) = last_resort(&outage.release.profile.name, &outage.state);
+    Some(command.comment(format!("last resort: {loss}")))
+}

@@ -1,0 +1,303 @@
+//! Continuing without brokers that can't start, and what comes afterward.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::cli::prompts::{at_terminal, to_the_end};
+use crate::harness::objects::{self, PODS};
+use crate::harness::world::World;
+use crate::recover::evidence::{RUNS, logged, probe};
+use crate::recover::resume::nothing_is_left;
+use crate::recover::{AUTO, stateful_set, trap};
+
+const FORCE: [&str; 6] = ["force-boot", "prodmq", "--broker", "0", "--confirm", "prodmq"];
+const CONFIRMED: [&str; 6] = ["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"];
+
+fn strand(world: &World, pod: &str) {
+    let message =
+        "0/3 nodes are available: 3 node(s) didn't match PersistentVolume's node affinity.";
+    let condition = json!({"type": "PodScheduled", "status": "False", "message": message});
+    let mut object = objects::pod(pod, &json!({"conditions": [condition]}));
+    object["spec"]["initContainers"] = json!([{"name": "start-gate"}]);
+    world.object(&format!("pod.{pod}"), &object);
+}
+
+/// `prodmq-0` is running, and the other two have lost their nodes.
+pub fn two_nodes_lost() -> World {
+    let world = trap();
+    world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::running(true)));
+    world.write("cluster/probe.prodmq-0", &probe("prodmq-0", &PODS, &[], RUNS));
+    PODS[1..].iter().for_each(|pod| strand(&world, pod));
+    world
+}
+
+pub fn given_up() -> World {
+    let world = two_nodes_lost();
+    world.run(&FORCE).assert_exit(3);
+    world
+}
+
+fn has_all_claims(world: &World) -> bool {
+    PODS.iter().all(|pod| world.path(&format!("cluster/persistentvolumeclaim.data-{pod}")).exists())
+}
+
+#[test]
+fn auto_leaves_the_decision_to_the_user() {
+    let run = two_nodes_lost().run(&CONFIRMED).assert_exit(78);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"
+    $ mqctl recover prodmq --strategy auto --confirm prodmq   [exit 78]
+    problem: only 1 of 3 brokers is running
+
+      prodmq-0   ready
+      prodmq-1   its volume is on a node that is gone or unreachable
+      prodmq-2   its volume is on a node that is gone or unreachable
+
+    error: mqctl cannot recover without a risk of loss: prodmq-1, prodmq-2 cannot start; nothing was changed
+      the volumes of prodmq-1, prodmq-2 are on nodes that are gone or unreachable
+    hint: bring the nodes back, then:
+          mqctl doctor prodmq --wait
+    hint: mqctl force-boot prodmq --broker prodmq-0
+          # continue without prodmq-1 and prodmq-2: classic queues on prodmq-1, prodmq-2 come back empty; anything stored only there is lost
+    ");
+}
+
+#[test]
+fn serves_from_the_survivor_and_keeps_all_claims() {
+    let world = two_nodes_lost();
+    assert_snapshot!(world.run(&FORCE).output(), @"
+    $ mqctl force-boot prodmq --broker 0 --confirm prodmq   [exit 3]
+    prodmq is serving clients, but not with all brokers:
+      prodmq-1, prodmq-2: given up and held back
+    To restore full redundancy later: mqctl recover prodmq
+      prodmq-0   ready
+      prodmq-1   its volume is on a node that is gone or unreachable
+      prodmq-2   its volume is on a node that is gone or unreachable
+
+    test / rabbitmq / prodmq     Recovery: continue without prodmq-1, prodmq-2
+
+      ·  Save the definitions          to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+      ~  Hold back prodmq-1, prodmq-2  until replaced; no volume is touched
+      !  Force-boot prodmq-0           DESTRUCTIVE: may lose the newest queues and users
+      !  Forget prodmq-1, prodmq-2     DESTRUCTIVE: moves all queues to the survivors
+           No known queue depends on prodmq-1, prodmq-2
+
+    warning: first make sure that every unreachable node is powered off and that any GitOps sync is suspended; otherwise the old brokers could serve clients as a second cluster
+
+    Use -v to see all 10 steps.
+
+       0.0s Saved the definitions to ~/home/.local/state/mqctl/prodmq/DATE.json
+       0.0s Held back prodmq-1, prodmq-2
+       0.0s Force-booted prodmq-0
+       0.0s Forgot prodmq-1, prodmq-2
+       0.0s prodmq-0 ready
+       0.0s Clients can connect to prodmq-0
+       0.0s `user` can log in
+       0.0s 37 queues, each with a leader, 1,204 messages
+       0.0s Checked all queues
+    ");
+    assert!(has_all_claims(&world));
+
+    world.run(&FORCE).assert_exit(3).assert_unchanged();
+}
+
+#[test]
+fn no_command_releases_the_old_members() {
+    let world = given_up();
+    for command in ["install", "upgrade", "restart", "stop", "delete", "abandon"] {
+        let run = world.run(&[command, "prodmq", "--confirm", "prodmq"]).assert_exit(78);
+        run.assert_unchanged();
+        assert_eq!(run.hint(), "mqctl recover prodmq", "{command}");
+    }
+    world.run(&["recover", "prodmq", "--strategy", "together", "--yes"]).assert_exit(78);
+}
+
+#[test]
+fn renews_a_hold_that_was_lifted() {
+    let world = given_up();
+    world.remove("cluster/configmap.prodmq-hold");
+
+    world.run(&CONFIRMED).assert_exit(3);
+    assert!(world.path("cluster/configmap.prodmq-hold").exists() && has_all_claims(&world));
+}
+
+#[test]
+fn the_hold_outlives_the_journal() {
+    let world = given_up();
+    world.remove("cluster/configmap.prodmq-mqctl-journal");
+    assert_eq!(world.journal(), Value::Null);
+
+    world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
+    world.run(&CONFIRMED).assert_exit(3);
+    assert_eq!(world.journal()["givenUp"], json!(PODS[1..]));
+}
+
+#[test]
+fn a_forged_journal_costs_no_running_broker() {
+    let world = World::installed();
+    for pod in PODS {
+        world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS, &[], RUNS));
+        world.write(&format!("cluster/log.{pod}"), &logged(pod, "Server startup complete"));
+    }
+    world.record_recovery("give-up");
+    world.record("givenUp", &json!(PODS[1..]));
+
+    world.run(&AUTO).assert_exit(0);
+    assert!(has_all_claims(&world) && world.journal()["givenUp"].is_null());
+}
+
+#[test]
+fn goes_back_to_the_old_brokers_if_the_survivor_is_lost() {
+    let world = given_up();
+    strand(&world, "prodmq-0");
+    let held = json!({"initContainerStatuses": [{"name": "start-gate", "state": {"running": {}}}]});
+    for pod in &PODS[1..] {
+        world.object(&format!("pod.{pod}"), &objects::pod(pod, &held));
+    }
+
+    let refusal = world.run(&CONFIRMED).assert_exit(78);
+    let command: Vec<&str> = refusal.hint_with("force-boot").split(' ').skip(1).collect();
+    let plan = world.run(&[&command[..], &["--dry-run"]].concat()).assert_exit(0);
+    assert!(plan.stdout.contains("continue without prodmq-0"), "{plan}");
+}
+
+#[test]
+fn replacing_the_volumes_takes_its_own_confirmation() {
+    let world = given_up();
+    let replace = ["recover", "prodmq", "--strategy", "replace"];
+    assert_eq!(
+        world.run(&CONFIRMED).assert_exit(78).hint(),
+        format!("mqctl {}", replace.join(" "))
+    );
+    assert_snapshot!(world.run(&[&replace[..], &["--yes"]].concat()).output(), @"
+    $ mqctl recover prodmq --strategy replace --yes   [exit 64]
+    test / rabbitmq / prodmq     Recovery: replace prodmq-1, prodmq-2
+
+      ·  Save the definitions        to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+      !  Replace prodmq-1, prodmq-2  DESTRUCTIVE: loses whatever only they had
+           The other brokers keep serving clients
+      !  Delete PVC data-prodmq-1    DESTRUCTIVE
+      !  Delete PVC data-prodmq-2    DESTRUCTIVE
+      ~  Start prodmq-1, prodmq-2    with empty volumes
+      ~  Restore queue members       for quorum queues, streams and the stream coordinator
+
+    Use -v to see all 14 steps.
+
+    error: this deletes data and needs confirmation, but mqctl is not running interactively; nothing was changed
+    hint: review the plan with --dry-run, then confirm with --confirm prodmq
+    see: mqctl explain CONSENT
+    ");
+
+    world.run(&[&replace[..], &["--confirm", "prodmq"]].concat()).assert_exit(0);
+    nothing_is_left(&world);
+    assert_eq!(world.journal()["givenUp"], Value::Null);
+}
+
+#[test]
+fn finishes_after_each_kill_without_deleting_a_claim() {
+    World::after_each_kill_before_exit(3, two_nodes_lost, &FORCE, |world| {
+        world.run(&FORCE).assert_exit(3);
+        assert_eq!(world.journal()["recovery"]["isServing"], true);
+        assert!(has_all_claims(world));
+    });
+}
+
+#[test]
+fn adds_a_gate_to_a_chart_without_one() {
+    let world = two_nodes_lost();
+    world.object("statefulset.prodmq", &stateful_set("OrderedReady", false));
+
+    let run = world.run(&FORCE).assert_exit(3);
+    let calls = run.plan_changes();
+    let set = calls.iter().find(|call| call.fits("*--field-manager helm*")).unwrap().input();
+    assert_eq!(set["spec"]["template"]["spec"]["initContainers"][0]["name"], "start-gate");
+    assert_eq!(set["spec"]["updateStrategy"]["type"], "OnDelete");
+}
+
+#[test]
+fn waiting_is_the_default_answer_and_shows_the_fix() {
+    let world = two_nodes_lost();
+    let mut session = at_terminal(&world, &["recover", "prodmq"]);
+    session.exp_string("No, continue without them").unwrap();
+    session.send_line("").unwrap();
+
+    let (words, code) = to_the_end(session);
+    assert!(code == 0 && words.contains("bring the nodes back"), "{words}");
+    assert_eq!(world.journal()["recovery"], Value::Null);
+}
+
+#[test]
+fn a_lossless_start_finishes_without_the_absent_broker() {
+    let world = trap();
+    strand(&world, "prodmq-0");
+    world.remove("chart/pod.prodmq-0");
+
+    let run = world.run(&[&AUTO[..], &["-o", "json"]].concat()).assert_exit(3);
+    assert!(run.json()["absent"]["prodmq-0"].is_string(), "{run}");
+    nothing_is_left(&world);
+}
+
+#[test]
+fn suggests_a_rebuild_if_all_data_is_out_of_reach() {
+    let world = two_nodes_lost();
+    strand(&world, "prodmq-0");
+    assert_eq!(world.run(&AUTO).assert_exit(78).hint_with("rebuild"), "mqctl rebuild prodmq");
+}
+
+#[test]
+fn a_failed_safety_copy_takes_separate_consent() {
+    let world = trap();
+    let failed = json!({"phase": "Failed", "message": "no room"});
+    world.write("cluster/helper-status.0", &failed.to_string());
+
+    let run = world.run(&FORCE).assert_exit(1);
+    assert!(run.hint_with("--no-helper-pods").starts_with("mqctl force-boot prodmq"));
+
+    let mut session = at_terminal(&world, &FORCE);
+    session.exp_string("Force the boot without one?").unwrap();
+    session.send_line("y").unwrap();
+    let (words, code) = to_the_end(session);
+    assert!(code == 0 && words.contains("Skipped the safety copy"), "{words}");
+}
+
+#[test]
+fn a_record_only_blocks_a_deploy_while_something_is_left_to_undo() {
+    let records: [fn(&World); 2] = [
+        |world| world.record("operation", &json!("backup")),
+        |world| world.record_recovery("force-boot"),
+    ];
+    for record in records {
+        let world = World::installed();
+        record(&world);
+        let report = |stopped: Value| {
+            for pod in PODS {
+                let mut status = objects::broker_status(pod);
+                status["impaired"] = json!({
+                    "brokers": status["members"], "running": status["members"], "silent": [],
+                    "stoppedVhosts": stopped, "queues": [],
+                });
+                world.object(&format!("answer.{pod}"), &status);
+            }
+        };
+
+        report(json!([{"vhost": "/", "broker": "rabbit@prodmq-1"}]));
+        world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
+
+        report(json!([]));
+        world.run(&["status", "prodmq"]).assert_exit(0);
+        world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
+        assert!(world.journal()["operation"].is_null() && world.journal()["recovery"].is_null());
+    }
+}
+
+#[test]
+fn a_passing_error_costs_no_volume() {
+    let world = given_up();
+    let mut claim = objects::claim("data-prodmq-1");
+    claim["spec"]["volumeName"] = json!("old");
+    world.object("persistentvolumeclaim.data-prodmq-1", &claim);
+    world.fail_times("*patch persistentvolume old*", 9, "Error from server: etcdserver: no leader");
+
+    let run = world.run(&["recover", "prodmq", "--strategy", "replace", "--confirm", "prodmq"]);
+    assert!(run.stderr.contains("no leader") && has_all_claims(&world), "{run}");
+}
