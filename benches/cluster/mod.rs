@@ -4,6 +4,7 @@
 //! `benches/run --all` runs them and copies each line that starts with `figure` into its table.
 
 mod large_import;
+mod lost_majority;
 mod recovery_time;
 mod start_gate;
 
@@ -13,7 +14,7 @@ pub(crate) fn tests() -> Vec<Test> {
     if std::env::var_os("MQCTL_BENCH_CLUSTER").is_none() {
         return Vec::new();
     }
-    [recovery_time::tests(), start_gate::tests(), large_import::tests()]
+    [recovery_time::tests(), lost_majority::tests(), start_gate::tests(), large_import::tests()]
         .into_iter()
         .flatten()
         .map(Test::alone)
