@@ -49,7 +49,10 @@ fn call_function(
         "mqctl_queues:list" => queues(cluster, input["withCounts"] == true),
         "mqctl_dead_letters:at_risk" => json!({"total": 0, "queues": []}),
         "mqctl_contents:read" => contents(cluster, release),
-        "mqctl_activity:sample" | "mqctl_clients:list" | "mqctl_repair:repair" => json!([]),
+        "mqctl_activity:sample"
+        | "mqctl_clients:list"
+        | "mqctl_repair:repair"
+        | "mqctl_members:sizes_to_restore" => json!([]),
         "mqctl_origins:list" => json!({"possible": ["invoices", "orders"], "next": []}),
         "mqctl_move:move" => json!({"moved": input["limit"]}),
         "mqctl_users:write" => json!({"problem": null}),
@@ -107,7 +110,6 @@ fn call_function(
         }
 
         "mqctl_cluster:evidence" => json!({"running": true}),
-        "mqctl_members:sizes_to_restore" => json!([]),
         "mqctl_survivors:boot" => {
             cluster.create_pod(&format!("pod.{pod}"));
             ok

@@ -8,6 +8,7 @@ use crate::diagnosis::evidence::Conclusion;
 use crate::diagnosis::evidence::absence::Absence;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::rules;
+use crate::diagnosis::strategy::Strategy;
 use crate::diagnosis::strategy::next_step::{NextStep, last_resort};
 use crate::error::{ErrorKind, Failure};
 use crate::live::credentials;
@@ -19,12 +20,17 @@ pub(crate) fn refusal(context: &Context, outage: &Outage, mut message: String) -
     let name = &outage.release.profile.name;
     let step = outage.next_step();
 
+    let doctor = mqctl!["doctor", name].comment("explains why the brokers won't start");
+
     let mut hints = Vec::new();
     if matches!(step, NextStep::Decide(_) | NextStep::FixCause)
         && let Some(cause) = find_cause(context, outage)
     {
         message += &format!("\n  {}", cause.title);
         hints.push(Text::from(&cause.fix));
+    } else if matches!(&step, NextStep::Decide(option) if option.strategy == Strategy::Replace) {
+        // Clients are being served, so there's time to look before discarding anything.
+        hints.push(doctor.clone());
     }
 
     hints.extend(match step {
@@ -38,7 +44,7 @@ pub(crate) fn refusal(context: &Context, outage: &Outage, mut message: String) -
         NextStep::FixCause => if_cause_remains(outage),
     });
     if hints.is_empty() {
-        hints.push(mqctl!["doctor", name].comment("explains why the brokers won't start"));
+        hints.push(doctor);
     }
 
     Failure { hints, ..Failure::before_changes(ErrorKind::Mismatch, message) }

@@ -194,6 +194,7 @@ fn does_not_repeat_a_strategy_that_did_not_help() {
 
     let run = world.run(&[&AUTO[..], &["--timeout", "1s"]].concat()).assert_exit(78);
     assert!(run.stderr.contains("and prodmq-1 still cannot start"), "{run}");
+    assert!(run.stderr.contains("mqctl doctor prodmq"), "{run}");
     world
         .run(&["recover", "prodmq", "--strategy", "together", "--yes", "--timeout", "1s"])
         .assert_exit(3);
