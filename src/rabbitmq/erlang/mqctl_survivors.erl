@@ -42,7 +42,8 @@ unblock(_UsesKhepri, Survivors, Lost) ->
 
 
 %% A booting broker deletes its mirrors' messages unless it's recorded as their leader. The boot keeps
-%% waiting for the other tables in the meantime.
+%% waiting for the other tables in the meantime. A mirror that stopped cleanly is no longer listed as
+%% recoverable, although it still has its files, so this broker is always a candidate.
 %% Source: RabbitMQ 3 documentation, Classic Queue Mirroring, "Loss of a Leader While All Mirrors are Stopped".
 promote_mirrors(Survivors, Lost) ->
     yes = mnesia:force_load_table(rabbit_durable_queue),
@@ -50,7 +51,7 @@ promote_mirrors(Survivors, Lost) ->
       || Queue <- ets:tab2list(rabbit_durable_queue),
          mqctl_queues:type(Queue) =:= classic,
          lists:member(amqqueue:qnode(Queue), Lost),
-         [Mirror | _] <- [[ Broker || Broker <- amqqueue:get_recoverable_slaves(Queue), lists:member(Broker, Survivors) ]] ].
+         [Mirror | _] <- [[ Broker || Broker <- amqqueue:get_recoverable_slaves(Queue) ++ [node()], lists:member(Broker, Survivors) ]] ].
 
 
 %% Makes every queue available without the lost brokers, and then forgets those. A queue that has no
