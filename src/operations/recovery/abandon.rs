@@ -2,9 +2,11 @@
 //! available or a low memory limit. Until then, an upgrade can't apply a corrected profile.
 
 use super::{Recovery, RecoveryInput};
+use crate::diagnosis::evidence::BrokerEvidence;
 use crate::diagnosis::strategy::{Request, Strategy, evaluate};
 use crate::engine::{Action, Impact, Plan, Step, Verb};
 use crate::error::Failure;
+use crate::live::state::PodState;
 use crate::text::{Text, mqctl, text};
 
 /// Plans to revert the changes made by an interrupted recovery. It starts all brokers but doesn't
@@ -17,7 +19,10 @@ pub fn abandon(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
 
     // Ordered pods wait for each other instead of loading stale metadata.
     let mut loss = loss_warning(input);
-    let stays_ordered = loss.take_if(|_| recovery.afterward != recovery.desired).is_some();
+    let stays_ordered = loss.is_some() && recovery.afterward != recovery.desired;
+    if stays_ordered && recovery.is_ordered_start_safe() {
+        loss = None;
+    }
 
     let mut steps = Vec::new();
     steps.extend(recovery.restore_secrets()?);
@@ -57,8 +62,19 @@ pub fn abandon(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
 }
 
 impl Recovery<'_> {
+    /// The order doesn't apply to a pod that stays although its broker has yet to boot. Nor does a
+    /// blank broker wait for its peers.
+    fn is_ordered_start_safe(&self) -> bool {
+        let out_of_order = self.pods_where(|pod| {
+            let stays = matches!(pod.state, PodState::Ready | PodState::NodeLost);
+            stays && !self.serves_clients(&pod.name)
+        });
+        out_of_order.is_empty() && !self.evidence.nodes.iter().any(BrokerEvidence::is_blank)
+    }
+
     fn back_to_ordered(&self) -> Vec<Step> {
-        let step = Step::changes(Verb::RESTORE, "ordered startup", "recreates the StatefulSet");
+        let detail = "recreates the StatefulSet and the pods that aren't ready";
+        let step = Step::changes(Verb::RESTORE, "ordered startup", detail);
 
         let mut steps = Vec::from_iter(self.remove_leftover_force_load());
         steps.push(self.recreate_statefulset(step, &self.afterward, |_| false));

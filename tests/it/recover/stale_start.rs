@@ -2,7 +2,8 @@
 
 use serde_json::json;
 
-use crate::harness::objects::PODS;
+use crate::charts::external::speak;
+use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
 use crate::recover::evidence::{RUNS, WAITS, logged, probe};
 use crate::recover::{AUTO, stateful_set, story, trap};
@@ -80,4 +81,32 @@ fn reports_a_boot_that_got_ahead_of_the_recovery() {
     let run = world.run(&AUTO).assert_exit(3);
     assert!(run.stderr.contains("loaded the older metadata of `prodmq-0`"), "{run}");
     world.run(&AUTO).assert_exit(0);
+}
+
+/// An interrupted recovery has created all pods of an ordered release.
+fn left_parallel() -> World {
+    let world = trap();
+    speak(&world, "stable", "");
+    world.object("statefulset.prodmq", &stateful_set("OrderedReady", false));
+    world.record_recovery("together");
+    world.object("statefulset.prodmq", &stateful_set("Parallel", false));
+    world
+}
+
+#[test]
+fn abandon_deletes_the_waiting_pods_before_it_restores_the_order() {
+    let story = story(&left_parallel().run(&["abandon", "prodmq", "--yes"]).assert_exit(0));
+
+    let steps = ["pod/prodmq-0 pod/prodmq-1 pod/prodmq-2", r#"StatefulSet: "OrderedReady""#];
+    assert!(steps.map(|step| story.find(step).expect(&story)).is_sorted(), "{story}");
+}
+
+#[test]
+fn abandon_needs_the_release_name_if_a_waiting_pod_stays() {
+    // Without a readiness probe, a pod is ready while its broker waits.
+    let world = left_parallel();
+    world.object("pod.prodmq-1", &objects::pod("prodmq-1", &objects::running(true)));
+
+    let run = world.run(&["abandon", "prodmq", "--yes"]).assert_exit(64);
+    assert!(run.stderr.contains("can lose data"), "{run}");
 }
