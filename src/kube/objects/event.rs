@@ -44,6 +44,13 @@ impl Event {
         (self.r#type == "Warning" || is_unbound) && !is_retry
     }
 
+    /// Excludes a volume that is still attached to its previous node, because Kubernetes moves it
+    /// within minutes.
+    pub(crate) fn is_volume_failure(&self) -> bool {
+        matches!(self.reason.as_str(), "FailedAttachVolume" | "FailedMount")
+            && !self.message.starts_with("Multi-Attach error")
+    }
+
     pub(crate) fn is_failed_probe(&self) -> bool {
         self.reason == "Unhealthy"
     }

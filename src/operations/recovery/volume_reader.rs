@@ -17,14 +17,15 @@ use crate::engine::report::TaskOutput;
 use crate::engine::{Plan, Step, Task, Verb, wait};
 use crate::kube::helper_pod::{self, HelperPod, Stage};
 use crate::kube::kubectl;
-use crate::kube::objects::Kind;
 use crate::kube::objects::rabbitmq_cluster::rendered_stateful_set;
+use crate::kube::objects::{self, Event, Kind};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::preview::render::render_chart;
 use crate::live::state::{BrokerPod, ClusterState};
 use crate::profile::Release;
 use crate::system::process::StdinPart;
+use crate::system::timestamp::Timestamp;
 use crate::system::{clock, units, yaml};
 use crate::text::text;
 use crate::ui::output;
@@ -32,6 +33,10 @@ use crate::ui::output;
 /// How long to wait for the helper pods. They usually take three seconds, but if a volume's node is
 /// down, its helper pod never starts.
 const LIMIT: Duration = Duration::from_secs(60);
+
+/// How long a healthy volume may take to attach. Kubernetes waits six minutes before it takes one
+/// away from a lost node.
+const ATTACH_SECONDS: i64 = 600;
 
 const PAUSE: Duration = Duration::from_millis(500);
 
@@ -131,6 +136,7 @@ fn plan(
     let task = ReadVolumes {
         create: kubectl::create(&release.target, Kind::Pod, vec![StdinPart::Text(list)]),
         helpers: helpers.iter().filter_map(name_of).collect(),
+        pending_since: pods.iter().map(|pod| creation_time(state, pod)).collect(),
     };
 
     let object = match helpers.len() {
@@ -149,6 +155,11 @@ fn plan(
         only_reads_data: true,
         ..Plan::new(command, release, state, steps)
     }
+}
+
+fn creation_time(state: &ClusterState, pod: &str) -> Option<Timestamp> {
+    let pod = state.pods.iter().find(|it| it.name == pod)?;
+    Timestamp::read(&pod.object.metadata.creation_timestamp)
 }
 
 /// Plans to delete helper pods left by an earlier mqctl process. Only the Lease guarantees that no
@@ -220,6 +231,8 @@ fn render_stateful_set(context: &Context, request: &ReadRequest<'_>) -> Option<V
 struct ReadVolumes {
     create: Op,
     helpers: Vec<String>,
+    /// For each helper pod, when the broker's own pod was created, if it exists.
+    pending_since: Vec<Option<Timestamp>>,
 }
 
 impl Task for ReadVolumes {
@@ -233,7 +246,7 @@ impl Task for ReadVolumes {
 
         let reply = context.tools.run(self.create.command())?;
         let outputs = if reply.success() {
-            collect_output(run, &self.helpers)
+            collect_output(run, self)
         } else {
             // A policy that rejects helper pods may well admit the brokers. So may a quota that had
             // room for some of them.
@@ -273,7 +286,8 @@ impl TaskOutput for VolumeOutputs {}
 
 /// Waits until the helper pods have printed everything. Their output is complete a second or two
 /// before Kubernetes reports that they've exited.
-fn collect_output(run: &Execution<'_>, helpers: &[String]) -> Result<Vec<Result<String, Unread>>> {
+fn collect_output(run: &Execution<'_>, task: &ReadVolumes) -> Result<Vec<Result<String, Unread>>> {
+    let ReadVolumes { helpers, pending_since, .. } = task;
     let context = run.context;
     let target = &run.plan.target;
     let read_logs = || -> Result<Vec<String>> {
@@ -315,20 +329,34 @@ fn collect_output(run: &Execution<'_>, helpers: &[String]) -> Result<Vec<Result<
         return Err(failure.hint("use a --timeout of at least 1m").into());
     }
 
-    let outputs = helpers.iter().zip(texts).map(|(helper, text)| {
+    let mut events = Vec::new();
+    if !is_done {
+        let listed = context.tools.read(&kubectl::list_all(target, "events"));
+        events = objects::read_all(&listed.visible())?;
+    }
+    let now = Timestamp(context.now().as_second());
+
+    let outputs = helpers.iter().zip(texts).zip(pending_since).map(|((helper, text), since)| {
         if !text.is_empty() {
             return Ok(text);
         }
-        let absence = pods.iter().find(|pod| pod.name == *helper).and_then(absence_like);
+        let is_overdue = since.is_some_and(|since| since.plus(ATTACH_SECONDS) < now);
+        let pod = pods.iter().find(|pod| pod.name == *helper);
+        let absence = pod.and_then(|pod| absence_like(pod, &events, is_overdue));
         Err(Unread { reason: explain_no_output(helper, &pods), absence })
     });
     Ok(outputs.collect())
 }
 
-/// A helper pod that is still waiting for its container can't get at the volume.
-fn absence_like(helper: &BrokerPod) -> Option<Absence> {
+/// A helper pod that is still starting may just be slow. It only counts against the broker if
+/// Kubernetes reports a failure, or if the broker's own pod `is_overdue`.
+fn absence_like(helper: &BrokerPod, events: &[Event], is_overdue: bool) -> Option<Absence> {
+    let mut own_events = events.iter().filter(|event| event.is_about(&helper.object.metadata));
+    let has_failed = helper.obstacle().is_some() || own_events.any(Event::is_volume_failure);
+
     let is_starting = Stage::of(&helper.object.status) == Stage::Starting;
-    Absence::of_pod(helper).or(is_starting.then_some(Absence::Blocked))
+    let is_stuck = is_starting && (has_failed || is_overdue);
+    Absence::of_pod(helper).or(is_stuck.then_some(Absence::Blocked))
 }
 
 fn explain_no_output(helper: &str, pods: &[BrokerPod]) -> String {
@@ -340,6 +368,9 @@ fn explain_no_output(helper: &str, pods: &[BrokerPod]) -> String {
     // This is where the kubelet reports that the node doesn't have enough resources for the pod.
     match pod.and_then(|pod| pod.status.message.as_ref()) {
         Some(why) => format!("helper pod `{helper}` did not run: {why}"),
+        None if pod.is_some_and(|pod| Stage::of(&pod.status) == Stage::Starting) => {
+            format!("helper pod `{helper}` did not start in time; try again in a few minutes")
+        }
         None => format!("helper pod `{helper}` produced no output"),
     }
 }
@@ -364,4 +395,30 @@ fn delete_helper_pods(context: &Context, target: &Target, helpers: &[String]) ->
         ]);
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_volume_is_no_reason_to_give_up_on_its_broker() {
+        let pending = json!({"metadata": {"name": "reader-1"}, "status": {"phase": "Pending"}});
+        let helper = BrokerPod::read(&pending, helper_pod::CONTAINER).unwrap();
+        let after_event = |pod: &str, message: &str| {
+            let event = json!({
+                "involvedObject": {"name": pod},
+                "reason": "FailedAttachVolume",
+                "message": message,
+            });
+            absence_like(&helper, &[serde_json::from_value(event).unwrap()], false)
+        };
+
+        assert_eq!(absence_like(&helper, &[], false), None);
+        assert_eq!(after_event("reader-1", "Multi-Attach error for volume"), None);
+        assert_eq!(after_event("reader-2", "AttachVolume.Attach failed"), None);
+
+        assert_eq!(after_event("reader-1", "AttachVolume.Attach failed"), Some(Absence::Blocked));
+        assert_eq!(absence_like(&helper, &[], true), Some(Absence::Blocked));
+    }
 }
