@@ -201,16 +201,19 @@ forget(#{<<"broker">> := Name}) ->
 -spec record_sizes() -> ok.
 record_sizes() ->
     Larger = [ {mqctl_queues:names(Queue), Size} || {Queue, Size} <- current_sizes(), Size > mqctl_queues:declared_size(Queue) ],
-    write_sizes(lists:usort(Larger ++ read_sizes())).
+    {Recorded, Brokers} = read_sizes(),
+    lists:member(node(), Brokers) andalso write_sizes(lists:usort(Larger ++ Recorded)),
+    ok.
 
 
 %% Returns `[[Vhost, Name], Size]` for each queue that is smaller than any broker has recorded, in
-%% ascending order. Deletes the records once there are none.
+%% ascending order. Once there are none, deletes the records that it could read.
 -spec sizes_to_restore(map()) -> [list()].
 sizes_to_restore(_Input) ->
     Current = maps:from_list([ {mqctl_queues:names(Queue), Size} || {Queue, Size} <- current_sizes() ]),
-    Pending = [ {Names, Size} || {Names, Size} <- read_sizes(), maps:get(Names, Current, Size) < Size ],
-    Pending =:= [] andalso [ on_sizes_file(Broker, delete, []) || Broker <- [node() | nodes()] ],
+    {Recorded, Brokers} = read_sizes(),
+    Pending = [ {Names, Size} || {Names, Size} <- Recorded, maps:get(Names, Current, Size) < Size ],
+    Pending =:= [] andalso [ on_sizes_file(Broker, delete, []) || Broker <- Brokers ],
     lists:map(fun erlang:tuple_to_list/1, Pending).
 
 
@@ -218,15 +221,25 @@ current_sizes() ->
     [ {Queue, length(mqctl_versions:member_brokers(Queue))} || Queue <- mqctl_queues:shared(), lists:member(mqctl_queues:type(Queue), [quorum, stream]) ].
 
 
+%% Also returns the brokers whose records are included. Any other record must be left for a later call.
 read_sizes() ->
-    Files = [ on_sizes_file(Broker, read_file, []) || Broker <- [node() | nodes()] ],
-    lists:usort([ Entry || {ok, Bytes} <- Files, Entry <- mqctl_errors:or_else(fun() -> binary_to_term(Bytes) end, []) ]).
+    Records = [ {Broker, Sizes} || Broker <- [node() | nodes()], {ok, Sizes} <- [read_sizes(Broker)] ],
+    {Brokers, Lists} = lists:unzip(Records),
+    {lists:usort(lists:append(Lists)), Brokers}.
+
+
+%% A file that a full disk cut short counts as empty, because no later call could decode it either.
+read_sizes(Broker) ->
+    case on_sizes_file(Broker, read_file, []) of
+        {ok, Bytes} -> {ok, mqctl_errors:or_else(fun() -> binary_to_term(Bytes) end, [])};
+        {error, enoent} -> {ok, []};
+        _ -> unreadable
+    end.
 
 
 %% A full disk must not stop a recovery.
 write_sizes(Sizes) ->
-    Sizes =/= [] andalso on_sizes_file(node(), write_file, [term_to_binary(Sizes), [sync]]),
-    ok.
+    Sizes =/= [] andalso on_sizes_file(node(), write_file, [term_to_binary(Sizes), [sync]]).
 
 
 %% The serial file is in the broker's data directory on all versions.
