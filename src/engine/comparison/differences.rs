@@ -60,7 +60,7 @@ impl<'a> Differences<'a> {
 
         match (self.before.contents(), self.after.contents()) {
             (Some(before), Some(after)) => {
-                self.has_other_database = after.database.differs_from(&before.database);
+                self.has_other_database = self.is_database_replaced();
 
                 // A crash during this start also adds a boot, and must not excuse a loss.
                 if after.database.has_booted_twice_since(&before.database)
@@ -92,6 +92,11 @@ impl<'a> Differences<'a> {
             comparison.unread.push(warning.to_owned());
         }
         comparison
+    }
+
+    fn is_database_replaced(&self) -> bool {
+        let both = self.before.contents().zip(self.after.contents());
+        both.is_some_and(|(before, after)| after.database.differs_from(&before.database))
     }
 
     /// Whether anything that is missing could have been removed on purpose.
@@ -290,6 +295,8 @@ impl<'a> Differences<'a> {
             Balance::Unclear(InconclusiveReason::Expired)
         } else if overflowed >= needed || (has_limit && has_gaps && has_messages) {
             Balance::Unclear(InconclusiveReason::Overflowed)
+        } else if self.coverage == Coverage::MissedRestart && !self.is_database_replaced() {
+            Balance::Unclear(InconclusiveReason::MissedRestart)
         } else {
             Balance::Short
         }

@@ -109,6 +109,7 @@ pub(super) enum InconclusiveReason {
     Overflowed,
     #[serde(rename = "usedSinceShutdown")]
     Unwatched,
+    MissedRestart,
 }
 
 impl Comparison {
@@ -132,7 +133,11 @@ impl Comparison {
         }
         for (reason, queues) in earlier.inconclusive {
             for queue in &queues {
-                if !self.inconclusive.values().any(|known| known.contains(queue)) {
+                let is_lost = self
+                    .missing
+                    .iter()
+                    .any(|it| matches!(it, Missing::Messages { queue: lost, .. } if lost == queue));
+                if !is_lost && !self.inconclusive.values().any(|known| known.contains(queue)) {
                     self.mark_inconclusive(reason, queue);
                 }
             }
@@ -253,6 +258,10 @@ impl Comparison {
                 InconclusiveReason::Overflowed => {
                     format!("{queues} shrank; a length limit may have dropped the messages")
                 }
+                InconclusiveReason::MissedRestart => format!(
+                    "{queues} shrank while mqctl wasn't watching, and after a restart it can't \
+                     tell whether clients consumed the messages"
+                ),
                 InconclusiveReason::Unwatched => {
                     format!("{queues} shrank or disappeared, but the brokers have run since the shutdown")
                 }

@@ -21,6 +21,8 @@ pub(super) enum Coverage {
     Watched,
     /// A recent run was interrupted, and its later samples are lost.
     Interrupted,
+    /// On top of that, a broker has stopped since, and taken its count of deliveries with it.
+    MissedRestart,
     /// The brokers have been in everyday use, so clients could have removed anything.
     Unwatched,
 }
@@ -96,6 +98,9 @@ impl Reading {
         }
 
         let coverage = match shutdown.as_ref().map(|shutdown| shutdown.stage) {
+            None if current.contents().is_none() || reading.activity.has_gaps() => {
+                Coverage::MissedRestart
+            }
             None => Coverage::Interrupted,
             Some(ShutdownStage::InProgress(since)) if !is_outdated(since, now) => {
                 Coverage::Interrupted

@@ -103,16 +103,13 @@ fn emptied_queue(world: &mut World) {
     let password = with_slow_consumer(world);
     let restart = ["restart", "mq", "--yes", "-o", "json"];
     let purge = || drop(world.namespace.shell("mq-0", "rabbitmqctl purge_queue orders"));
-    let assert_reported = |result: RunResult| {
-        let report = result.expect(3).json();
-        let missing = &report["comparison"]["missing"][0];
-        assert_eq!((&missing["name"], &missing["after"]), (&json!("orders"), &json!(0)));
-        assert_eq!(report["applications"]["expected"], 1, "{report:#}");
-    };
 
-    assert_reported(restart_while(world, "mq-2", purge));
+    let report = restart_while(world, "mq-2", purge).expect(3).json();
+    let missing = &report["comparison"]["missing"][0];
+    assert_eq!((&missing["name"], &missing["after"]), (&json!("orders"), &json!(0)));
+    assert_eq!(report["applications"]["expected"], 1, "{report:#}");
 
-    // The rerun of a canceled job finds an empty queue, so only the journal knows better.
+    // The rerun of a canceled job can't know what the restarted broker had delivered.
     fill_orders(world, &password);
     hold(world);
     let canceled = world.start(&restart);
@@ -122,7 +119,9 @@ fn emptied_queue(world: &mut World) {
 
     purge();
     world.namespace.kubectl(&["delete", "configmap", "mq-hold"]);
-    assert_reported(world.mqctl(&restart));
+    let report = world.mqctl(&restart).expect(0).json();
+    assert_eq!(report["comparison"]["inconclusive"][0]["name"], "orders", "{report:#}");
+    assert_eq!(report["applications"]["expected"], 1, "{report:#}");
 }
 
 fn rolling_restarts(world: &mut World) {

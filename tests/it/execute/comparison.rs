@@ -237,11 +237,28 @@ fn interrupted(before: &Value, after: &Value) -> World {
 }
 
 #[test]
+fn a_queue_that_shrank_across_an_unwatched_restart_is_unknown() {
+    let in_database =
+        |contents, id: u64| with(contents, &json!({"database": {"id": id, "boots": {}}}));
+    let rerun = |kind: &str, database, exit_code| {
+        let reports = |messages| [with(queue("reports", messages), &json!({"type": kind}))];
+        let before = in_database(quiet(&reports(500)), 7);
+        let after = in_database(after_boot(&reports(0), &json!({})), database);
+        comparison(&interrupted(&before, &after), exit_code)
+    };
+
+    let result = rerun("quorum", 7, 0);
+    assert_eq!(result["inconclusive"][0]["reason"], "missedRestart");
+    assert!(result["warnings"][0].as_str().unwrap().contains("wasn't watching"), "{result}");
+
+    // No consumer explains these.
+    rerun("stream", 7, 3);
+    rerun("quorum", 8, 3);
+}
+
+#[test]
 fn a_rerun_reports_a_loss_from_the_interrupted_run_once() {
-    let world = interrupted(
-        &quiet(&[queue("orders", 200)]),
-        &after_boot(&[queue("orders", 0)], &json!({})),
-    );
+    let world = interrupted(&quiet(&[queue("orders", 200)]), &quiet(&[queue("orders", 0)]));
 
     // A second interruption must not replace the first baseline.
     world.run_killed("kill/before", "* delete *pod/prodmq-*", &RESTART);
