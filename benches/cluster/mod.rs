@@ -6,6 +6,7 @@
 mod large_import;
 mod lost_majority;
 mod recovery_time;
+mod rollout;
 mod start_gate;
 
 use crate::harness::runner::Test;
@@ -14,11 +15,17 @@ pub(crate) fn tests() -> Vec<Test> {
     if std::env::var_os("MQCTL_BENCH_CLUSTER").is_none() {
         return Vec::new();
     }
-    [recovery_time::tests(), lost_majority::tests(), start_gate::tests(), large_import::tests()]
-        .into_iter()
-        .flatten()
-        .map(Test::alone)
-        .collect()
+    [
+        recovery_time::tests(),
+        lost_majority::tests(),
+        start_gate::tests(),
+        rollout::tests(),
+        large_import::tests(),
+    ]
+    .into_iter()
+    .flatten()
+    .map(Test::alone)
+    .collect()
 }
 
 /// Prints mqctl's time as a multiple of the reference time.

@@ -13,12 +13,12 @@ use crate::operations::deploy::release_change::{DeployCommand, Mode};
 ///
 /// Changes the settings, size, storage or RabbitMQ version of an existing release, including any
 /// intermediate versions and feature flags. If a restart is needed, mqctl backs up the definitions
-/// (but not messages), the brokers restart one at a time, and the login is tested. If interrupted,
-/// rerun the command to resume.
+/// (but not messages), restarts the brokers one at a time, and rolls back if one serves worse than
+/// before. If interrupted, rerun the command to resume.
 ///
-/// mqctl first checks with Helm, the API server and the brokers that the upgrade can succeed, and
-/// exits with 78 if not. It won't downgrade, restart pods while a broker is down, or change the
-/// minor version during an alarm.
+/// mqctl first checks with Helm, the API server and the brokers that the upgrade can succeed. It
+/// won't downgrade, or change the minor version during an alarm. It exits with 78 if it refuses the
+/// change or rolls it back.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:

@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 
 use anyhow::Result;
-use serde_json::Value;
 
 use super::hooks::{fetch_revision, helm_target};
 use super::{Action, Plan, Step};
@@ -12,10 +11,9 @@ use crate::context::Context;
 use crate::helm::hooks::Operation;
 use crate::helm::privileges::{self, Privilege, PrivilegeKind};
 use crate::helm::review::Review;
-use crate::kube::objects;
+use crate::helm::stored_revision::{Approval, StoredRevision};
 use crate::kube::op::{Effect, Op};
 use crate::kube::target::Target;
-use crate::system::yaml;
 use crate::text::Text;
 
 const UNKNOWN: &str = "May run Helm hooks: Helm couldn't list the chart's hooks or objects";
@@ -58,6 +56,10 @@ pub(super) fn show(review: Option<Review>, step: &mut Step, shown: &mut BTreeSet
 }
 
 fn describe_deletion(privilege: &Privilege) -> String {
+    if privilege.kind == PrivilegeKind::Permissions {
+        return format!("Will revoke a permission: {privilege}");
+    }
+
     let verb = if privilege.is_outside_namespace() { "Will delete" } else { "May delete" };
     format!("{verb} an object outside the namespace: {privilege}")
 }
@@ -81,53 +83,19 @@ fn review_rollback(
     let Some(number) = revision.or_else(|| last.revision?.checked_sub(1)) else { return Ok(None) };
     let Ok(previous) = fetch_revision(context, target, Some(number))? else { return Ok(None) };
 
-    Ok(Some(Review::of_rollback(&last, &previous, target)))
-}
-
-/// What the objects of a profile may do. A rollback applies a record that anyone in the namespace
-/// can forge, so with nobody there to review it, it must not do more.
-#[derive(Debug)]
-pub(crate) struct Approval {
-    privileges: BTreeSet<Privilege>,
-    grants: Vec<[Value; 4]>,
+    Ok(Some(StoredRevision::for_rollback(&last, &previous, target).review))
 }
 
 impl Approval {
-    pub(crate) fn of(objects: &[Value], target: &Target) -> Self {
-        Self {
-            privileges: privileges::in_objects(objects, &target.namespace),
-            grants: grants(objects),
-        }
-    }
-
+    /// Whether the operation may run with nobody there to review it.
+    ///
     /// # Errors
     /// Helm can't read one of the two revisions.
     pub(super) fn covers(&self, context: &Context, target: &Target, op: &Op) -> Result<bool> {
         let Effect::RollsBack { revision, .. } = *op.effect() else { return Ok(true) };
         let last = fetch_revision(context, target, None)??;
         let record = fetch_revision(context, target, revision)??;
-        let review = Review::of_rollback(&last, &record, target);
 
-        // Whoever can forge the record can already edit the StatefulSet and run any image.
-        let brokers = format!("StatefulSet/{}", target.stateful_set);
-        let is_approved = |privilege: &Privilege| {
-            (privilege.object == brokers && !privilege.is_outside_namespace())
-                || privilege.kind == PrivilegeKind::Image
-                || privilege.is_among(&self.privileges)
-        };
-
-        let granted = grants(&yaml::parse_documents(&record.manifest));
-        Ok(review.hooks.is_empty()
-            && review.object_privileges.iter().chain(&review.deletions).all(is_approved)
-            && granted.iter().all(|grant| self.grants.contains(grant)))
+        Ok(StoredRevision::for_rollback(&last, &record, target).concerns(Some(self)).is_empty())
     }
-}
-
-/// The parts of each role and role binding that decide who may do what.
-fn grants(all: &[Value]) -> Vec<[Value; 4]> {
-    let rbac = all.iter().filter(|it| matches!(objects::kind(it), "Role" | "RoleBinding"));
-    rbac.map(|it| {
-        [&it["metadata"]["name"], &it["rules"], &it["roleRef"], &it["subjects"]].map(Value::clone)
-    })
-    .collect()
 }

@@ -105,7 +105,15 @@ fn restarts(per_broker: &[usize], boot_seconds: Option<u32>) -> String {
 }
 
 fn unavailable_queues(plan: &Plan, usage: &Usage) -> Option<String> {
-    if plan.running_pods.len().min(plan.names.pods.len()) < 3 {
+    // The step that rolls out a change to the only broker already says so.
+    if plan.fallback.is_some() && plan.names.pods.len() == 1 && plan.running_pods.len() == 1 {
+        return None;
+    }
+
+    // An unfinished rollout brings back the brokers that it stopped before it stops another.
+    let rollout = plan.lease.as_ref().and_then(|it| it.journal.content()?.rollout.as_ref());
+    let running = plan.running_pods.len().max(rollout.map_or(0, |it| it.before.len()));
+    if running.min(plan.names.pods.len()) < 3 {
         return Some("All queues are unavailable during the restart".to_owned());
     }
     let Some(queues) = &usage.queues else {

@@ -1,5 +1,5 @@
-//! Undoes a change whose broker fails to start. This happens within the same run, so the lock is
-//! still held, and the data check covers both directions.
+//! Undoes a change with which a broker fails to start or to serve. This happens within the same
+//! run, so the lock is still held, and the data check covers both directions.
 
 use std::fmt::Debug;
 
@@ -7,7 +7,6 @@ use anyhow::{Error, Result};
 
 use super::execution::Execution;
 use super::{Approval, Impact, Plan, Step, run};
-use crate::context::Context;
 use crate::error::{ErrorKind, Failure, kind_of};
 use crate::text::mqctl;
 
@@ -16,21 +15,29 @@ use crate::text::mqctl;
 pub(crate) trait Fallback: Debug + Send + Sync {
     /// # Errors
     /// Going back isn't safe. The message completes "mqctl didn't roll back, because …".
-    fn plan(&self, context: &Context) -> Result<Vec<Step>>;
+    fn plan(&self, run: &Execution<'_>) -> Result<Vec<Step>>;
 
     fn approval(&self) -> &Approval;
 }
 
 /// Runs the plan's fallback if `error` calls for it, and adds the outcome to the error.
 pub(super) fn run(run: &mut Execution<'_>, mut error: Error) -> Error {
-    let Some(fallback) = &run.plan.fallback else { return error };
     let Some(failure) = error.downcast_mut::<Failure>() else { return error };
-    if failure.kind != ErrorKind::BrokerFailed {
-        return error;
+
+    if let Some(fallback) = &run.plan.fallback
+        && failure.kind == ErrorKind::BrokerFailed
+    {
+        let outcome = roll_back(run, fallback.as_ref(), failure);
+        failure.message += &format!("\n{outcome}");
     }
 
-    let outcome = roll_back(run, fallback.as_ref(), failure);
-    failure.message += &format!("\n{outcome}");
+    if run.report.is_paused {
+        failure.message += "\nThe rollout is paused, and plain Helm won't finish it";
+        if failure.hints.len() < 2 {
+            let status = mqctl!["status", run.plan.profile_name()];
+            failure.hints.push(status.comment("shows how to resume or reverse it"));
+        }
+    }
     error
 }
 
@@ -39,12 +46,15 @@ fn roll_back(run: &mut Execution<'_>, fallback: &dyn Fallback, failure: &mut Fai
     let name = run.plan.profile_name();
     let abandon = mqctl!["abandon", name];
     let doctor = mqctl!["doctor", name];
+
+    // Other advice is about the failed pod, which is about to go.
+    let own_hint = run.report.way_to_insist.take();
     failure.hints = vec!["correct the profile, then run the same command again".into()];
 
-    let steps = match fallback.plan(run.context) {
+    let steps = match fallback.plan(run) {
         Ok(steps) => steps,
         Err(reason) => {
-            failure.hints.insert(0, doctor.comment("shows the fix"));
+            failure.hints.push(own_hint.unwrap_or_else(|| doctor.comment("shows the fix")));
             return format!("mqctl didn't roll back, because {reason:#}");
         }
     };
@@ -76,6 +86,8 @@ fn roll_back(run: &mut Execution<'_>, fallback: &dyn Fallback, failure: &mut Fai
         failure.hints.insert(0, abandon.comment("tries again"));
         return format!("The rollback didn't finish either: {cause:#}");
     }
+    run.report.is_rolled_back = true;
+    failure.hints.extend(own_hint);
     "mqctl rolled the change back, and all brokers are ready again".to_owned()
 }
 

@@ -84,13 +84,31 @@ impl Task for VerifyHealth {
         if let Some(backends) = report.answers.iter().find_map(BrokerStatus::external_login) {
             run.progress.message(&rabbitmq::not_tested(&backends));
         }
-        if is_partial && !expected.any_password {
-            run.done_message = Some(format!("`{}` can log in", expected.username));
+        if !expected.any_password {
+            run.done_message = reduced_result(&expected, &report.answers, is_partial);
         }
         if prefetch.is_some() {
             run.statuses = Some(report.answers);
         }
         Ok(())
+    }
+}
+
+/// Replaces the planned result, which claims both health and a login, unless both were shown.
+fn reduced_result(
+    expected: &ExpectedHealth,
+    answers: &[BrokerStatus],
+    is_partial: bool,
+) -> Option<String> {
+    let username = &expected.username;
+    let can_log_in = !answers.is_empty() && answers.iter().all(BrokerStatus::proves_login);
+    let cluster = if expected.pods.len() == 1 { "The broker" } else { "The cluster" };
+
+    match (is_partial, can_log_in) {
+        (false, true) => None,
+        (false, false) => Some(format!("{cluster} is healthy, but no login was tested")),
+        (true, true) => Some(format!("`{username}` can log in")),
+        (true, false) => Some("Checked the running brokers, but no login was tested".to_owned()),
     }
 }
 

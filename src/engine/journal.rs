@@ -20,7 +20,7 @@ use crate::kube::kubectl;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::Live;
-use crate::live::journal::{Entry, Journal, Operation, Outcome, StoredJournal};
+use crate::live::journal::{DeployOptions, Entry, Journal, Operation, Outcome, StoredJournal};
 use crate::system::process::StdinPart;
 use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
@@ -57,6 +57,12 @@ impl Task for Record {
 }
 
 impl Execution<'_> {
+    /// The journal of the plan's own release, as this run last wrote it.
+    pub(crate) fn journal(&self) -> Journal {
+        let own = self.journals.writers.first();
+        own.and_then(|writer| writer.stored.content()).cloned().unwrap_or_default()
+    }
+
     /// Edits this release's journal.
     pub(crate) fn record(&mut self, release: &str, edit: &dyn Fn(&mut Journal)) -> Result<()> {
         let lock = self.lock;
@@ -80,6 +86,7 @@ pub(crate) struct Journals<'a> {
     writers: Vec<Writer<'a>>,
     /// The operation that the plan runs.
     pub(super) operation: Option<OperationKind>,
+    deploy_options: Option<DeployOptions>,
     /// What to leave for a rerun. `None` leaves the journal's baselines as they are.
     baselines: Option<Baselines>,
     /// Whether this plan's checks settle the baselines in the journal.
@@ -132,6 +139,7 @@ impl<'a> Journals<'a> {
                 .map(|(target, request)| Writer::new(context, target, request))
                 .collect(),
             operation: operation.cloned(),
+            deploy_options: plan.deploy_options.clone().filter(|it| !it.args().is_empty()),
             entry: Some(entry.sanitized(|text| secrets.redact(text))),
             has_begun: false,
         }
@@ -165,6 +173,7 @@ impl<'a> Journals<'a> {
             );
             if let Some(kind) = operation.filter(|_| !must_stay) {
                 journal.operation = Some(Operation::Plain(kind.clone()));
+                journal.deploy_options.clone_from(&self.deploy_options);
             }
 
             // Changing a restored release implies accepting the restore.
@@ -283,7 +292,13 @@ fn end_operation(
 ) {
     let Some((_, error)) = &report.failed else {
         journal.operation = None;
-        journal.last_good = None;
+
+        // `abandon` leaves a rollout paused if it can't reverse it.
+        if !request.abandons || journal.rollout.is_none() {
+            journal.last_good = None;
+            journal.rollout = None;
+            journal.deploy_options = None;
+        }
         if operation == Some(&OperationKind::Purge) {
             let history = std::mem::take(&mut journal.history);
             *journal = Journal { history, ..Journal::default() };
@@ -295,8 +310,8 @@ fn end_operation(
     let Some(kind) = journal.operation_kind() else { return };
     let is_interrupted = matches!(kind_of(error), ErrorKind::Interrupted | ErrorKind::Unreachable);
     let has_stopped_midway = !kind.waits_for_brokers() && !report.done.is_empty();
-    let was_unfinished = request.record.is_some();
-    if !(is_interrupted || has_stopped_midway || was_unfinished || kind.records_itself()) {
+    let is_unfinished = request.record.is_some() || report.is_paused;
+    if !(is_interrupted || has_stopped_midway || is_unfinished || kind.records_itself()) {
         journal.operation = None;
     }
 }

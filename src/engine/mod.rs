@@ -12,13 +12,14 @@ use crate::kube::gitops::GitSync;
 use crate::kube::op::Op;
 use crate::kube::owner::Owners;
 use crate::kube::target::Target;
+use crate::live::journal::DeployOptions;
 use crate::live::state::{ClusterState, PodState, ProfileMismatch};
 use crate::profile::Release;
 use crate::text::Text;
 use crate::ui::page::Page;
 
 pub use crate::diagnosis::health::ExpectedHealth;
-pub(crate) use chart_review::Approval;
+pub(crate) use crate::helm::stored_revision::Approval;
 pub(crate) use comparison::Loss;
 pub(crate) use deploy::Deploy;
 pub(crate) use fallback::Fallback;
@@ -56,6 +57,7 @@ pub(crate) mod operator;
 pub(crate) mod outdated;
 mod ownership;
 pub(crate) mod page;
+pub(crate) mod regression;
 pub(crate) mod report;
 pub(crate) mod roll_call;
 pub(crate) mod run;
@@ -104,6 +106,8 @@ pub struct Plan {
     /// Set if the plan rolls out a change to running brokers. A wait then ends as soon as it's clear
     /// that one of them won't start.
     pub(crate) fallback: Option<Arc<dyn Fallback>>,
+    /// The flags that a later run needs to finish this deploy.
+    pub(crate) deploy_options: Option<DeployOptions>,
     /// Set if the plan counts as partly done, rather than failed, when some brokers can't start.
     pub(crate) tolerance: Option<absent::Tolerance>,
     /// Whether the profile sets `protected: true`, or the cluster records that another profile did.
@@ -166,6 +170,7 @@ impl Plan {
             reconnect_timeout: profile.timeouts.reconnect,
             fails_on_stuck_pods: false,
             fallback: None,
+            deploy_options: None,
             tolerance: None,
             protected: profile.protected || state.secret_annotations.is_protected,
             profile_mismatch: state.profile_mismatch(profile),
@@ -182,6 +187,9 @@ impl Plan {
     pub(crate) fn request_timeout(&mut self, timeout: Duration) {
         self.timeout = timeout;
         self.requested_timeout = Some(timeout);
+        if let Some(options) = &mut self.deploy_options {
+            options.timeout_seconds = Some(timeout.as_secs());
+        }
 
         for action in self.steps.iter_mut().flat_map(|step| &mut step.actions) {
             match action {
@@ -200,7 +208,7 @@ impl Plan {
     /// Prepends these steps. The step that creates mqctl's Secret stays first, because it also
     /// creates the namespace and the Lease. So does a trial.
     pub(crate) fn begin_with(&mut self, steps: impl IntoIterator<Item = Step>) {
-        let trial = self.steps.iter().position(|step| step.is(StepId::TRIAL));
+        let trial = self.steps.iter().rposition(|step| step.is(StepId::TRIAL));
         let position = trial.map_or(usize::from(self.creates_secret_first()), |trial| trial + 1);
         self.steps.splice(position..position, steps);
     }

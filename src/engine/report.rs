@@ -7,10 +7,10 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::Plan;
 use super::absent::AbsentBrokers;
 use super::comparison::{Comparison, DataCheck};
 use super::roll_call::Reconnections;
+use super::{Plan, StepId};
 use crate::error;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
@@ -26,7 +26,14 @@ pub(crate) struct ExecutionReport {
     pub(crate) not_reached: Vec<String>,
     /// The title of the step that failed, and why.
     pub(crate) failed: Option<(String, anyhow::Error)>,
+    /// The steps that an earlier one has made unnecessary.
+    pub(crate) skipped: Vec<StepId>,
     pub(crate) absent: AbsentBrokers,
+    /// Whether the run has a rollout paused.
+    pub(crate) is_paused: bool,
+    pub(super) is_rolled_back: bool,
+    /// How to go on despite the failure, if the user may want to.
+    pub(crate) way_to_insist: Option<Text>,
     pub(super) outputs: Vec<Box<dyn TaskOutput>>,
     /// The data after the plan, compared with the data before it.
     pub(super) comparison: Option<Comparison>,
@@ -137,6 +144,11 @@ impl ExecutionReport {
     pub(crate) fn set<T: TaskOutput>(&mut self, output: T) {
         self.outputs.retain(|other| !is::<T>(&**other));
         self.outputs.push(Box::new(output));
+    }
+
+    /// Whether the steps either all ran, or were rolled back.
+    pub(super) fn has_settled(&self) -> bool {
+        self.failed.is_none() || self.is_rolled_back
     }
 
     pub(super) fn has_losses(&self) -> bool {

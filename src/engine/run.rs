@@ -67,6 +67,10 @@ pub(crate) fn execute(run: &mut Execution<'_>) -> ExecutionReport {
 /// Runs the steps in order until one fails. The steps after it are reported as not reached.
 fn execute_where(run: &mut Execution<'_>, is_due: fn(&Step) -> bool) -> ExecutionReport {
     for step in &run.plan.steps {
+        if run.report.skipped.iter().any(|id| step.is(*id)) {
+            continue;
+        }
+
         if run.report.failed.is_some() {
             run.report.not_reached.push(step.title());
         } else if is_due(step)

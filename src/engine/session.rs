@@ -303,7 +303,7 @@ impl Context {
             run.journals.end(&report, &|| lock.confirm());
         }
         lock.release();
-        if report.failed.is_none() {
+        if report.has_settled() {
             lease::remove_abandoned(self, plan);
 
             // The change is complete, so there's no need to hold the lock while waiting for the

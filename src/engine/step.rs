@@ -348,8 +348,10 @@ pub(crate) trait Task: Debug + Send + Sync {
 /// The condition that ends a wait.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Condition {
-    /// Every replica is ready and running the latest template.
+    /// Every replica is ready and running the latest template, unless a paused rollout holds it back.
     AllReady,
+    /// The pod with this name no longer has this UID.
+    Replaced(String, String),
     /// These pods no longer exist.
     Deleted(Vec<String>),
     /// The brokers in these pods have got as far as their metadata store.

@@ -59,6 +59,7 @@ impl Verb {
     pub(crate) const RESUME: Self = Self::new('~', "Resume", "Resuming", "Resumed");
     pub(crate) const REVERT: Self = Self::new('~', "Revert", "Reverting", "Reverted");
     pub(crate) const ROLL_BACK: Self = Self::new('~', "Roll back", "Rolling back", "Rolled back");
+    pub(crate) const ROLL_OUT: Self = Self::new('~', "Roll out", "Rolling out", "Rolled out");
     pub(crate) const RUN: Self = Self::new('~', "Run", "Running", "Ran");
     pub(crate) const SAVE: Self = Self::new('+', "Save", "Saving", "Saved");
     pub(crate) const SET_ASIDE: Self = Self::new('~', "Set aside", "Setting aside", "Set aside");

@@ -29,6 +29,7 @@ pub mod record;
 pub mod record_secrets;
 pub mod removed_apis;
 pub(crate) mod review;
+pub(crate) mod stored_revision;
 
 const ANY_STATE: [&str; 6] =
     ["--deployed", "--failed", "--pending", "--uninstalling", "--uninstalled", "--superseded"];

@@ -23,9 +23,6 @@ const BROKER_IMAGES: [&str; 3] = ["rabbitmq", "bitnami/rabbitmq", "bitnamilegacy
 /// The init containers that run `busybox` in the groundhog2k and `CloudPirates` charts.
 const BUSYBOX_CONTAINERS: [&str; 2] = ["rabbitmq-init", "init-erlang-cookie"];
 
-/// What peer discovery needs. The known charts grant nothing else.
-const DISCOVERY_RESOURCES: [&str; 3] = ["endpoints", "endpointslices", "events"];
-
 /// Namespaced kinds that are common in charts.
 const ORDINARY_KINDS: &str = "\
     Certificate ConfigMap CronJob DaemonSet Deployment HTTPRoute HorizontalPodAutoscaler Ingress \
@@ -131,19 +128,22 @@ fn unreadable() -> Privilege {
     Privilege::unknown("renders YAML that mqctl can't review, so this list may be incomplete")
 }
 
-/// The privileges of objects that are applied in this namespace.
-pub(crate) fn in_objects(objects: &[Value], namespace: &str) -> BTreeSet<Privilege> {
-    let mut privileges = BTreeSet::new();
-    for object in objects {
-        // Kubernetes treats anything with `items` as a list of objects.
-        if let Some(items) = object["items"].as_array() {
-            privileges.extend(in_objects(items, namespace));
-            continue;
-        }
+/// The privileges of objects that are applied in this namespace. Most charts grant the permissions
+/// for peer discovery, so those are left out.
+pub(crate) fn in_objects(documents: &[Value], namespace: &str) -> BTreeSet<Privilege> {
+    let all = objects::flatten(documents);
 
+    let mut privileges = BTreeSet::new();
+    for object in &all {
         let mut review = Review { object, privileges: &mut privileges };
         review.check_scope(namespace);
-        review.check_permissions();
+
+        for rule in elements(&object["rules"]).filter(|rule| !is_discovery_rule(rule)) {
+            review.add_rule(rule);
+        }
+        if is_binding(object) && !is_discovery_binding(object, &all, namespace) {
+            review.add_binding();
+        }
 
         // A CRD's schema may describe a pod, but it doesn't run one.
         if objects::kind(object) != "CustomResourceDefinition" {
@@ -151,6 +151,64 @@ pub(crate) fn in_objects(objects: &[Value], namespace: &str) -> BTreeSet<Privile
         }
     }
     privileges
+}
+
+/// Everything that roles and bindings grant, including peer discovery.
+pub(crate) fn grants(documents: &[Value]) -> BTreeSet<Privilege> {
+    let mut privileges = BTreeSet::new();
+    for object in &objects::flatten(documents) {
+        let mut review = Review { object, privileges: &mut privileges };
+        for rule in elements(&object["rules"]) {
+            review.add_rule(rule);
+        }
+        if is_binding(object) {
+            review.add_binding();
+        }
+
+        // Helm could still overwrite or delete a real role of that name.
+        if objects::kind(object) == "Role" && elements(&object["rules"]).next().is_none() {
+            review.add_for_object(PrivilegeKind::Permissions, "has no rules".to_owned());
+        }
+    }
+    privileges
+}
+
+/// A binding without a `roleRef` counts too, because Helm can merge it into an existing one.
+fn is_binding(object: &Value) -> bool {
+    objects::kind(object) == "RoleBinding" || !object["roleRef"].is_null()
+}
+
+fn is_discovery_rule(rule: &Value) -> bool {
+    let has_only = |field: &str, allowed: &[&str]| {
+        elements(&rule[field]).all(|entry| allowed.iter().any(|word| entry == word))
+    };
+
+    let reads_peers = has_only("resources", &["endpoints", "endpointslices", "events"])
+        && has_only("verbs", &["get", "list", "watch"]);
+    reads_peers || has_only("resources", &["events"])
+}
+
+/// Whether it only lets the namespace's own service accounts discover peers. A role that isn't
+/// among `all` could allow anything.
+fn is_discovery_binding(binding: &Value, all: &[Value], namespace: &str) -> bool {
+    let reference = &binding["roleRef"];
+    let is_its_role = |role: &&Value| {
+        let version = role["apiVersion"].as_str();
+        objects::kind(role) == "Role"
+            && version.is_none_or(|it| it.starts_with("rbac.authorization.k8s.io/"))
+            && reference["kind"] == "Role"
+            && reference["name"] == objects::name(role)
+    };
+    let bound = all.iter().filter(is_its_role);
+    let rules: Vec<&Value> = bound.flat_map(|role| elements(&role["rules"])).collect();
+
+    let is_local_account = |subject: &Value| {
+        subject["kind"] == "ServiceAccount"
+            && subject["namespace"].as_str().is_none_or(|it| it == namespace)
+    };
+    !rules.is_empty()
+        && rules.into_iter().all(is_discovery_rule)
+        && elements(&binding["subjects"]).all(is_local_account)
 }
 
 /// Collects the privileges of one object.
@@ -176,29 +234,22 @@ impl Review<'_> {
         }
     }
 
-    fn check_permissions(&mut self) {
-        let role = &self.object["roleRef"];
-        if role["kind"] == "ClusterRole" {
-            let subjects: Vec<String> = elements(&self.object["subjects"]).map(subject).collect();
-            let detail = format!(
-                "grants ClusterRole `{}` to {}",
-                as_text(&role["name"]),
-                subjects.join(", ")
-            );
-            self.add_for_object(PrivilegeKind::Permissions, detail);
-        }
+    fn add_rule(&mut self, rule: &Value) {
+        let detail =
+            format!("allows {} on {}", as_text(&rule["verbs"]), as_text(&rule["resources"]));
+        self.add(None, PrivilegeKind::Permissions, detail, digest_of(rule));
+    }
 
-        for rule in elements(&self.object["rules"]) {
-            let is_for_discovery = |name: &Value| DISCOVERY_RESOURCES.iter().any(|it| name == it);
-            if !elements(&rule["resources"]).all(is_for_discovery) {
-                let detail = format!(
-                    "allows {} on {}",
-                    as_text(&rule["verbs"]),
-                    as_text(&rule["resources"])
-                );
-                self.add_for_object(PrivilegeKind::Permissions, detail);
-            }
-        }
+    fn add_binding(&mut self) {
+        let role = match &self.object["roleRef"] {
+            Value::Null => "a role".to_owned(),
+            role => format!("{} `{}`", as_text(&role["kind"]), as_text(&role["name"])),
+        };
+        let subjects: Vec<String> = elements(&self.object["subjects"]).map(subject).collect();
+        let holders = if subjects.is_empty() { "nobody".to_owned() } else { subjects.join(", ") };
+
+        let detail = format!("grants {role} to {holders}");
+        self.add(None, PrivilegeKind::Permissions, detail, digest_of(&self.object["subjects"]));
     }
 
     /// Searches the whole object, because each kind keeps its pod spec at a different path.

@@ -1,13 +1,14 @@
 //! Reviews what a Helm operation would run, grant and delete, both for plans and for advice.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
 use super::hooks::{self, Hook, Operation, RevisionHooks};
-use super::manifest_diff::{masked_removal, object_name};
+use super::manifest_diff::masked_removal;
 use super::privileges::{self, Privilege, PrivilegeKind};
-use super::record::{ReleaseRecord, objects_of_kind};
+use super::record::ReleaseRecord;
+use super::stored_revision::StoredRevision;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::kube::{kubectl, objects};
@@ -24,7 +25,7 @@ pub(crate) struct Review {
     /// Helm recreates hooks on every run, so their privileges always need a review.
     pub(crate) hook_privileges: BTreeSet<Privilege>,
     pub(crate) object_privileges: BTreeSet<Privilege>,
-    /// Why objects that Helm deletes are, or may be, outside the namespace.
+    /// Why objects that Helm deletes matter: they may be outside the namespace, or grant access.
     pub(crate) deletions: BTreeSet<Privilege>,
 }
 
@@ -67,16 +68,6 @@ impl Review {
         Self::new(operation, &revision.objects, &revision.manifest, target)
     }
 
-    pub(crate) fn of_rollback(
-        last: &RevisionHooks,
-        record: &RevisionHooks,
-        target: &Target,
-    ) -> Self {
-        let mut review = Self::of_revision(Operation::Rollback, record, target);
-        review.add_deletions(&privileges::in_manifest(&last.manifest, &target.namespace));
-        review
-    }
-
     /// Warns if rendering with the real secrets turns up more to review. That output must never be
     /// quoted.
     pub(crate) fn warn_unless_covering(&mut self, real: Option<&Self>) {
@@ -105,20 +96,8 @@ pub(crate) fn check_rollback(tools: &Tools, target: &Target, revision: u64) -> R
     else {
         return Err(warn_against_rollback(revision, UNREVIEWED));
     };
-    let review = Review::of_rollback(&last, &record, target);
 
-    // Whoever can forge the record can already edit the StatefulSet and run any image.
-    let brokers = format!("StatefulSet/{}", target.stateful_set);
-    let privileges = review.object_privileges.iter().filter(|it| {
-        it.kind != PrivilegeKind::Image && (it.object != brokers || it.is_outside_namespace())
-    });
-
-    let mut concerns: Vec<String> = privileges.map(ToString::to_string).collect();
-    concerns.extend(review.hooks.iter().map(|hook| format!("it runs the hook {hook}")));
-    concerns.extend(
-        review.deletions.iter().map(|it| format!("it deletes {}, which {}", it.object, it.detail)),
-    );
-    concerns.extend(unusual_grants(&yaml::parse_documents(&record.manifest)));
+    let mut concerns = StoredRevision::for_rollback(&last, &record, target).concerns(None);
     concerns.extend(concern_about_secrets(tools, target, &last.manifest, &record.manifest));
     if concerns.is_empty() {
         return Ok(());
@@ -138,7 +117,7 @@ pub(crate) fn concern_about_secrets(
     last: &str,
     next: &str,
 ) -> Option<String> {
-    let [last, next] = [last, next].map(|manifest| objects_of_kind(manifest, "Secret"));
+    let [last, next] = [last, next].map(secrets_in);
     let names: BTreeSet<&String> = last.keys().chain(next.keys()).collect();
 
     let mut overwritten = Vec::new();
@@ -162,6 +141,12 @@ pub(crate) fn concern_about_secrets(
 
     let keys = one_line(&overwritten.join(", "));
     (!keys.is_empty()).then(|| format!("Helm may overwrite the manual change to {keys}"))
+}
+
+fn secrets_in(manifest: &str) -> BTreeMap<String, Value> {
+    let all = objects::flatten(&yaml::parse_documents(manifest));
+    let secrets = all.into_iter().filter(|object| objects::kind(object) == "Secret");
+    secrets.map(|secret| (objects::name(&secret).to_owned(), secret)).collect()
 }
 
 /// Returns a reason not to suggest `helm upgrade --reuse-values`, which applies the record's values
@@ -217,42 +202,4 @@ fn adds_objects(path: &[String], value: &Value, namespace: &str) -> bool {
         [.., "namespaceOverride"] => is_set && value != namespace,
         _ => false,
     }
-}
-
-/// With no profile to compare them to, roles may only allow peer discovery, and bindings may only
-/// refer to those roles.
-fn unusual_grants(all: &[Value]) -> Vec<String> {
-    let is_for_discovery = |rule: &Value| {
-        let has_only = |field: &str, allowed: &[&str]| {
-            rule[field]
-                .as_array()
-                .is_some_and(|list| list.iter().all(|it| allowed.iter().any(|word| it == word)))
-        };
-        let reads_peers =
-            has_only("resources", &["endpoints", "endpointslices", "pods", "services"])
-                && has_only("verbs", &["get", "list", "watch"]);
-        reads_peers || has_only("resources", &["events"])
-    };
-    let is_usual_role = |object: &Value| {
-        objects::kind(object) == "Role"
-            && object["rules"].as_array().is_some_and(|rules| rules.iter().all(is_for_discovery))
-    };
-
-    let mut concerns = Vec::new();
-    for object in all {
-        let is_usual = match objects::kind(object) {
-            "Role" => is_usual_role(object),
-            "RoleBinding" => all.iter().any(|role| {
-                is_usual_role(role) && object["roleRef"]["name"] == objects::name(role)
-            }),
-            _ => true,
-        };
-        if !is_usual {
-            concerns.push(format!("{} may grant more than peer discovery", object_name(object)));
-        }
-        if let Some(items) = object["items"].as_array() {
-            concerns.extend(unusual_grants(items));
-        }
-    }
-    concerns
 }

@@ -22,3 +22,10 @@ pub const DATA_SINCE: &str = "mqctl/data-since";
 
 /// On an application Secret: its owner, as `NAMESPACE/RELEASE`.
 pub const BINDING_OF: &str = "mqctl/binding-of";
+
+/// On the StatefulSet: its update strategy is mqctl's, and not the chart's, until a rollout ends.
+/// It's set in the same patch, so the two can't disagree.
+pub const PAUSED: &str = "mqctl/rollout-paused";
+
+/// The field manager of that patch.
+pub const PACER: &str = "mqctl-rollout";

@@ -245,6 +245,17 @@ pub fn patch_secret(target: &Target, secret: &str, patch: StdinPart) -> Op {
     patching_secret(target, secret, call(target, &args).with_stdin(vec![patch]))
 }
 
+/// Applies a merge patch that may contain secrets. The caller has to check who owns the object.
+pub(crate) fn merge(target: &Target, object: &ObjectName, patch: &Value) -> Op {
+    let subject = object.to_string();
+    let mut args = vec!["patch"];
+    args.extend(subject.splitn(2, '/'));
+    args.extend(["--type", "merge", "--patch-file", "/dev/stdin"]);
+
+    let patch = StdinPart::hidden("merge patch", patch.to_string());
+    patching(object.kind, call(target, &args).with_stdin(vec![patch]))
+}
+
 fn patching_secret(target: &Target, secret: &str, command: CommandSpec) -> Op {
     patching(Kind::Secret, command).affecting(target, &[Kind::Secret.named(secret)])
 }

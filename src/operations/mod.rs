@@ -13,7 +13,7 @@
 //! - `credentials`: stores, adopts and rotates secrets
 //! - `definitions`: saves, imports and prunes definitions
 //! - `expose`: manages the Service for external clients
-//! - `rollback`: undoes a change that keeps a broker from starting
+//! - `rollback`: reverses an unfinished rollout
 //! - `pending_release`: clears interrupted Helm operations
 //! - `brokers`: the only way to stop, start or replace a broker, with safety checks built in
 

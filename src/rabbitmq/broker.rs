@@ -70,6 +70,8 @@ pub enum Function {
     ListOpenUsers,
     #[strum(serialize = "mqctl_tls:log_in")]
     LogInOverTls,
+    #[strum(serialize = "mqctl_service:measure")]
+    MeasureService,
 
     #[strum(serialize = "mqctl_users:read")]
     ReadUsers,
@@ -197,6 +199,7 @@ impl Function {
             | Self::DiscloseCredentials
             | Self::ListOpenUsers
             | Self::LogInOverTls
+            | Self::MeasureService
             | Self::ReadUsers
             | Self::FindQueues
             | Self::PeekMessages

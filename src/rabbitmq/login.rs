@@ -12,6 +12,13 @@ use crate::system::secret::{Secret, SecretKind, SecretStore};
 const INTERNAL: &str = "rabbit_auth_backend_internal";
 
 impl BrokerStatus {
+    /// Whether the broker accepted the password, and a login takes nothing else.
+    pub(crate) fn proves_login(&self) -> bool {
+        self.login == Some(true)
+            && self.restricts_login != Some(true)
+            && self.external_login().is_none()
+    }
+
     /// Returns the authentication backends if they don't include the internal one, in which case
     /// logins can't be tested.
     pub fn external_login(&self) -> Option<String> {

@@ -63,7 +63,8 @@ pub(crate) fn take_over_queues(survivors: &[String], lost: &[String]) -> Call {
 }
 
 /// Fails if a stream has fewer messages than it had after `take_over_queues` in the same pod.
-pub(crate) fn verify_streams() -> Call {
+/// The result is `false` if there are streams, but that pod has no record of their lengths.
+pub(crate) fn verify_streams() -> Call<bool> {
     Function::VerifyStreams.without_input().within(LIMIT)
 }
 

@@ -34,6 +34,7 @@ pub(crate) mod plugins;
 pub mod queue_repair;
 pub mod queue_report;
 pub mod queues;
+pub mod service_level;
 pub mod serving;
 pub mod settings;
 pub mod setup;
@@ -205,6 +206,10 @@ pub struct BrokerStatus {
     /// Whether the internal authentication backend accepts the password; `None` if this was not
     /// tested.
     pub login: Option<bool>,
+    /// A setting may turn the user away even with the right password.
+    #[serde(skip_serializing)]
+    #[schemars(skip)]
+    pub restricts_login: Option<bool>,
     /// The authentication backends, such as `rabbit_auth_backend_ldap`.
     pub auth_backends: Option<Vec<String>>,
     /// The profile's administrator and `guest`, if they exist, and the users that mqctl has
@@ -284,6 +289,11 @@ impl BrokerStatus {
     /// The cluster's queues that are missing a leader or member, if this broker reported them.
     pub fn impaired_queues(&self) -> Option<&queues::ClusterQueues> {
         self.impaired.as_ref().or_else(|| self.queue_report.as_ref()?.impaired.as_ref())
+    }
+
+    /// Whether any broker in the cluster has an alarm.
+    pub(crate) fn has_alarm(&self) -> bool {
+        self.alarms.as_ref().is_some_and(|alarms| !alarms.is_empty())
     }
 
     pub fn store(&self) -> &'static str {

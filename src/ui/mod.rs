@@ -1,5 +1,6 @@
 //! Terminal output, prompts and progress bars. Knows nothing about profiles, charts or plans.
 
+pub(crate) mod broker_log;
 pub mod document;
 mod layout;
 pub(crate) mod output;

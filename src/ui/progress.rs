@@ -1,5 +1,5 @@
 //! Progress reporting, and the only module that uses indicatif. In a terminal, each pod gets a
-//! progress bar. Otherwise each state change is printed as a line.
+//! progress bar. Otherwise its progress is printed as a few lines.
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 
+use super::broker_log::{BrokerLog, BrokerUpdate};
 use super::layout::Layout;
 use super::page::Page;
 use super::screen::Stream;
@@ -62,6 +63,7 @@ pub(crate) struct Progress {
     bars: Option<MultiProgress>,
     quiet: bool,
     pods: Mutex<BTreeMap<String, PodLine>>,
+    broker_log: Mutex<BrokerLog>,
     spinner: Mutex<Option<ProgressBar>>,
     /// Whether the spinner for slow calls was enabled. It's turned off during a run, which shows
     /// its own progress.
@@ -84,6 +86,7 @@ impl Progress {
             bars,
             quiet,
             pods: Mutex::default(),
+            broker_log: Mutex::default(),
             spinner: Mutex::default(),
             had_spinner: spinner::set_enabled(false),
         }
@@ -141,6 +144,16 @@ impl Progress {
             // indicatif's `println` doesn't end the line, so the next message would run into it.
             Some(bars) => bars.suspend(|| output::print_status(one_line(text))),
             None => self.print_line(text),
+        }
+    }
+
+    /// Shows a broker's state. Without progress bars, only milestones and new problems are printed.
+    pub(crate) fn broker(&self, update: &BrokerUpdate<'_>) {
+        if self.bars.is_some() {
+            self.pod(update.name, &update.state, update.tenths);
+        } else if let Some(line) = self.broker_log.lock().ok().and_then(|mut it| it.record(update))
+        {
+            self.print_line(&line);
         }
     }
 

@@ -152,7 +152,7 @@ reads_the_keys_of_advanced_config_test() ->
 
 the_cache_stands_for_its_backend_test() ->
     Backends = [{ldap, internal}, rabbit_auth_backend_cache],
-    ?assertEqual([ldap, http], call('mqctl_status:password_backends', [Backends, {http, internal}])).
+    ?assertEqual([ldap, http], call('mqctl_credentials:password_backends', [Backends, {http, internal}])).
 
 
 null_selects_every_client_test() ->
@@ -300,3 +300,45 @@ unused_databases_test() ->
     ?assertEqual([{$b, beside}, {$c, otherLayout}, {$d, elsewhere}], Places("mnesia/rabbit@a", Volume)),
     ?assertEqual([{$a, otherLayout}, {$b, otherLayout}, {$d, elsewhere}], Places("rabbit@c", Volume)),
     ?assertEqual([{$b, beside}], Places("mnesia/rabbit@a", filename:join(Volume, "mnesia"))).
+
+
+%% Loads some modules, followed by functions that replace those of the last one.
+with_stubs(Modules, Stubs) ->
+    Sources = [ element(2, file:read_file(["src/rabbitmq/erlang/", Module, ".erl"])) || Module <- Modules ],
+    mqctl_interpreter:load(iolist_to_binary([Sources, Stubs])).
+
+
+unreadable_queue_sizes_are_kept_test() ->
+    Stubs = ["current_sizes() -> [{queue, 5}].\n",
+             "on_sizes_file(_, read_file, _) -> get(file); on_sizes_file(_, Change, _) -> put(changes, get(changes) ++ [Change]).\n",
+             "-module(mqctl_queues).\n",
+             "names(_) -> [vhost, orders].\n",
+             "declared_size(_) -> 3.\n"],
+    Call = with_stubs([mqctl_errors, mqctl_members], Stubs),
+    Changes = fun(File) ->
+                      put(file, File),
+                      put(changes, []),
+                      ok = Call('mqctl_members:record_sizes', []),
+                      [] = Call('mqctl_members:sizes_to_restore', [#{}]),
+                      get(changes)
+              end,
+
+    ?assertEqual([], Changes({error, eio})),
+    ?assertEqual([], Changes({'EXIT', {erpc, timeout}})),
+    ?assertEqual([write_file, delete], Changes({error, enoent})),
+    ?assertEqual([write_file, delete], Changes({ok, term_to_binary([{[vhost, orders], 5}])})).
+
+
+streams_are_only_verified_against_a_record_test() ->
+    Stubs = ["offsets_file() -> \"target/erlang/offsets\".\n",
+             "id(Stream) -> Stream.\n",
+             "last_offset(_) -> 7.\n",
+             "-module(mqctl_members).\n",
+             "lock() -> ok.\n",
+             "-module(mqctl_queues).\n",
+             "streams() -> [events].\n"],
+    Call = with_stubs([mqctl_streams], Stubs),
+
+    ok = file:write_file("target/erlang/offsets", term_to_binary(#{events => 7})),
+    ?assert(Call('mqctl_streams:verify', [#{}])),
+    ?assertNot(Call('mqctl_streams:verify', [#{}])).

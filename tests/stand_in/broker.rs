@@ -46,6 +46,7 @@ fn call_function(
 
     Some(Ok(match function {
         "mqctl_status:read" => return Some(status(cluster, pod, input)),
+        "mqctl_service:measure" => service_level(cluster, pod, input),
         "mqctl_queues:list" => queues(cluster, input["withCounts"] == true),
         "mqctl_dead_letters:at_risk" => json!({"total": 0, "queues": []}),
         "mqctl_contents:read" => contents(cluster, release),
@@ -65,7 +66,7 @@ fn call_function(
         }
 
         "mqctl_traffic:sample" => traffic(cluster, pod),
-        "mqctl_watchdog:renew" => json!(true),
+        "mqctl_streams:verify" | "mqctl_watchdog:renew" => json!(true),
         "mqctl_connections:close" => json!(1),
 
         "mqctl_credentials:open_users" => cluster.json("open-users").unwrap_or_else(|| json!([])),
@@ -131,7 +132,6 @@ fn call_function(
         | "mqctl_members:leave"
         | "mqctl_members:place"
         | "mqctl_survivors:take_over"
-        | "mqctl_streams:verify"
         | "mqctl_users:delete" => ok,
         _ => return None,
     }))
@@ -164,6 +164,28 @@ fn status(cluster: &Cluster, pod: &str, input: &Value) -> Result<Value, Reply> {
         );
     }
     Ok(status)
+}
+
+/// A healthy broker, with the fields in `service-level.POD` replaced. The baseline reads
+/// `service-level-before.POD` instead, so a test can write both in advance.
+fn service_level(cluster: &Cluster, pod: &str, input: &Value) -> Value {
+    if !status(cluster, pod, input).is_ok_and(|status| status["running"] == true) {
+        return Value::Null;
+    }
+
+    let mut level = json!({
+        "peers": 2,
+        "memory": {"bytes": 200 << 20, "limit": 600 << 20},
+        "disk": {"bytes": 7_u64 << 30, "limit": 1 << 30},
+        "listeners": [{"port": 5672, "protocol": "amqp"}],
+        "login": {"reached": "confirm"},
+    });
+
+    let file = if input["clients"].is_null() { "service-level-before" } else { "service-level" };
+    if let Some(Value::Object(fields)) = cluster.json(&format!("{file}.{pod}")) {
+        level.as_object_mut().unwrap().extend(fields);
+    }
+    level
 }
 
 /// Reads `traffic.POD`. Without that file, there are no clients, and the habits come from the

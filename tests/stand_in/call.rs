@@ -20,6 +20,7 @@ const READING_FUNCTIONS: &[&str] = &[
     "mqctl_backup:count",
     "mqctl_watchdog:renew",
     "mqctl_status:read",
+    "mqctl_service:measure",
     "mqctl_contents:read",
     "mqctl_activity:sample",
     "mqctl_queues:list",

@@ -31,6 +31,7 @@
 mod broker;
 mod call;
 mod cluster;
+mod controller;
 mod display;
 mod helm;
 mod kubectl;
@@ -185,11 +186,15 @@ fn answer(cluster: &Cluster, call: &Call) -> Reply {
         kubectl::keep_revisions(cluster);
     }
 
+    let controller = controller::Controller::before(cluster, call);
     let reply = match call.program.as_str() {
         "helm" => helm::answer(cluster, call),
         "kubectl" => kubectl::answer(cluster, call),
         _ => None,
     };
+    if let Some(controller) = controller {
+        controller.react(cluster, call);
+    }
 
     reply.unwrap_or_else(|| {
         cluster.append_to_world("unforeseen", &format!("{}\n", call.line()));

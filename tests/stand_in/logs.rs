@@ -10,6 +10,9 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Reply {
     if call.fits("*mqctl/reader=*") {
         return of_helper_pods(cluster);
     }
+    if cluster.in_world("crash-loop").is_some() {
+        crash_again(cluster);
+    }
     if !call.has("--selector") {
         return of_one_pod(cluster, call);
     }
@@ -22,6 +25,18 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Reply {
         lines[lines.len().saturating_sub(tail)..].concat()
     });
     Reply::success(logs.collect::<String>())
+}
+
+/// Time has to pass for a crash loop, and mqctl reads the log once per poll.
+fn crash_again(cluster: &Cluster) {
+    for file in cluster.files("pod.") {
+        cluster.change(&file, |pod| {
+            let restarts = &mut pod.status["containerStatuses"][0]["restartCount"];
+            if let Some(so_far @ 1..) = restarts.as_u64() {
+                *restarts = (so_far + 1).into();
+            }
+        });
+    }
 }
 
 /// A helper pod prints what the probe finds on the volume with the same ordinal.

@@ -25,7 +25,7 @@ mod planner;
 /// Back out of an interrupted command
 ///
 /// Use this when a command failed or was killed and you don't want to finish it. As needed, mqctl
-/// starts the brokers it stopped, restores a deleted StatefulSet, rolls back Helm, reverts a
+/// starts the brokers it stopped, restores a deleted StatefulSet, reverses a rollout, reverts a
 /// password or Erlang cookie change, or undoes a restore. It tells you if you need to run anything
 /// afterward.
 ///

@@ -6,9 +6,11 @@ use crate::context::operation::OperationKind;
 use crate::engine::lease::WaitForHolderToStop;
 use crate::engine::{Condition, LeaseRequest, Plan, Step, Verb};
 use crate::error::Failure;
+use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
 use crate::live::Live;
 use crate::live::journal::{Journal, Problem};
+use crate::live::refusals::refusal;
 use crate::live::state::Baseline;
 use crate::operations::brokers::{roll, start, statefulset};
 use crate::operations::lifecycle::stop;
@@ -62,7 +64,8 @@ pub(super) fn replace_journal(live: &Live, problem: &Problem) -> Plan {
 /// locked, and no Helm operation was interrupted.
 ///
 /// # Errors
-/// The release has to be uninstalled, and Kubernetes would delete its volumes.
+/// The release has to be uninstalled, and Kubernetes would delete its volumes, or a paused rollout
+/// can only go forward.
 pub(super) fn undo(
     live: &Live,
     statuses: &[(String, BrokerStatus)],
@@ -70,11 +73,14 @@ pub(super) fn undo(
 ) -> Result<Plan, Failure> {
     let mut warnings = Vec::from_iter(running_helm_warning(live));
     let mut repairs = Vec::from_iter(pending_release::clear(live, false)?);
-    if let Some(good) = rollback::pending(live) {
-        match rollback::steps(live, good, None) {
-            // This clears a pending release too, whose previous revision may be the failed one.
-            Ok(steps) => repairs = steps,
-            Err(reason) => warnings.push(format!("mqctl won't roll back, because {reason}").into()),
+    match reverse_rollout(live, &repairs) {
+        Ok(steps) => repairs = steps,
+        Err(reason) => {
+            let message = format!("mqctl won't roll back, because {reason}");
+            if live.is_rollout_paused() && repairs.is_empty() {
+                return Err(only_forward(live, &message));
+            }
+            warnings.push(message.into());
         }
     }
 
@@ -103,10 +109,12 @@ pub(super) fn undo(
 
     let plan = Plan {
         summary: match unfinished {
+            _ if rollback::pending(live).is_some() => "Reverse the rollout".to_owned(),
             Some(operation) => format!("Undo unfinished work: {}", operation.description),
-            None if rollback::pending(live).is_some() => "Undo the failed change".to_owned(),
             None => "Remove the lock".to_owned(),
         },
+        // A rollback ends with the checks that the deploy never got to.
+        operation: rollback::pending(live).map(|_| OperationKind::Upgrade),
         warnings,
         no_change_message: "nothing to abandon: no command was interrupted".into(),
         next_steps: next_steps(live),
@@ -115,6 +123,27 @@ pub(super) fn undo(
         ..Plan::new("abandon", live.release(), live, steps)
     };
     Ok(plan.abandoning())
+}
+
+/// Returns the steps that replace `clearing`, which only clear a pending Helm release.
+///
+/// # Errors
+/// The rollout can't be reversed. The message gives only the reason.
+fn reverse_rollout(live: &Live, clearing: &[Step]) -> anyhow::Result<Vec<Step>> {
+    // This clears a pending release too, whose previous revision may be the failed one.
+    if let Some(good) = rollback::pending(live) {
+        return rollback::steps(live, good, None);
+    }
+    Ok(clearing.iter().cloned().chain(rollback::end_in_place(live)?).collect())
+}
+
+fn only_forward(live: &Live, message: &str) -> Failure {
+    let name = &live.release().profile.name;
+    let finish = live.unfinished(&live.release().profile).map(|unfinished| unfinished.finish);
+
+    refusal(ErrorCode::Unfinished, message)
+        .hint(finish.unwrap_or_else(|| mqctl!["upgrade", name]).comment("finishes the rollout"))
+        .hint("to undo a setting, restore it in the profile first")
 }
 
 /// Takes over the Lease, even from a running process, and holds it until the plan finishes so that

@@ -75,12 +75,22 @@ pub enum MethodChoice {
 }
 
 pub(crate) fn run(args: &ForceBootArgs, context: &Context) -> Result<ExitCode> {
-    let method = require_method(args, context)?;
+    let mut method = require_method(args, context)?;
 
     let mut outage =
         Outage::read(context, args.name.as_deref(), !args.no_helper_pods, &RECOVER_PERMISSIONS)?;
     require_started(&outage.release.profile, &outage.state)?;
     outage.read_volumes(context, "force-boot", false)?;
+
+    // These methods rely on Kubernetes to roll a pod template out, and then back again.
+    let changes_template = matches!(method, ForceBootMethod::StatefulSet | ForceBootMethod::Chart);
+    if changes_template && outage.is_rollout_paused()? {
+        method = ForceBootMethod::File;
+        output::print_warning(
+            "using `--method file`, because the StatefulSet's partition or OnDelete strategy \
+             could leave force boot enabled in a pod",
+        );
+    }
 
     let pod =
         args.broker.as_deref().map(|broker| outage.release.names.pod_named(broker).to_owned());

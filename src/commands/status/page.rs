@@ -322,13 +322,13 @@ impl StatusReport<'_> {
             (agree, None) if profile.discovered.is_some() => {
                 let user = one_line(&profile.credentials.username);
                 Text::from(match agree {
-                    Some(true) => {
+                    Some(true) if self.running().any(BrokerStatus::proves_login) => {
                         format!("`{user}` can log in with the password from the pod configuration")
                     }
                     Some(false) => {
                         "the brokers' credentials don't match the pod configuration".to_owned()
                     }
-                    None => "no login was tested".to_owned(),
+                    _ => "no login was tested".to_owned(),
                 })
             }
             (Some(false), _) => {

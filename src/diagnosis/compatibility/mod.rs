@@ -23,6 +23,7 @@ use crate::text::{Text, text};
 
 mod page;
 pub(crate) mod removals;
+pub(crate) mod restrictions;
 
 /// What [`Compatibility::new`] needs from the brokers.
 pub(crate) const QUERY: TrafficQuery<'_> = TrafficQuery {

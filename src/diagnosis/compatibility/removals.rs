@@ -10,6 +10,7 @@ use crate::kube::objects::container::Container;
 use crate::kube::objects::rabbitmq_cluster;
 use crate::live::applications::Applications;
 use crate::live::rendered::RenderedRelease;
+use crate::rabbitmq::service_level::{Intended, Restriction};
 use crate::rabbitmq::traffic::{BrokerFeatures, FeatureUse, Part, TrafficQuery};
 use crate::rabbitmq::versions::Series;
 use crate::system::conf;
@@ -72,6 +73,24 @@ impl Removals {
 
         let removes = !plugins.is_empty() || !ports.is_empty();
         removes.then_some(Self { plugins, next_plugins: new.plugins, ports })
+    }
+
+    /// Tells the rollout to expect these removals. The plan asks for the release name if they're in
+    /// use.
+    pub(crate) fn intended(&self) -> Intended {
+        let ended_logins = self.plugins.iter().filter_map(|plugin| {
+            match plugin.strip_prefix("rabbitmq_auth_")?.split_once('_')? {
+                ("backend", _) => Some(Restriction::Backends),
+                _ => Some(Restriction::Mechanisms),
+            }
+        });
+
+        Intended {
+            ports: self.ports.keys().copied().collect(),
+            plugins: self.plugins.clone(),
+            planned: ended_logins.collect(),
+            ..Intended::default()
+        }
     }
 
     /// The plan's lines for each removal that something depends on.

@@ -298,7 +298,7 @@ pub(crate) fn requests_size(set: &BrokerSet, profile: &Profile) -> bool {
     template_size(set).and_then(|size| parse_bytes(&size)) == Some(profile.storage.size.bytes())
 }
 
-fn template_size(set: &BrokerSet) -> Option<String> {
+pub(crate) fn template_size(set: &BrokerSet) -> Option<String> {
     set.spec.volume_claim_templates.first()?.spec.resources.request("storage").map(readable_size)
 }
 

@@ -24,9 +24,9 @@ impl Absence {
             return Some(if state.awaits_replacements() { Self::GivenUp } else { Self::Leaving });
         }
 
-        // A pod from an earlier template may start once it's recreated.
-        let newest = state.stateful_set.as_ref().and_then(|set| set.revision.as_ref());
-        let is_outdated = newest.zip(pod.revision.as_ref()).is_some_and(|(new, own)| new != own);
+        // A pod from an earlier template may start once it's recreated from a newer one.
+        let next = state.stateful_set.as_ref().and_then(|set| set.next_revision_of(pod));
+        let is_outdated = next.zip(pod.revision.as_ref()).is_some_and(|(next, own)| next != own);
         Self::of_pod(pod).filter(|absence| *absence != Self::Blocked || !is_outdated)
     }
 

@@ -4,9 +4,8 @@ use serde_json::Value;
 
 use super::{Change, Fix, configuration};
 use crate::chart::settings::{self, Place, Setting};
-use crate::chart::{ChartRef, PARALLEL, find_in};
+use crate::chart::{ChartRef, find_in};
 use crate::diagnosis::snapshot::Snapshot;
-use crate::live::state::PodState;
 use crate::system::conf;
 use crate::text::mqctl;
 
@@ -15,10 +14,7 @@ pub(super) fn apply(snapshot: &Snapshot, changes: &[Change]) -> Option<Fix> {
     let profile = &snapshot.profile;
     let needs_new_pods = changes.iter().any(Change::needs_new_pods);
 
-    // Kubernetes only replaces a running but unready pod under the `Parallel` policy.
-    let has_unready_broker = snapshot.running().any(|broker| broker.pod.state != PodState::Ready);
-    let is_blocked = needs_new_pods && has_unready_broker && !snapshot.is_parallel();
-    let policy = if is_blocked { Some(PARALLEL) } else { changes.iter().find_map(Change::policy) };
+    let policy = changes.iter().find_map(Change::policy);
     let recreates = policy.is_some();
 
     let mut lines = Vec::new();

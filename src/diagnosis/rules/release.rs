@@ -186,7 +186,7 @@ pub(super) fn old_template(snapshot: &Snapshot) -> Option<Finding> {
     let is_settled = snapshot.brokers.iter().all(|broker| {
         broker.pod.state == PodState::Ready && broker.running_for(snapshot) > ROLLOUT_PAUSE
     });
-    if outdated.is_empty() || !is_settled {
+    if outdated.is_empty() || !is_settled || snapshot.cluster.is_rollout_paused() {
         return None;
     }
 

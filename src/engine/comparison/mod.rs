@@ -138,10 +138,13 @@ impl<'a> DataBaseline<'a> {
 
         let began = self.context.now();
         progress.start_step("Checking that no data is missing");
-        report.comparison = self.compare(report.failed.is_none());
+        report.comparison = self.compare(report.has_settled());
 
-        // Right above an error, good news would only confuse. The JSON report still has it.
-        let intact = report.comparison.as_ref().filter(|_| report.outcome().is_done());
+        // Right above an error, good news would only confuse, unless it's about a rollback. The JSON
+        // report always has it.
+        let intact = report.comparison.as_ref().filter(|_| {
+            report.outcome().is_done() || (report.is_rolled_back && !report.has_losses())
+        });
         if let Some(summary) = intact.and_then(Comparison::summary) {
             progress.finish_step(&summary, self.context.now().duration_since(began).as_secs_f64());
         } else if let Some(remark) = intact.and_then(Comparison::remark) {

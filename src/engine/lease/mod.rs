@@ -147,6 +147,11 @@ fn blocker(context: &Context, live: &Live) -> Option<Unfinished> {
     let next = context.operation.as_ref()?;
     let unfinished = live.unfinished(&live.release().profile)?;
 
+    // A reinstall would have to start all volumes with the same version.
+    if *next == OperationKind::Delete && live.paused_version_step(live.target()).is_some() {
+        return Some(unfinished);
+    }
+
     // A recovery that gave up on brokers can't be abandoned, so it has its own rule.
     let has_own_rule =
         unfinished.kind == OperationKind::Recover && !live.journal.given_up.is_empty();

@@ -249,6 +249,13 @@ fn has_new(absent: &[MissingApplication], known: &[MissingApplication]) -> bool 
     absent.iter().any(|absence| known.iter().all(|other| other.name != absence.name))
 }
 
+/// Makes the next [`CheckApplications`] wait for them, within a step that restarts several brokers.
+pub(crate) fn note_restart(run: &mut Execution<'_>) {
+    if let Some(roll_call) = &mut run.roll_call {
+        roll_call.is_due = true;
+    }
+}
+
 /// Checks the applications between restarts. If any went missing, asks an interactive user before
 /// stopping the next broker. Before the first restart, it only notes who is working.
 #[derive(Debug)]

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use super::milestones::update_for;
 use crate::diagnosis::symptoms::{self, Observed, Symptom};
 use crate::engine::execution::Execution;
 use crate::kube::kubectl;
 use crate::live::state::{BrokerPod, PodState};
 use crate::rabbitmq::log::digest::covers;
 use crate::system::character_codes;
+use crate::ui::broker_log::BrokerUpdate;
 
 /// The seconds between two looks at a pod. Most brokers are ready before the first one.
 const INTERVAL: i64 = 45;
@@ -18,10 +20,14 @@ pub(super) struct Delays(BTreeMap<(String, String), (i64, Option<String>)>);
 
 impl Delays {
     /// Returns the pod's state, followed by its most telling symptom if it's slow to start.
-    pub(super) fn describe(&mut self, run: &Execution<'_>, pod: &BrokerPod) -> String {
-        let state = pod.state.to_string();
-        if matches!(pod.state, PodState::Ready | PodState::Terminating | PodState::HeldBack) {
-            return state;
+    pub(super) fn describe<'a>(
+        &mut self,
+        run: &Execution<'_>,
+        pod: &'a BrokerPod,
+    ) -> BrokerUpdate<'a> {
+        let mut update = update_for(pod);
+        if matches!(pod.state, PodState::Ready | PodState::Terminating) {
+            return update;
         }
 
         let now = run.context.now().as_second();
@@ -29,13 +35,23 @@ impl Delays {
             self.0.entry((pod.name.clone(), pod.uid.clone())).or_insert((now, None));
         if now - *looked >= INTERVAL {
             *looked = now;
-            *headline = symptoms::headline(&fetch_symptoms(run, pod)).map(str::to_owned);
+            *headline = match pod.state {
+                PodState::HeldBack => None,
+                _ => symptoms::headline(&fetch_symptoms(run, pod)).map(str::to_owned),
+            };
+
+            // Even without a symptom, the state says what takes so long, such as an image pull.
+            if pod.exists() && update.problems.is_empty() {
+                update.problems.push("slow".to_owned());
+            }
         }
 
-        match headline {
-            Some(headline) if !covers(&state, headline) => format!("{state} | {headline}"),
-            _ => state,
+        if let Some(headline) = headline.as_ref().filter(|it| !covers(&update.state, it)) {
+            update.state = format!("{} | {headline}", update.state);
+            // A new count or time doesn't make it a new symptom.
+            update.problems.push(headline.replace(|c: char| c.is_ascii_digit(), ""));
         }
+        update
     }
 }
 

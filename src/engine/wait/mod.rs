@@ -11,8 +11,8 @@ use super::execution::{CONTINUE, Execution, timed_out};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::helper_pod::{self, Stage};
+use crate::kube::kubectl;
 use crate::kube::read::Query;
-use crate::kube::{kubectl, objects};
 use crate::live::state::{BrokerPod, BrokerSet, PodState};
 use crate::rabbitmq::BootPhase::{
     AtGate, MetadataStore, RecoveringQueues, StartupComplete, WaitingForTables,
@@ -26,8 +26,11 @@ use not_ready::{not_ready, wont_start};
 use rollout::Rollout;
 use stuck_pods::StuckPods;
 
+pub(crate) use stuck_pods::awaits_node;
+
 mod delays;
 mod failed_starts;
+mod milestones;
 mod not_ready;
 mod rollout;
 mod stuck_pods;
@@ -49,6 +52,9 @@ const MIN_STOP_LIMIT: Duration = Duration::from_secs(600);
 pub(crate) fn wait_for(run: &Execution<'_>, condition: &Condition) -> Result<()> {
     match condition {
         Condition::AllReady => until_all_ready(run),
+        Condition::Replaced(name, uid) => {
+            until(run, |pod| pod.name == *name, |now| now.pods.iter().all(|pod| pod.uid != *uid))
+        }
         Condition::Deleted(pods) => until_gone(run, pods),
         Condition::LoadingMetadata(pods) => until_each(run, pods, |state| {
             *state == PodState::Booting(MetadataStore) || waits_or_serves(state)
@@ -64,13 +70,39 @@ pub(crate) fn wait_for(run: &Execution<'_>, condition: &Condition) -> Result<()>
     }
 }
 
+/// Reads the StatefulSet and these pods, once Kubernetes has seen the latest change to it.
+pub(crate) fn observe(
+    run: &Execution<'_>,
+    pods: &[String],
+) -> Result<(Option<BrokerSet>, Vec<BrokerPod>)> {
+    let mut last = None;
+    poll(run, run.plan.timeout, || {
+        let Some(now) = Rollout::fetch(run, None)? else { return Ok(None) };
+        if now.stateful_set.as_ref().is_none_or(BrokerSet::is_observed) {
+            last = Some(now);
+        }
+        Ok(Some(last.is_some()))
+    })?;
+
+    let now = last.ok_or_else(|| timed_out("Kubernetes hasn't acted on the StatefulSet"))?;
+    let find = |name: &String| {
+        let found = now.pods.iter().find(|pod| pod.name == *name);
+        found.cloned().unwrap_or_else(|| BrokerPod::missing(name))
+    };
+    let pods = pods.iter().map(find).collect();
+    Ok((now.stateful_set, pods))
+}
+
 fn until_all_ready(run: &Execution<'_>) -> Result<()> {
     let absent = &run.report.absent;
     until(
         run,
         |_| true,
         |rollout| {
-            if rollout.stateful_set.as_ref().is_some_and(BrokerSet::all_ready) {
+            let is_complete = |set: &BrokerSet| {
+                set.all_ready() || (set.is_paused && set.ready == set.replicas && set.is_observed())
+            };
+            if rollout.stateful_set.as_ref().is_some_and(is_complete) {
                 absent.reasons().clear();
                 return true;
             }
@@ -101,7 +133,7 @@ fn until(
         let Some(rollout) = Rollout::fetch(run, last.as_ref())? else { return Ok(None) };
         let can_do_without = has_enough(run, &rollout);
         for pod in rollout.pods.iter().filter(|pod| is_awaited(pod)) {
-            run.progress.pod(&pod.name, &delays.describe(run, pod), pod.state.tenths());
+            run.progress.broker(&delays.describe(run, pod));
 
             // Kubernetes may still replace a pod that was created from an earlier template.
             if rollout.is_outdated(pod) {
@@ -195,7 +227,9 @@ fn until_gone(run: &Execution<'_>, pods: &[String]) -> Result<()> {
     let reached = poll(run, limit, || {
         let Some(remaining) = fetch_objects(run, &get)? else { return Ok(None) };
         for pod in &remaining {
-            show(run, objects::name(pod), &PodState::Terminating);
+            let mut pod = BrokerPod::read(pod, &run.plan.target.container)?;
+            pod.state = PodState::Terminating;
+            run.progress.broker(&milestones::update_for(&pod));
         }
         Ok(Some(remaining.is_empty()))
     })?;
@@ -251,7 +285,7 @@ fn until_stage(run: &Execution<'_>, name: &str, wanted: Stage, limit: Duration) 
 
 pub(crate) fn show_helper(run: &Execution<'_>, pod: &BrokerPod) {
     match Stage::of(&pod.object.status) {
-        Stage::Starting => show(run, &pod.name, &pod.state),
+        Stage::Starting => run.progress.pod(&pod.name, &pod.state.to_string(), pod.state.tenths()),
         Stage::Running => run.progress.pod(&pod.name, "running", 5),
         Stage::Succeeded => run.progress.pod(&pod.name, "completed", 10),
         Stage::Failed => run.progress.pod(&pod.name, "failed", 1),
@@ -259,7 +293,7 @@ pub(crate) fn show_helper(run: &Execution<'_>, pod: &BrokerPod) {
 }
 
 /// Repeats the call until it succeeds. Reports the number of attempts if there was more than one.
-pub(super) fn until_succeeds(run: &Execution<'_>, call: &CommandSpec) -> Result<()> {
+pub(crate) fn until_succeeds(run: &Execution<'_>, call: &CommandSpec) -> Result<()> {
     let mut tries = 0;
     let mut problem = String::new();
     let reached = poll(run, run.plan.timeout, || {
@@ -293,7 +327,7 @@ pub(super) fn until_accepted(run: &Execution<'_>, call: &CommandSpec) -> Result<
 
         let Some(rollout) = Rollout::fetch(run, last.as_ref())? else { return Ok(None) };
         for pod in &rollout.pods {
-            show(run, &pod.name, &pod.state);
+            run.progress.broker(&milestones::update_for(pod));
         }
         last = Some(rollout);
         Ok(Some(false))
@@ -319,10 +353,6 @@ fn reason_to_repeat(reply: &CommandOutput) -> Result<String> {
 /// the same command may well succeed once the user has removed the obstacle.
 fn kind_of_failed_start(run: &Execution<'_>) -> ErrorKind {
     if run.plan.fallback.is_some() { ErrorKind::BrokerFailed } else { ErrorKind::TimedOut }
-}
-
-fn show(run: &Execution<'_>, pod: &str, state: &PodState) {
-    run.progress.pod(pod, &state.to_string(), state.tenths());
 }
 
 /// Calls `check` until it returns `Some(true)` or time runs out. `None` means that the API server

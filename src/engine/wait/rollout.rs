@@ -9,6 +9,7 @@ use crate::engine::Plan;
 use crate::engine::execution::Execution;
 use crate::kube::read::Read;
 use crate::kube::{kubectl, objects};
+use crate::live::MAX_BROKERS;
 use crate::live::observe::events;
 use crate::live::state::{BrokerPod, BrokerSet, PodState};
 use crate::rabbitmq;
@@ -50,9 +51,13 @@ impl Rollout {
             }
         }
 
-        for name in &names.pods {
-            if !pods.iter().any(|pod| pod.name == *name) {
-                pods.push(BrokerPod::missing(name));
+        // Before a scale-down, the StatefulSet has more pods than the plan.
+        let replicas = stateful_set.as_ref().map_or(0, |set| set.replicas.min(MAX_BROKERS));
+        let more =
+            (names.pods.len()..replicas as usize).map(|it| format!("{}-{it}", names.stateful_set));
+        for name in names.pods.iter().cloned().chain(more) {
+            if !pods.iter().any(|pod| pod.name == name) {
+                pods.push(BrokerPod::missing(&name));
             }
         }
         pods.sort_by(|left, right| left.name.cmp(&right.name));
@@ -69,8 +74,7 @@ impl Rollout {
 
     /// Whether the pod was created from an earlier template.
     pub(super) fn is_outdated(&self, pod: &BrokerPod) -> bool {
-        let newest = self.stateful_set.as_ref().and_then(|set| set.revision.as_ref());
-        newest.zip(pod.revision.as_ref()).is_some_and(|(newest, own)| newest != own)
+        self.stateful_set.as_ref().is_some_and(|set| set.is_newer_than(pod))
     }
 }
 

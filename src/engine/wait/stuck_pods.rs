@@ -90,7 +90,8 @@ fn failure(kind: ErrorKind, pod: &str, obstacle: &PodState) -> Failure {
         .code(code)
 }
 
-fn awaits_node(run: &Execution<'_>, pod: &BrokerPod) -> Result<bool> {
+/// Whether an autoscaler is provisioning a node for the pod.
+pub(crate) fn awaits_node(run: &Execution<'_>, pod: &BrokerPod) -> Result<bool> {
     let listed = run.read(&kubectl::list_all(&run.plan.target, "events")).visible();
     let events: Vec<Event> = objects::read_all(&listed)?;
 

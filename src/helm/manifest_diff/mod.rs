@@ -43,6 +43,10 @@ const DERIVED: [&str; 2] = ["mqctl/values", "helm.sh/chart"];
 /// The path prefix of checksum annotations, which aren't compared either.
 const CHECKSUM: &str = ".annotations.checksum/";
 
+/// The built-in chart's pods prefer a frozen copy of their configuration, if there is one. Its name
+/// is the release name, this string and a checksum.
+pub(crate) const FROZEN_CONFIG: &str = "-mqctl-config-";
+
 /// An object that differs between two manifests.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -406,9 +410,22 @@ impl Side<'_> {
     }
 }
 
+/// Whether two lists of volume sources only differ in the checksum that names the frozen copy.
+fn only_renames_frozen_config(before: &Value, after: &Value) -> bool {
+    let without_checksum = |sources: &Value| {
+        let mut sources = sources.as_array()?.clone();
+        let name = sources.last_mut()?.pointer_mut("/configMap/name")?;
+        *name = name.as_str()?.rsplit_once(FROZEN_CONFIG)?.0.into();
+        Some(sources)
+    };
+    without_checksum(before).is_some_and(|sources| Some(sources) == without_checksum(after))
+}
+
 fn diff_values(fields: &mut Vec<FieldChange>, path: &str, before: Side<'_>, after: Side<'_>) {
-    let is_derived =
-        DERIVED.iter().any(|derived| path.ends_with(derived)) || path.contains(CHECKSUM);
+    let is_derived = DERIVED.iter().any(|derived| path.ends_with(derived))
+        || path.contains(CHECKSUM)
+        || (path.ends_with(".projected.sources")
+            && only_renames_frozen_config(before.value, after.value));
     if before.value == after.value || is_derived {
         return;
     }

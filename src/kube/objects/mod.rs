@@ -122,6 +122,32 @@ pub fn read_all<T: DeserializeOwned>(objects: &[Value]) -> Result<Vec<T>, Failur
     objects.iter().map(read).collect()
 }
 
+/// Replaces each list with its items, as Helm and kubectl do before they apply anything. A list is
+/// anything with `items`, whatever its kind.
+pub(crate) fn flatten(documents: &[Value]) -> Vec<Value> {
+    let mut objects = Vec::new();
+    for document in documents {
+        if !document["items"].is_array() {
+            objects.push(document.clone());
+        }
+
+        // Older clients ignore the case of this key.
+        let fields = document.as_object().into_iter().flatten();
+        for (_, list) in fields.filter(|(key, _)| key.to_uppercase() == "ITEMS") {
+            let mut items = list.as_array().cloned().unwrap_or_default();
+
+            // The items of a typed list, such as a `RoleBindingList`, don't have to state a kind.
+            let implied = kind(document).strip_suffix("List").unwrap_or(kind(document));
+            for item in items.iter_mut().filter(|it| it.is_object() && kind(it).is_empty()) {
+                item["kind"] = implied.into();
+                item["apiVersion"] = document["apiVersion"].clone();
+            }
+            objects.extend(flatten(&items));
+        }
+    }
+    objects
+}
+
 /// Returns the kind of an unparsed object.
 pub fn kind(object: &Value) -> &str {
     object["kind"].as_str().unwrap_or_default()

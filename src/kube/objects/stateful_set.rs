@@ -86,6 +86,30 @@ pub struct Ordinals {
 pub struct UpdateStrategy {
     #[serde(rename = "type")]
     pub kind: String,
+    rolling_update: Option<RollingUpdate>,
+}
+
+impl UpdateStrategy {
+    /// Pods with a lower ordinal stay on the previous template, even if they're recreated.
+    pub(crate) fn partition(&self) -> usize {
+        self.rolling_update.as_ref().map_or(0, |update| update.partition)
+    }
+
+    /// Whether a chart asks for a plain rolling update, and sets none of its parameters.
+    pub(crate) fn is_default(&self) -> bool {
+        self.kind != "OnDelete" && self.rolling_update.is_none()
+    }
+
+    /// Whether Kubernetes leaves some pods as they are when the template changes.
+    pub(crate) fn is_paused(&self) -> bool {
+        self.kind == "OnDelete" || self.partition() > 0
+    }
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default)]
+struct RollingUpdate {
+    partition: usize,
 }
 
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]

@@ -11,6 +11,8 @@ use crate::live::state::is_tag;
 pub struct LastGood {
     pub revision: u64,
     pub image_tag: String,
+    /// In bytes.
+    pub memory_limit: Option<u64>,
     /// One per broker. Any other pod was created by the rollout.
     pub pod_uids: Vec<String>,
     /// The revision that the most recent rollback or further change started from.

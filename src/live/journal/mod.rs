@@ -17,6 +17,7 @@ pub use history::{Entry, Outcome, RecordedChange};
 pub use last_good::LastGood;
 pub use operation::{Migration, Operation, Rebuild, ReplacedRelease, Restore, RestoreStage, Stop};
 pub use recovery::{RecoveryInProgress, TimedOutStrategy};
+pub use rollout::{DeployOptions, RolloutInProgress};
 pub use saved_stateful_set::SavedStatefulSet;
 pub use stored::{Problem, StoredJournal};
 pub(crate) use verify::verify;
@@ -26,6 +27,7 @@ mod history;
 mod last_good;
 mod operation;
 pub mod recovery;
+mod rollout;
 mod saved_stateful_set;
 mod stored;
 mod verify;
@@ -56,6 +58,10 @@ pub struct Journal {
     pub orderly_shutdown: Option<OrderlyShutdown>,
     /// The UIDs of pods that still need a restart to pick up a configuration change.
     pub outdated_pods: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<RolloutInProgress>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deploy_options: Option<DeployOptions>,
     /// Set while a rollout that can be rolled back hasn't succeeded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_good: Option<LastGood>,
@@ -101,6 +107,10 @@ impl Journal {
         self.operation.as_ref().map(Operation::kind)
     }
 
+    pub(crate) fn is_rolling_back(&self) -> bool {
+        self.rollout.as_ref().is_some_and(|rollout| rollout.is_reversed)
+    }
+
     /// The rebuild that hasn't imported its definitions yet.
     pub(crate) fn rebuild(&self) -> Option<&Rebuild> {
         match &self.operation {
@@ -135,6 +145,7 @@ impl Journal {
     /// Drops the state that no longer applies once the volumes are deleted.
     pub(crate) fn forget_volumes(&mut self) {
         self.recovery = None;
+        self.rollout = None;
         self.given_up.clear();
         self.saved_stateful_set = None;
         self.timed_out_strategy = None;
@@ -166,6 +177,7 @@ impl Journal {
             ("givenUp", self.given_up.iter().all(|pod| is_dns_name(pod))),
             ("sizeBeforeShutdown", self.size_before_shutdown.is_none_or(is_size)),
             ("replacedSecrets", self.replaced_secrets.iter().all(|name| is_dns_name(name))),
+            ("deployOptions", self.deploy_options.as_ref().is_none_or(DeployOptions::is_valid)),
             ("lastGood", self.last_good.as_ref().is_none_or(LastGood::is_valid)),
             ("clientsBefore", self.clients_before.as_ref().is_none_or(SavedClients::is_valid)),
             ("profile", self.profile.as_ref().is_none_or(|name| name.len() <= MAX_FILE_NAME)),

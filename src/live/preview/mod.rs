@@ -13,7 +13,7 @@ use crate::helm::manifest_diff::ManifestDiff;
 use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
-use crate::kube::{kubectl, objects, operator};
+use crate::kube::{annotations, kubectl, objects, operator};
 use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
 use crate::system::secret::SecretStore;
 use crate::system::yaml;
@@ -109,6 +109,7 @@ pub(crate) fn preview(
     let keeps_old_field = conflicts.is_none() && uses_server_side_apply(tools, target)?;
 
     let mut foreign = conflicts.unwrap_or_default();
+    foreign.retain(|conflict| conflict.manager != annotations::PACER);
     if target.has_operator {
         foreign.retain(|conflict| conflict.manager != operator::FIELD_MANAGER);
     }

@@ -208,6 +208,11 @@ impl BrokerPod {
             || (is_ready_at_once && self.has_restarted_since(now.plus(-SHORT_RUN)))
     }
 
+    /// Whether the broker container has ever run in this pod.
+    pub(crate) fn has_started(&self) -> bool {
+        self.started.is_some() || self.restarts > 0
+    }
+
     pub(crate) fn has_restarted_since(&self, time: Timestamp) -> bool {
         self.restarts > 0 && self.started.as_deref().and_then(Timestamp::read) > Some(time)
     }

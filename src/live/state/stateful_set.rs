@@ -2,8 +2,10 @@
 
 use serde_json::Value;
 
+use super::BrokerPod;
 use crate::chart::VALUES_DIGEST;
 use crate::error::Failure;
+use crate::kube::annotations::PAUSED;
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::stateful_set::{self, StatefulSetSpec};
 use crate::kube::objects::{self, ManagedFields};
@@ -25,11 +27,17 @@ pub struct BrokerSet {
     pub values_digest: Option<String>,
     /// The revision of the newest pod template. Each pod has its revision as a label.
     pub revision: Option<String>,
+    /// The revision of the last rollout that reached every pod.
+    pub current_revision: Option<String>,
+    /// Whether mqctl is holding back the newest template.
+    pub is_paused: bool,
     pub spec: StatefulSetSpec,
     /// Whether pods are created in parallel, rather than each waiting for the previous one.
     pub parallel: bool,
     /// Incremented by Kubernetes on every `spec` change.
     pub generation: u64,
+    /// The generation that the status is about.
+    pub observed_generation: u64,
     pub managed_fields: ManagedFields,
     /// The manifest for recreating the StatefulSet, without the fields that the API server adds.
     pub manifest: Value,
@@ -47,6 +55,9 @@ impl BrokerSet {
                 && status.updated_replicas >= replicas,
             values_digest: metadata.annotations.get(VALUES_DIGEST).cloned(),
             revision: status.update_revision,
+            current_revision: status.current_revision,
+            is_paused: metadata.annotations.contains_key(PAUSED),
+            observed_generation: status.observed_generation,
             parallel: spec.is_parallel(),
             generation: metadata.generation,
             managed_fields: metadata.managed_fields,
@@ -56,8 +67,27 @@ impl BrokerSet {
         })
     }
 
+    /// The revision that Kubernetes would recreate this pod from.
+    pub(crate) fn next_revision_of(&self, pod: &BrokerPod) -> Option<&String> {
+        let partition = self.spec.update_strategy.partition();
+        if pod.ordinal().is_some_and(|ordinal| ordinal < partition) {
+            return self.current_revision.as_ref();
+        }
+        self.revision.as_ref()
+    }
+
     pub fn pod_spec(&self) -> &PodSpec {
         &self.spec.template.spec
+    }
+
+    /// Whether the status reflects the latest `spec`.
+    pub(crate) fn is_observed(&self) -> bool {
+        self.observed_generation >= self.generation
+    }
+
+    /// Whether the pod was created from an earlier template.
+    pub(crate) fn is_newer_than(&self, pod: &BrokerPod) -> bool {
+        self.revision.as_ref().zip(pod.revision.as_ref()).is_some_and(|(newest, own)| newest != own)
     }
 
     /// Whether every replica is on the latest template and ready.

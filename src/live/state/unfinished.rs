@@ -4,15 +4,18 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::ClusterState;
+use super::pod::image_parts;
+use super::{BrokerPod, ClusterState};
 use crate::context::operation::OperationKind;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
-use crate::live::journal::{Operation, Outcome};
+use crate::kube::target::Target;
+use crate::live::journal::{DeployOptions, Operation, Outcome};
 use crate::profile::Profile;
 use crate::rabbitmq::BrokerStatus;
 use crate::system::secret::SecretKind::{self};
 use crate::system::timestamp::Timestamp;
+use crate::system::units::count;
 use crate::text::{Command, Text, mqctl, text};
 
 /// An unfinished operation that no process is working on.
@@ -73,8 +76,34 @@ impl ClusterState {
             _ if rotation.is_some() => rotation,
             _ if self.awaits_stateful_set().is_some() => Some(RecreateStatefulSet),
             None if is_half_stopped => Some(Stop),
+            None if self.is_rollout_paused() => Some(OperationKind::Upgrade),
             _ => recorded,
         }
+    }
+
+    pub(crate) fn is_rollout_paused(&self) -> bool {
+        self.stateful_set.as_ref().is_some_and(|set| set.is_paused)
+    }
+
+    /// Also true for a rollout that mqctl couldn't pace, and hasn't judged yet.
+    pub(crate) fn has_unfinished_rollout(&self) -> bool {
+        self.is_rollout_paused() || (self.journal.rollout.is_some() && !self.pods.is_empty())
+    }
+
+    /// The image tag of a paused rollout, if it leads to another RabbitMQ series.
+    pub(crate) fn paused_version_step(&self, target: &Target) -> Option<&str> {
+        let image = self.pod_spec()?.container(&target.container)?.image.as_deref()?;
+        let (_, tag) = image_parts(image)?;
+        (self.is_rollout_paused() && self.is_other_series(tag)).then_some(tag)
+    }
+
+    /// The pods that a rollout hasn't reached yet.
+    pub(crate) fn awaiting_rollout(&self) -> Vec<&str> {
+        let is_outdated = |pod: &&BrokerPod| {
+            self.stateful_set.as_ref().is_some_and(|set| set.is_newer_than(pod))
+                || self.journal.outdated_pods.contains(&pod.uid)
+        };
+        self.pods.iter().filter(is_outdated).map(|pod| pod.name.as_str()).collect()
     }
 
     /// Loads the journal and drops anything the live objects show is over. A process can be killed
@@ -209,7 +238,7 @@ impl Unfinished {
         release: &str,
     ) -> Self {
         let recovery = format!("a recovery ({})", state.recovery().unwrap_or_default());
-        let (subject, finish) = match &kind {
+        let (subject, mut finish) = match &kind {
             OperationKind::Install => ("an installation", mqctl!["install", name]),
             OperationKind::InstallWithoutChart => {
                 ("an installation", mqctl!["install", name, "--without-chart"])
@@ -255,9 +284,25 @@ impl Unfinished {
             | OperationKind::StartWithNewCookie => "for",
             _ => "of",
         };
+        let abandon = mqctl!["abandon", name];
         let ending = state.interruption();
-        let description = format!("{subject} {preposition} `{release}` {ending}");
-        Self { kind, description, finish, abandon: mqctl!["abandon", name] }
+        let mut description = format!("{subject} {preposition} `{release}` {ending}");
+
+        if kind.may_move_volumes() {
+            finish = finish.args(state.journal.deploy_options.iter().flat_map(DeployOptions::args));
+        }
+        if kind.deploys() && state.is_rollout_paused() {
+            let mut subject = "rollout";
+            if state.journal.is_rolling_back() {
+                subject = "rollback";
+                finish = abandon.clone();
+            }
+            let left = count(state.awaiting_rollout().len(), "broker");
+            description = format!(
+                "the {subject} of `{release}` is paused with {left} to go (plain Helm won't resume it)"
+            );
+        }
+        Self { kind, description, finish, abandon }
     }
 
     /// The error for a command that cannot run until the operation is finished or abandoned.

@@ -63,7 +63,7 @@ pub(super) fn require_volumes(live: &Live, action: &str) -> Result<(), Failure> 
 
 /// Makes a step that deletes pods destructive if the brokers would come back without their data.
 /// This is for operations that can't refuse, because they may be the only way out.
-pub(super) fn announce_lost_data(live: &Live, mut step: Step) -> Step {
+pub(crate) fn announce_lost_data(live: &Live, mut step: Step) -> Step {
     let Some(DataInPods { reason, .. }) = DataInPods::find(live, live.release()) else {
         return step;
     };

@@ -5,6 +5,9 @@
 
 use std::time::Duration;
 
+use serde_json::json;
+
+use crate::kube::annotations::{PACER, PAUSED};
 use crate::kube::kubectl::{self, DELETION_LIMIT, call};
 use crate::kube::objects::Kind;
 use crate::kube::op::{Effect, Needs, Op};
@@ -20,6 +23,34 @@ pub(super) enum Grace {
     Short,
     /// Doesn't wait for the kubelet, so the containers may keep running.
     Forced,
+}
+
+/// Which pods Kubernetes may give the newest template.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Pace {
+    /// Those with this ordinal or higher. A lower one is recreated from the older template.
+    From(usize),
+    /// Any that someone deletes.
+    OnDelete,
+    Unpaused,
+}
+
+/// Helm 3 and 4 both keep a partition, but would undo `OnDelete`.
+pub(super) fn set_pace(target: &Target, pace: Pace) -> Op {
+    let (kind, rolling_update) = match pace {
+        Pace::From(ordinal) => ("RollingUpdate", json!({"partition": ordinal})),
+        Pace::OnDelete => ("OnDelete", json!(null)),
+        Pace::Unpaused => ("RollingUpdate", json!(null)),
+    };
+    let patch = json!({
+        "metadata": {"annotations": {PAUSED: (pace != Pace::Unpaused).then_some("true")}},
+        "spec": {"updateStrategy": {"type": kind, "rollingUpdate": rolling_update}},
+    })
+    .to_string();
+
+    let mut args = vec!["patch", "statefulset", &target.stateful_set, "--field-manager", PACER];
+    args.extend(["--type", "merge", "--patch", &patch]);
+    Op::on_objects(call(target, &args), &["patch"], &[Kind::StatefulSet])
 }
 
 pub(super) fn scale(target: &Target, replicas: u32) -> Op {

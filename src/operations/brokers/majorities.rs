@@ -28,6 +28,9 @@ use crate::text::{Text, mqctl, text};
 /// How long to wait for members to catch up.
 const LIMIT: Duration = Duration::from_secs(120);
 
+/// How long to wait for members that may never come back.
+const BRIEF_LIMIT: Duration = Duration::from_secs(30);
+
 /// What to do about queues with too few members to ever spare a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SmallQueues {
@@ -115,6 +118,53 @@ impl Guard for MajorityGuard {
     }
 }
 
+/// The guard for a change, which a queue with one member must not make impossible.
+pub(crate) fn require_intact(live: &Live, pods: &[&str]) -> Arc<dyn Guard> {
+    Arc::new(MajorityGuard::new(live, pods, SmallQueues::Pause, true))
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Patience {
+    /// Fails rather than cost a queue its majority.
+    Full,
+    /// For a cluster that is already impaired: announces the interruption and goes on.
+    Brief,
+}
+
+/// Like [`wait_until_safe_to_stop`], for a rollout, which picks its pods at run time.
+pub(super) fn wait(
+    run: &mut Execution<'_>,
+    pod: &str,
+    size: u32,
+    patience: Patience,
+) -> Result<()> {
+    if size == 1 {
+        return Ok(());
+    }
+
+    let target = &run.plan.target;
+    if patience == Patience::Full {
+        wait::until_succeeds(run, membership::await_safe_to_stop(size).op(target, pod).command())?;
+        return WaitForMajorities { pod: pod.to_owned(), small_queues: SmallQueues::Pause }
+            .run(run);
+    }
+
+    let list_queues = queues::list(target, pod);
+    let mut last_obstacle = None;
+    wait::poll(run, run.plan.short_timeout(BRIEF_LIMIT), || {
+        last_obstacle = match queues::read(&run.run(&list_queues)?) {
+            Ok(cluster) => dependent_queues(&cluster, pod, SmallQueues::Pause),
+            Err(reason) => Some(format!("its queues are unknown: {reason}")),
+        };
+        Ok(Some(last_obstacle.is_none()))
+    })?;
+
+    if let Some(obstacle) = last_obstacle {
+        run.progress.message(&format!("warning: restarting {pod}, although {obstacle}"));
+    }
+    Ok(())
+}
+
 /// Makes the step wait until a cluster of `size` brokers can spare the one in this pod.
 pub(super) fn wait_until_safe_to_stop(
     mut step: Step,
@@ -169,6 +219,18 @@ impl Task for WaitForMajorities {
 
 /// Why the broker in this pod can't safely stop now, or `None` if it can.
 fn obstacle(cluster: &ClusterQueues, pod: &str, small_queues: SmallQueues) -> Option<String> {
+    dependent_queues(cluster, pod, small_queues).or_else(|| {
+        let missing = cluster.brokers.iter().find(|broker| !cluster.running.contains(broker))?;
+        let missing = pod_of(missing);
+        Some(format!("`{missing}` is not running, and a restart requires all brokers to be up"))
+    })
+}
+
+fn dependent_queues(
+    cluster: &ClusterQueues,
+    pod: &str,
+    small_queues: SmallQueues,
+) -> Option<String> {
     // If a queue needs the broker even with all its members online, waiting won't help.
     let dependent: Vec<String> = cluster
         .queues
@@ -183,17 +245,10 @@ fn obstacle(cluster: &ClusterQueues, pod: &str, small_queues: SmallQueues) -> Op
         })
         .map(|queue| format!("`{queue}`"))
         .collect();
-    if !dependent.is_empty() {
-        return Some(format!(
-            "{} would have no majority without `{pod}`: {}",
-            count(dependent.len(), "queue"),
-            named(&dependent)
-        ));
+    if dependent.is_empty() {
+        return None;
     }
 
-    let missing = cluster.brokers.iter().find(|broker| !cluster.running.contains(broker))?;
-    Some(format!(
-        "`{}` is not running, and a restart requires all brokers to be up",
-        pod_of(missing)
-    ))
+    let queues = count(dependent.len(), "queue");
+    Some(format!("{queues} would have no majority without `{pod}`: {}", named(&dependent)))
 }

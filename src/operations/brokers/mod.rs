@@ -9,6 +9,7 @@
 //! | a new pod would start without the data | `guards::require_persistent_data`, or the step becomes destructive |
 //! | a new pod refers to a missing object | `guards::ReferenceGuard` |
 //! | a queue would lose its majority | `majorities`, before the plan is shown and before each stop |
+//! | a restarted broker serves worse than before | `rollout`, before the next one stops |
 //! | applications don't come back | the engine's roll call, between two stops and at the end |
 //! | Argo CD, Flux or the operator would undo the steps | the engine suspends them, based on each call's [`Effect`](crate::kube::op::Effect) |
 //! | the release is protected | the engine asks for its name at a terminal before any destructive step |
@@ -16,11 +17,13 @@
 pub(crate) mod guards;
 mod kubectl;
 pub(crate) mod login;
-mod majorities;
+pub(crate) mod majorities;
 pub(crate) mod offline;
+pub(crate) mod old_mounts;
 pub(crate) mod ordered_start;
 pub(crate) mod removal;
 pub(crate) mod roll;
+pub(crate) mod rollout;
 pub(crate) mod shutdown;
 pub(crate) mod start;
 pub(crate) mod statefulset;

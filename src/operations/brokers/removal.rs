@@ -4,7 +4,7 @@ use super::guards::{self, WHEN_DELETED};
 use super::kubectl::{self, Grace};
 use super::shutdown::{self, Shutdown};
 use super::volumes::{BrokerVolume, SetAside};
-use super::{roll, statefulset};
+use super::{old_mounts, statefulset};
 use crate::engine::{Action, Loss, Step, Verb};
 use crate::error::Failure;
 use crate::helm;
@@ -45,18 +45,22 @@ fn run_uninstall(live: &Live, mut step: Step) -> Step {
 
 /// Rolls back an interrupted upgrade. This replaces any pods that the upgrade already changed.
 #[expect(clippy::disallowed_methods, reason = "the operations guard this call")]
-pub(crate) fn roll_back(live: &Live, step: Step) -> Step {
-    roll::by_controller(
-        live,
-        step.run(helm::rollback(live.target(), None).stopping(&live.names().pods)),
-    )
+pub(crate) fn roll_back(live: &Live, mut step: Step) -> Step {
+    if let Some(pending) = live.release.get().and_then(|it| it.revision.parse::<u64>().ok()) {
+        step = step.action(old_mounts::make_way_for(live, pending.saturating_sub(1)));
+    }
+    let rollback = helm::rollback(live.target(), None);
+    if live.is_rollout_paused() {
+        return step.run(rollback);
+    }
+    guards::announce_lost_data(live, step.run(rollback.stopping(&live.names().pods)))
 }
 
-/// Rolls back to a revision, when that replaces no serving broker: either [`replace`] uninstalled
-/// the release, or its ready pods still run that revision.
+/// Rolls back to a revision. The caller takes care of the pods, unless [`replace`] has removed them.
 #[expect(clippy::disallowed_methods, reason = "the operations guard this call")]
 pub(crate) fn reinstate(live: &Live, step: Step, revision: u64) -> Step {
-    step.run(helm::rollback(live.target(), Some(revision)))
+    step.action(old_mounts::make_way_for(live, revision))
+        .run(helm::rollback(live.target(), Some(revision)))
 }
 
 /// What has to survive the removal of a release, so that it can be brought back.

@@ -1,12 +1,17 @@
 //! Recreates the StatefulSet without touching its pods or volumes. This is how immutable fields are
 //! changed. While the StatefulSet is missing, deleted pods also don't come back.
 
+use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 
 use super::kubectl::{self, Grace};
 use super::{guards, roll};
-use crate::engine::{Condition, Step};
+use crate::chart::ResourceNames;
+use crate::engine::execution::Execution;
+use crate::engine::{Condition, Step, Task, wait};
 use crate::kube::kubectl::reclaim_fields;
+use crate::kube::op::Op;
+use crate::kube::target::Target;
 use crate::live::Live;
 use crate::live::journal::{Journal, SavedStatefulSet};
 
@@ -18,6 +23,28 @@ pub(crate) fn save_and_remove(live: &Live, step: Step, manifest: &Value) -> Step
     let saved = SavedStatefulSet::new(manifest);
     let save = move |journal: &mut Journal| journal.saved_stateful_set = Some(saved.clone());
     remove(live, step.record(live.target(), save))
+}
+
+/// Like [`save_and_remove`], for a StatefulSet that earlier steps may have changed.
+pub(crate) fn save_latest_and_remove(live: &Live, step: Step) -> Step {
+    remove(live, step.action(SaveLatest))
+}
+
+#[derive(Debug)]
+struct SaveLatest;
+
+impl Task for SaveLatest {
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        Vec::new()
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let set = wait::observe(run, &[])?.0.context("the StatefulSet no longer exists")?;
+        let saved = SavedStatefulSet::new(&set.manifest);
+
+        let plan = run.plan;
+        run.record(&plan.target.release, &|it| it.saved_stateful_set = Some(saved.clone()))
+    }
 }
 
 /// Like [`save_and_remove`], for a recovery, which records the copy with its progress.

@@ -16,6 +16,7 @@ pub mod release_change;
 mod revisions;
 pub(crate) mod rollout;
 pub(crate) mod scaling;
+mod settings_first;
 pub(crate) mod steps;
 pub(crate) mod to_version;
 pub(crate) mod upgrade_path;

@@ -67,20 +67,18 @@ fn standing_risks(change: &ReleaseChange<'_>) -> Vec<ErrorCode> {
 
 /// Whether a step in the plan fixes this difference.
 fn is_fixed(change: &ReleaseChange<'_>, difference: &Difference, runs_helm: bool) -> bool {
-    let helm_restarts_pods = runs_helm && change.restarts();
+    let replaces_pods = (runs_helm && change.restarts()) || change.state.is_rollout_paused();
 
     match difference.kind {
         DriftKind::Setting | DriftKind::Plugin | DriftKind::Restart => {
-            helm_restarts_pods || !reconfigure::outdated_pods(change, runs_helm).is_empty()
+            replaces_pods || !reconfigure::outdated_pods(change, runs_helm).is_empty()
         }
-        DriftKind::Versions if matches!(difference.remedy, Remedy::Profile(_)) => {
-            helm_restarts_pods
-        }
+        DriftKind::Versions if matches!(difference.remedy, Remedy::Profile(_)) => replaces_pods,
         DriftKind::Storage => {
             recreate_statefulset::enlarge_older_claims(change).is_some()
-                || change.rollout.recreates_set
+                || change.transition.recreates_set
         }
-        DriftKind::PodManagementPolicy => change.rollout.recreates_set,
+        DriftKind::PodManagementPolicy => change.transition.recreates_set,
         // The external Service and the users have their own steps.
         DriftKind::Exposure | DriftKind::MissingUser | DriftKind::RemovedUser => true,
         DriftKind::FeatureFlags => {

@@ -22,7 +22,7 @@ pub(crate) struct Phases {
     /// Creates mqctl's Secret, and with it the namespace and the Lease.
     pub(crate) create_secret: Option<Step>,
     /// Tries the new pod on a trial broker. The engine runs it before anything else.
-    pub(crate) trial: Option<Step>,
+    pub(crate) trial: Vec<Step>,
     /// Saves the definitions to this machine.
     pub(crate) backup: Option<Step>,
     /// Everything that Helm depends on: credentials, the certificate, brokers that have to stop.

@@ -6,12 +6,13 @@ use anyhow::Result;
 use serde_json::Value;
 
 use super::phases::{DeployPlan, Phases};
-use super::release_change::{DeployCommand, ReleaseChange};
+use super::release_change::{DeployCommand, ReleaseChange, Transition};
+use super::settings_first::SettingsFirst;
 use super::steps::scale::{self, ScaleInput};
 use super::steps::{
-    default_queue_type, definitions, headless_service, protection, read_back, reconfigure,
-    record_profile, recreate_statefulset, replaced_secrets, secret_values, store_credentials,
-    trial, upgrade, users,
+    default_queue_type, definitions, distribution, headless_service, protection, read_back,
+    reconfigure, record_profile, recreate_statefulset, replaced_secrets, secret_values,
+    store_credentials, trial, upgrade, users,
 };
 use super::way_back::{self, WayBack};
 use super::{notes, object_changes, preconditions, profile_changes, rollout, upgrade_path};
@@ -23,11 +24,12 @@ use crate::engine::{Condition, ExpectedHealth, Impact, Plan, Step, Verb, kept_se
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
-use crate::live::journal::SavedData;
+use crate::live::journal::{DeployOptions, SavedData};
 use crate::live::preview::render;
 use crate::live::state::BrokerSet;
 use crate::operations::brokers::login::log_in_and_prefetch;
-use crate::operations::brokers::{ordered_start, roll, start};
+use crate::operations::brokers::rollout::Rollout;
+use crate::operations::brokers::{guards, ordered_start, roll, start};
 use crate::operations::credentials::{certificate, store};
 use crate::operations::definitions::prune::Pruning;
 use crate::operations::profile_file::about;
@@ -69,7 +71,7 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
         pruning,
         late_import,
         omissions,
-        certificate,
+        mut certificate,
         fails_tls_login,
         bindings,
         schedule,
@@ -81,16 +83,19 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
     }
 
     // The Secrets and the Helm release.
-    let mut phases = change_release(change)?;
-    let runs_helm = phases.helm.is_some();
-    let outdated_pods = reconfigure::outdated_pods(change, runs_helm);
-    if !change.rollout.is_full_stop {
+    let runs_helm = !change.opt_ins.without_chart && !is_unchanged(change, &change.values());
+    let settings_first = SettingsFirst::of(change, certificate.is_some());
+    let transition = Transition { follows_settings: settings_first.is_some(), ..change.transition };
+    let change = &ReleaseChange { transition, ..change.clone() };
+    let rollout = rollout::plan(change, runs_helm);
+    let mut phases = change_release(change, runs_helm, rollout.as_ref())?;
+    if !change.transition.is_full_stop {
         phases.boot.extend(start::withdraw_announcement(state));
     }
-    let must_boot = !phases.is_empty() || !outdated_pods.is_empty() || !has_booted(change);
+    let must_boot = !phases.is_empty() || !has_booted(change);
     phases.boot.extend(protection::record(release, state));
 
-    let way_back = WayBack::of(change, runs_helm);
+    let mut way_back = WayBack::of(change, runs_helm);
     if runs_helm {
         phases.prepare.extend(way_back::record(change, way_back.as_ref()));
     }
@@ -105,10 +110,9 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
             let secret = store_credentials::secret_of(change, None);
             phases.boot.extend(store::apply_password(&secret, state));
         }
-        phases.boot.push(boot(change));
+        phases.boot.push(boot(change, rollout.as_ref()));
         phases.log_in = Some(log_in_and_prefetch(release, Some(read_back::query(release))));
     }
-    phases.boot.extend(reconfigure::restart_pods(change, &outdated_pods)?);
 
     // Definitions and users. An application gets its password as soon as the brokers accept it.
     let prunes = pruning.deletion.is_some();
@@ -137,7 +141,12 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
         first.extend(record_profile::update(release, state));
     }
     if runs_helm {
-        phases.trial = trial::step(change, certificate.is_some());
+        phases.trial.extend(trial::step(change, certificate.is_some()));
+    }
+    if let Some(settings) = settings_first {
+        phases.trial.extend(settings.trial);
+        first.splice(0..0, certificate.take().into_iter().chain(settings.steps));
+        way_back = Some(settings.way_back);
     }
     first.extend(certificate);
     phases.prepare = [first, phases.prepare].concat();
@@ -149,6 +158,9 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
 
     // The final checks. A plan with nothing else to do gets one only if it would fail now, so that
     // a second run doesn't hide the failure of the first.
+    if phases.is_empty() && change.statuses().any(BrokerStatus::has_alarm) {
+        phases.log_in = Some(log_in_and_prefetch(release, Some(read_back::query(release))));
+    }
     if let Some(secret) = release.profile.tls_secret()
         && (!phases.is_empty() || fails_tls_login)
     {
@@ -225,7 +237,22 @@ fn outline(change: &ReleaseChange<'_>, more_warnings: Vec<Text>) -> Plan {
             vec![ready_line(&release.target)]
         },
         timeout: change.timeout,
+        deploy_options: Some(options(change)),
         ..Plan::new(change.operation.command_name(), release, state, Vec::new())
+    }
+}
+
+/// Includes what a prompt allowed, because a script may be the one to finish.
+fn options(change: &ReleaseChange<'_>) -> DeployOptions {
+    let opt_ins = change.opt_ins;
+    let needs_to = change.changes_series() && opt_ins.feature_flags && !opt_ins.all_feature_flags;
+
+    DeployOptions {
+        to: needs_to.then(|| change.final_profile().image.tag.clone()),
+        via: opt_ins.intermediate_tags.to_vec(),
+        enable_feature_flags: opt_ins.all_feature_flags,
+        prune: opt_ins.prune,
+        timeout_seconds: None,
     }
 }
 
@@ -234,7 +261,7 @@ fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
 
     let mut warnings = notes::warnings(change);
     warnings.extend(rollout::stream_warning(change));
-    warnings.extend(rollout::hook_warning(change));
+    warnings.extend(rollout::quorum_warning(change));
     warnings.extend(preconditions::password_warning(change));
     warnings.extend(masked_removal(change));
     warnings.extend(users::warning(change));
@@ -297,16 +324,22 @@ fn how_to_connect(change: &ReleaseChange<'_>) -> Vec<Text> {
 }
 
 /// The phases up to Helm, plus the steps that immediately follow it. They're empty if Helm has
-/// already deployed exactly this.
-fn change_release(change: &ReleaseChange<'_>) -> Result<Phases, Failure> {
+/// already deployed exactly this, and every broker has it.
+fn change_release(
+    change: &ReleaseChange<'_>,
+    runs_helm: bool,
+    rollout: Option<&Rollout>,
+) -> Result<Phases, Failure> {
     let create_secret = store_credentials::create_secret(change);
     if change.opt_ins.without_chart {
         let prepare = store_credentials::store(change);
         return Ok(Phases { create_secret, prepare, ..Phases::default() });
     }
-    let values = change.values();
-    if is_unchanged(change, &values) {
-        return Ok(Phases::default());
+    let mut begin = Vec::from_iter(rollout::unpause(change));
+    begin.extend(rollout.map(|rollout| rollout::begin(change, rollout, runs_helm)));
+    begin.extend(reconfigure::record_outdated_pods(change, runs_helm));
+    if !runs_helm {
+        return Ok(Phases { prepare: begin, ..Phases::default() });
     }
 
     // Secrets come first, because clearing an interrupted revision can already delete them.
@@ -314,8 +347,10 @@ fn change_release(change: &ReleaseChange<'_>) -> Result<Phases, Failure> {
     prepare.extend(kept_secrets::keep(replaced_secrets::to_keep(change), &change.release.target));
     prepare.extend(pending_release::clear(change.state, change.removes_brokers())?);
     prepare.extend(store_credentials::store(change));
-    prepare.extend(upgrade::before_helm(change)?);
-    prepare.extend(reconfigure::record_outdated_pods(change));
+    prepare.extend(upgrade_path::prepare_first_step(change));
+    prepare.extend(distribution::shut_down(change)?);
+    prepare.extend(begin);
+    prepare.extend(upgrade::reset_fields(change));
     prepare.extend(recreate_statefulset::before_helm(change));
 
     let helm = recreate_statefulset::after_helm(change, run_helm(change)?);
@@ -323,7 +358,7 @@ fn change_release(change: &ReleaseChange<'_>) -> Result<Phases, Failure> {
     // Write the Secret after Helm. As long as it differs from the secrets file, the next run knows
     // that Helm still needs the new values.
     let mut boot = Vec::from_iter(store_secret_values(change));
-    boot.extend(recreate_stuck_pods(change));
+    boot.extend(recreate_stuck_pods(change, rollout));
 
     let backup = upgrade::back_up_before_restart(change);
     Ok(Phases { create_secret, backup, prepare, helm: Some(helm), boot, ..Phases::default() })
@@ -386,7 +421,7 @@ fn is_proven_healthy(change: &ReleaseChange<'_>) -> bool {
 
     expected.pods.iter().all(|pod| {
         let Some(status) = change.status_of(pod) else { return false };
-        // Alarms come and go on their own, and the plan warns about them separately.
+        // An alarm must not hold up the definitions, since a policy may be the fix for it.
         let status = BrokerStatus { alarms: None, ..status.clone() };
         expected.problem(pod, &status, &change.credentials.secrets).is_none()
     })
@@ -428,22 +463,23 @@ fn run_helm(change: &ReleaseChange<'_>) -> Result<Step, Failure> {
 
     // Helm 4 uses server-side apply, and won't take over a replica count that kubectl set unless
     // the two values match.
-    let keeps_set = !change.rollout.is_full_stop && !change.rollout.recreates_set;
+    let keeps_set = !change.transition.is_full_stop && !change.transition.recreates_set;
     if change.changes_replicas() && keeps_set {
         step = start::resize(change.state, step, profile.replicas)?;
     }
 
     // Without a preview, mqctl can't rule out that the pod template changes.
-    if change.restarts() || (change.preview().is_none() && is_upgrade) {
-        step = roll::by_controller(change.state, step);
+    let is_paced = rollout::is_paced(change) && rollout::stops_brokers(change);
+    if !is_paced && (change.restarts() || (change.preview().is_none() && is_upgrade)) {
+        step = guards::announce_lost_data(change.state, step);
     }
 
     let upgrade = change.deploy(change.release);
-    if change.rollout.is_full_stop {
+    if change.transition.is_full_stop {
         // The steps before this one stop all brokers, so there is nothing left to roll.
         return Ok(step.deploy(upgrade));
     }
-    Ok(step.deploy(upgrade.restarting(&rollout::restarting(change))))
+    Ok(step.deploy(upgrade.restarting(&rollout::left_to_kubernetes(change))))
 }
 
 /// `1 StatefulSet, 2 Services, 4 other objects`
@@ -523,27 +559,31 @@ fn masked_removal(change: &ReleaseChange<'_>) -> Option<Text> {
 /// ordinal and wait for it to become ready, while that broker waits for peers that still have the
 /// old template. If the controller gets to one of the pods first, this deletes a replacement that
 /// has only just started.
-fn recreate_stuck_pods(change: &ReleaseChange<'_>) -> Option<Step> {
+fn recreate_stuck_pods(change: &ReleaseChange<'_>, rollout: Option<&Rollout>) -> Option<Step> {
     let stuck = change.state.pods.iter().filter(|pod| {
         pod.needs_recreation()
             || (change.restarts() && pod.fails_to_start())
             || (change.repairs_first_install() && pod.is_running())
     });
     let pods: Vec<String> = stuck.map(|pod| pod.name.clone()).collect();
-    if pods.is_empty() || change.rollout.is_full_stop {
+    if pods.is_empty() || change.transition.is_full_stop || change.transition.follows_settings {
         return None;
     }
 
     let step =
         Step::changes(Verb::RECREATE, units::count(pods.len(), "stuck pod"), pods.join(", "));
-    Some(roll::delete_stuck_pods(change.state, step, &pods))
+    Some(match rollout {
+        Some(rollout) => rollout.recreate_stuck_pods(change.state, step, &pods),
+        None => roll::delete_stuck_pods(change.state, step, &pods),
+    })
 }
 
 /// Keeps ordered pods from deadlocking when all of them start on existing volumes.
 fn start_ordered_peers(change: &ReleaseChange<'_>) -> Option<Step> {
     let ReleaseChange { release, state, .. } = *change;
     let was_shut_down = state.pods.is_empty() || state.journal.size_before_shutdown.is_some();
-    let restarts_all = change.rollout.is_full_stop || (was_shut_down && !state.claims.is_empty());
+    let restarts_all =
+        change.transition.is_full_stop || (was_shut_down && !state.claims.is_empty());
     if !restarts_all || render::starts_in_parallel(&release.profile, state) {
         return None;
     }
@@ -553,22 +593,21 @@ fn start_ordered_peers(change: &ReleaseChange<'_>) -> Option<Step> {
     Some(step.action(ordered_start::avoid_deadlock(state)?))
 }
 
-/// Waits for all brokers, then records the image they booted with, because the volumes are tied to
+/// Gets all brokers ready, then records the image they booted with, because the volumes are tied to
 /// that version from now on.
-fn boot(change: &ReleaseChange<'_>) -> Step {
-    let Release { profile, target, .. } = change.release;
-    let (object, detail) = rollout::describe(change);
-    let mut step = Step::reads(Verb::WAIT_FOR, object, detail)
-        .wait(Condition::AllReady)
-        .done(start::brokers_ready(profile.replicas));
-
-    // The detail then warns that the restart can cost a queue its quorum.
-    let is_rolling = profile.replicas > 1
-        && !change.rollout.is_full_stop
-        && !rollout::restarting(change).is_empty();
-    if is_rolling && !profile.waits_for_quorum_on_stop() {
-        step = step.listed();
-    }
+fn boot(change: &ReleaseChange<'_>, rollout: Option<&Rollout>) -> Step {
+    let Release { profile, target, names } = change.release;
+    let booting = if change.transition.is_full_stop {
+        Vec::new()
+    } else {
+        start::unready(change.state, names)
+    };
+    let (object, detail) = start::describe_boot(&booting, names, change.timeout);
+    let mut step = match rollout {
+        Some(rollout) => rollout::replace_pods(change, rollout),
+        None => Step::reads(Verb::WAIT_FOR, object, detail),
+    };
+    step = step.wait(Condition::AllReady).done(start::brokers_ready(profile.replicas));
 
     if change.state.journal.size_before_shutdown.is_some() {
         step = step.record(target, |journal| {

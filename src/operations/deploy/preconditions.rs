@@ -4,7 +4,7 @@ use anyhow::Result;
 
 use super::release_change::{DeployCommand, ReleaseChange};
 use super::steps::{distribution, recreate_statefulset};
-use super::{revisions, version_check};
+use super::{revisions, rollout, version_check};
 use crate::chart::{EmbeddedChart, profile_hint};
 use crate::diagnosis::drift::{self, Difference, Remedy};
 use crate::diagnosis::finding::Finding;
@@ -15,7 +15,6 @@ use crate::kube::kubectl;
 use crate::live::refusals::{refusal, require_started};
 use crate::live::state::{BrokerPod, ClusterState, Existence, operator};
 use crate::profile::{Profile, Release};
-use crate::rabbitmq::alarm;
 use crate::system::secret::SecretKind;
 use crate::text::{Command, Text, mqctl, text};
 
@@ -60,18 +59,19 @@ pub(super) fn check_all(change: &ReleaseChange<'_>) -> Result<()> {
     refuse(version_check::refused(change))?;
     refuse(fatal_forecast(change))?;
     refuse(recreate_statefulset::refused(change))?;
-    if change.rollout.recreates_set {
+    if change.transition.recreates_set {
         refuse(fewer_brokers_while_recreating(change))?;
     }
 
     refuse(distribution::refused(change))?;
+    refuse(other_strategy_while_paused(change))?;
     refuse(fewer_brokers_while_stopped(change))?;
     if !distribution::tolerates_missing_brokers(change)
         && !change.removes_brokers()
         && !change.repairs_first_install()
+        && !repairs_rollout(change)
     {
         refuse(incomplete_cluster(change))?;
-        refuse(rollout_blocked_by_alarm(change))?;
     }
     Ok(())
 }
@@ -347,6 +347,24 @@ fn fatal_forecast(change: &ReleaseChange<'_>) -> Option<Failure> {
     Some(refusal(*code, &format!("`{}`: {title}", subjects.join(", "))).hint(fix))
 }
 
+/// Refuses a change to the field that holds the pause.
+fn other_strategy_while_paused(change: &ReleaseChange<'_>) -> Option<Failure> {
+    let ends_pause = change.transition.is_full_stop || change.transition.recreates_set;
+    if !change.state.is_rollout_paused() || ends_pause || rollout::is_paced(change) {
+        return None;
+    }
+
+    let message = "cannot change the StatefulSet's `updateStrategy` while a rollout is paused";
+    let hint = "restore it in the profile, and change it in a separate upgrade";
+    Some(refusal(ErrorCode::Unfinished, message).hint(hint))
+}
+
+/// Whether the change may be the fix for the one that was paused. A new version step never is.
+fn repairs_rollout(change: &ReleaseChange<'_>) -> bool {
+    change.state.is_rollout_paused()
+        && (!change.changes_series() || change.continues_version_step())
+}
+
 /// Refuses a rolling restart while a broker is down, because that would take two out at the same
 /// time. An alarm only blocks a version upgrade, since any other change may be the fix for it.
 fn incomplete_cluster(change: &ReleaseChange<'_>) -> Option<Failure> {
@@ -379,31 +397,4 @@ fn incomplete_cluster(change: &ReleaseChange<'_>) -> Option<Failure> {
 
     let message = format!("{problem}; a rolling upgrade needs all brokers to be healthy");
     Some(refusal(ErrorCode::NotWhole, &message).hint(mqctl!["status", release.profile.name]))
-}
-
-/// Refuses a rollout that would never start. Most charts' readiness probes fail during an alarm,
-/// and with `OrderedReady`, Kubernetes won't replace any pod until all of them are ready.
-fn rollout_blocked_by_alarm(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let set = change.state.stateful_set.as_ref()?;
-    let alarm = change.statuses().find_map(|status| status.alarms.as_ref()?.first())?;
-    if !change.restarts() || set.parallel || set.all_ready() || change.rollout.recreates_set {
-        return None;
-    }
-
-    let profile = &change.release.profile;
-    let message = format!(
-        "{}; with `podManagementPolicy: OrderedReady`, Kubernetes won't replace any pod \
-         until all are ready",
-        alarm::describe(alarm)
-    );
-    let scope = if profile.is_parallel_safe(change.uses_khepri() == Some(true)) {
-        "in the profile"
-    } else {
-        "in the profile; switch back after this upgrade"
-    };
-    let recreate = mqctl!["upgrade", profile.name, "--recreate-statefulset"];
-    let failure = refusal(ErrorCode::NotWhole, &message)
-        .hint(Text::setting(profile.parallel_setting()).comment(scope))
-        .hint(recreate.comment("then run this; it keeps pods and volumes"));
-    Some(failure)
 }

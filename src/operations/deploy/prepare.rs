@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::change_preview::ChangePreview;
 use super::phases::DeployPlan;
 use super::planner::{self, Additions};
-use super::release_change::{Mode, OptIns, ReleaseChange, Rollout};
+use super::release_change::{Mode, OptIns, ReleaseChange, Transition};
 use super::revisions::Revisions;
 use super::steps::definitions::PendingDefinitions;
 use super::steps::{distribution, recreate_statefulset, secret_values};
@@ -240,7 +240,7 @@ pub(crate) fn plan_change(
         Vec::new()
     };
     let (release, later) = version_steps.split_first().unwrap_or((release, &[]));
-    let Release { profile, target, .. } = release;
+    let profile = &release.profile;
 
     // Fail early on anything that the profile and the state already rule out.
     let mut change = ReleaseChange {
@@ -255,13 +255,20 @@ pub(crate) fn plan_change(
         operation: mode.command(state),
         opt_ins,
         next: None,
-        rollout: Rollout::default(),
+        transition: Transition::default(),
         compatibility: None,
+        intended: None,
         import: None,
         forecast: &[],
         drift: &[],
     };
-    change.rollout.is_full_stop = distribution::needs_shutdown(&change);
+
+    // Later version steps can only be checked once every broker responds again.
+    let finishes_step_first = change.continues_version_step() && !later.is_empty();
+    if finishes_step_first {
+        change.later = &[];
+    }
+    change.transition.is_full_stop = distribution::needs_shutdown(&change);
     preconditions::check_local(&change)?;
     secret_values::require_all(&change)?;
 
@@ -281,8 +288,12 @@ pub(crate) fn plan_change(
     }
     let preview = preview?;
     change.next = preview.next.as_ref();
-    change.rollout.recreates_set = recreate_statefulset::recreates(&change);
+    if let Some(plan) = prerequisites::pending_revision(&change)? {
+        return Ok(PlannedChange::Prerequisite(Box::new(plan)));
+    }
+    change.transition.recreates_set = recreate_statefulset::recreates(&change);
     let fallout = Revisions::fetch(context, &change, &preview.objects)?.check(context, &change)?;
+    change.intended = Some(&fallout.intended);
     require_matching_chart(&change, &preview.objects)?;
     require_new_objects_accepted(context, &change, &preview.objects)?;
 
@@ -326,11 +337,26 @@ pub(crate) fn plan_change(
     }
     let planned = DeployPlan { outline, phases };
     let plan = planned.to_plan();
-    require_permissions_for(plan.ops(), state, target)?;
+    require_permissions(context, &change, &plan, removes_brokers)?;
+
+    if finishes_step_first {
+        return Ok(PlannedChange::Prerequisite(Box::new(plan)));
+    }
+    Ok(PlannedChange::Change(Box::new(planned)))
+}
+
+fn require_permissions(
+    context: &Context,
+    change: &ReleaseChange<'_>,
+    plan: &Plan,
+    removes_brokers: bool,
+) -> Result<()> {
+    let ReleaseChange { release, state, .. } = *change;
+    require_permissions_for(plan.ops(), state, &release.target)?;
 
     // Few upgrades need these permissions, so the first observation didn't check them.
     let mut further = Vec::new();
-    if change.rollout.recreates_set && !opt_ins.recreate {
+    if change.transition.recreates_set && !change.opt_ins.recreate {
         further.extend(RECREATE_PERMISSIONS);
     }
     if removes_brokers {
@@ -338,10 +364,9 @@ pub(crate) fn plan_change(
     }
     if !further.is_empty() {
         let state = Live::observe(&context.tools, &StateQuery::new(release, &further))?;
-        require_permissions_for(plan.ops(), &state, target)?;
+        require_permissions_for(plan.ops(), &state, &release.target)?;
     }
-
-    Ok(PlannedChange::Change(Box::new(planned)))
+    Ok(())
 }
 
 /// Reads the secrets that are available without the cluster, and warns if they're weak or exposed.

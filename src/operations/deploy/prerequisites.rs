@@ -5,13 +5,14 @@ use serde_json::Value;
 
 use super::change_preview::{self, ChangePreview};
 use super::release_change::ReleaseChange;
-use super::steps::adopt_objects;
+use super::steps::{adopt_objects, replaced_secrets};
 use crate::context::Context;
-use crate::engine::Plan;
+use crate::engine::{Plan, Step, Verb, kept_secrets};
 use crate::helm;
 use crate::helm::manifest_diff::{ChangeKind, object_name};
 use crate::live::ownership;
 use crate::live::state::{ClusterState, Existence};
+use crate::operations::{pending_release, rollback};
 
 /// Plans to adopt existing objects that Helm would refuse to import. A first install checks all of
 /// the chart's objects, and an upgrade checks only the new ones.
@@ -60,4 +61,28 @@ fn new_objects(state: &ClusterState, preview: &ChangePreview) -> Vec<Value> {
         changes.any(|change| change.what == ChangeKind::Created && change.object == name)
     });
     objects
+}
+
+/// Clears a revision that Helm left unfinished behind a pause, where it has reached no broker. Helm
+/// can then preview the change again, which it takes to pace it and to keep its way back.
+pub(super) fn pending_revision(change: &ReleaseChange<'_>) -> Result<Option<Plan>> {
+    let ReleaseChange { release, state, .. } = *change;
+    let Some(good) = rollback::pending(state) else { return Ok(None) };
+    if !state.is_rollout_paused() {
+        return Ok(None);
+    }
+    let Some(clear) = pending_release::clear(state, false)? else { return Ok(None) };
+
+    let renewed = good.renewed(state.release.get().and_then(|it| it.revision.parse().ok()));
+    let record = Step::changes(Verb::RECORD, "the current revision", "in case of a rollback")
+        .record(&release.target, move |journal| journal.last_good = Some(renewed.clone()))
+        .internal();
+
+    let mut steps =
+        Vec::from_iter(kept_secrets::keep(replaced_secrets::to_keep(change), &release.target));
+    steps.extend([record, clear]);
+    Ok(Some(Plan {
+        summary: "Clear Helm's unfinished revision, then upgrade in a second plan".to_owned(),
+        ..Plan::new(change.operation.command_name(), release, state, steps)
+    }))
 }

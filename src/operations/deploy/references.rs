@@ -35,7 +35,7 @@ fn starts_pods(change: &ReleaseChange<'_>) -> bool {
 
     change.restarts()
         || rollout::stops_brokers(change)
-        || change.rollout.is_full_stop
+        || change.transition.is_full_stop
         || !change.release.names.pods.iter().all(is_running)
         || change.state.release.get().is_none_or(HelmRelease::pending)
 }

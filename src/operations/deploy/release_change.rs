@@ -22,12 +22,15 @@ use crate::live::preview::render::chart_values;
 use crate::live::state::{BrokerPod, ClusterState};
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::BrokerStatus;
+use crate::rabbitmq::service_level::Intended;
+use crate::rabbitmq::versions::Series;
 use crate::system::secret::SecretKind;
 
 /// How long an installation without a recorded boot counts as new. The brokers may have come up
 /// after mqctl stopped waiting, and served clients ever since.
 const NEW_FOR: SignedDuration = SignedDuration::from_hours(24);
 
+#[derive(Clone)]
 pub struct ReleaseChange<'a> {
     /// The desired state.
     pub release: &'a Release,
@@ -49,9 +52,11 @@ pub struct ReleaseChange<'a> {
     /// The next revision and the brokers' responses. `None` until they're fetched, or if the
     /// release doesn't exist yet.
     pub next: Option<&'a NextRevision>,
-    pub rollout: Rollout,
+    pub transition: Transition,
     /// `None` unless the RabbitMQ version changes in a way that matters and the brokers respond.
     pub compatibility: Option<&'a Compatibility>,
+    /// `None` until the revisions have been compared.
+    pub intended: Option<&'a Intended>,
     /// Definitions to import: all of them until the first boot is recorded, and only the missing
     /// ones after that.
     pub import: Option<&'a Import>,
@@ -63,12 +68,14 @@ pub struct ReleaseChange<'a> {
 
 /// How the new revision reaches the pods, if a rolling update isn't enough.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Rollout {
+pub struct Transition {
     /// All brokers stop before Helm runs.
     pub(super) is_full_stop: bool,
     /// The StatefulSet is recreated, while its pods keep running. Only known once the next revision
     /// has been rendered.
     pub(super) recreates_set: bool,
+    /// Earlier steps of the plan grow the volumes and roll out the settings.
+    pub(super) follows_settings: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -118,6 +125,8 @@ pub struct NextRevision {
     /// `None` if nothing would change, or if Helm cannot compare the revisions, as after an
     /// interrupted upgrade.
     pub preview: Option<UpgradePreview>,
+    /// The profile's objects, if an unfinished rollout has no preview.
+    pub rendered_offline: Vec<Value>,
     /// Each running broker's pod name, with its response or the reason it didn't respond.
     pub answers: Vec<(String, Result<BrokerStatus, String>)>,
     /// Why the API server won't let the volumes grow.
@@ -126,6 +135,12 @@ pub struct NextRevision {
     pub secrets_to_keep: Vec<String>,
     /// The file that the definitions are saved to.
     pub backup: PathBuf,
+}
+
+impl NextRevision {
+    pub(super) fn objects(&self) -> &[Value] {
+        self.preview.as_ref().map_or(&self.rendered_offline, |preview| &preview.rendered)
+    }
 }
 
 impl Mode {
@@ -257,8 +272,21 @@ impl ReleaseChange<'_> {
     pub(super) fn restarts(&self) -> bool {
         match self.preview() {
             Some(preview) => preview.changes.restarts_pods,
-            None => self.state.is_other_series(&self.release.profile.image.tag),
+            None => {
+                self.state.is_other_series(&self.release.profile.image.tag)
+                    && !self.continues_version_step()
+            }
         }
+    }
+
+    pub(super) fn changes_series(&self) -> bool {
+        self.state.is_other_series(&self.final_profile().image.tag)
+    }
+
+    /// Whether a paused rollout has already begun the step to this release's series.
+    pub(super) fn continues_version_step(&self) -> bool {
+        let begun = self.state.paused_version_step(&self.release.target).and_then(Series::parse);
+        begun.is_some() && begun == Series::parse(&self.release.profile.image.tag)
     }
 
     /// Whether the StatefulSet's replica count differs from the profile's, for example after an
@@ -290,11 +318,10 @@ impl ReleaseChange<'_> {
         next.or(live).unwrap_or(&Value::Null)
     }
 
-    /// Whether Kubernetes will replace this pod.
+    /// Whether this pod will have an outdated template after the change.
     pub(super) fn replaces(&self, pod: &BrokerPod) -> bool {
-        let newest = self.state.stateful_set.as_ref().and_then(|set| set.revision.as_ref());
         let is_outdated =
-            newest.is_some() && pod.revision.is_some() && pod.revision.as_ref() != newest;
+            self.state.stateful_set.as_ref().is_some_and(|set| set.is_newer_than(pod));
         if !self.restarts() {
             return is_outdated;
         }

@@ -8,6 +8,8 @@ use super::change_preview::render_offline;
 use super::release_change::ReleaseChange;
 use crate::context::Context;
 use crate::diagnosis::compatibility::removals::{self, Removals};
+use crate::diagnosis::compatibility::restrictions::Restrictions;
+use crate::engine::regression::Intended;
 use crate::engine::{Impact, Step};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
@@ -59,7 +61,58 @@ impl Revisions {
                 ExistingData::of(change.release, change.state).with_statuses(change.statuses());
             data.check(change.release, &self.deployed, &self.next)?;
         }
-        self.check_removals(context, change)
+
+        let mut fallout = self.check_removals(context, change)?;
+        self.add_restrictions(context, change, &mut fallout);
+        Ok(fallout)
+    }
+
+    /// Nobody can tell in advance whether these lock a client out, since another backend may know
+    /// the same users. So the rollout may start without the release name, and only needs it to keep
+    /// going if they do.
+    fn add_restrictions(
+        &self,
+        context: &Context,
+        change: &ReleaseChange<'_>,
+        fallout: &mut Fallout,
+    ) {
+        let name = &change.release.target.release;
+        let is_confirmed = context.globals.confirm.as_ref() == Some(name);
+        let Restrictions { ended_logins, mut edits } =
+            Restrictions::between(&self.deployed, &self.next);
+
+        // These need the release name anyway, so it says nothing about an edit that comes along.
+        if change.removes_brokers() || change.opt_ins.prune {
+            edits.clear();
+        }
+
+        let Fallout { announcements, intended, .. } = fallout;
+        announcements.extend(
+            ended_logins
+                .values()
+                .map(|login| format!("Clients will no longer be able to log in with {login}")),
+        );
+        if is_confirmed {
+            announcements.extend(
+                edits.values().map(|edit| format!("The change to {edit} may turn clients away")),
+            );
+            announcements.dedup();
+        }
+
+        // The operator runs its own rollouts.
+        if !announcements.is_empty() && !change.release.profile.uses_operator() {
+            announcements.push(if is_confirmed {
+                "  because of --confirm, that won't stop the rollout".to_owned()
+            } else {
+                format!("  a lost login will stop the rollout, unless you pass --confirm {name}")
+            });
+        }
+
+        intended.planned.extend(ended_logins.keys().chain(edits.keys()));
+        intended.has_release_name = is_confirmed;
+        if is_confirmed {
+            intended.confirmed.extend(&intended.planned);
+        }
     }
 
     /// Only queries the brokers if the change removes something.
@@ -72,11 +125,13 @@ impl Revisions {
             return Ok(Fallout::default());
         };
 
+        let mut intended = removals.intended();
+
         // During an outage, the removal may be the fix.
         if state.ready().next().is_none() {
             let warning =
                 format!("no broker is ready, so mqctl could not check what uses {removals}");
-            return Ok(Fallout { warning: Some(warning.into()), ..Fallout::default() });
+            return Ok(Fallout { warning: Some(warning.into()), intended, ..Fallout::default() });
         }
 
         let applications = Applications::fetch(context, state.release(), &removals::QUERY);
@@ -95,7 +150,12 @@ impl Revisions {
             breakage
                 .push(format!("May break applications: {pod} didn't report what uses {removals}"));
         }
-        Ok(Fallout { breakage, ..Fallout::default() })
+
+        // The plan only runs with the release name then, whether it's typed or passed.
+        if !breakage.is_empty() {
+            intended.confirmed.extend(&intended.planned);
+        }
+        Ok(Fallout { breakage, intended, ..Fallout::default() })
     }
 }
 
@@ -103,13 +163,16 @@ impl Revisions {
 #[derive(Default)]
 pub(super) struct Fallout {
     breakage: Vec<String>,
+    /// Effects that don't need the release name in advance.
+    announcements: Vec<String>,
+    pub(super) intended: Intended,
     pub(super) warning: Option<Text>,
 }
 
 impl Fallout {
-    /// Adds the effects to the Helm step, which the user then has to confirm with the release name.
+    /// Adds the effects to the Helm step. The user has to confirm any breakage with the release name.
     pub(super) fn declare(&self, mut step: Step) -> Step {
-        step.effects.extend(self.breakage.iter().map(Text::from));
+        step.effects.extend(self.breakage.iter().chain(&self.announcements).map(Text::from));
         if !self.breakage.is_empty() && step.impact < Impact::Destructive {
             step.needs_release_name = Some("this can break applications");
         }
@@ -136,4 +199,9 @@ pub(super) fn leftover_volumes(change: &ReleaseChange<'_>) -> Option<Failure> {
         "` to delete it"
     ];
     Some(refusal(ErrorCode::Volumes, &message).hint(restore).hint(afterward))
+}
+
+/// What the change is meant to end. After Helm has run, only the journal knows.
+pub(super) fn intended(change: &ReleaseChange<'_>) -> Intended {
+    change.intended.cloned().unwrap_or_default()
 }

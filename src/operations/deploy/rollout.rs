@@ -1,49 +1,136 @@
-//! Which brokers a change restarts, and which ones only need to start.
+//! Which brokers a change restarts, and whether mqctl can pace that.
 
 use std::cmp::Reverse;
 
 use super::release_change::ReleaseChange;
+use super::revisions;
 use super::steps::reconfigure;
 use crate::diagnosis::health::stop_safety::StopSafety;
+use crate::engine::{Step, Verb};
+use crate::kube::objects::stateful_set::StatefulSet;
 use crate::live::state::BrokerPod;
-use crate::operations::brokers::start::{describe_boot, unready};
-use crate::profile::Release;
+use crate::operations::brokers::rollout::{self, Direction, Rollout};
+use crate::operations::brokers::{majorities, old_mounts};
 use crate::rabbitmq::{BrokerStatus, streams};
-use crate::system::units::count;
 use crate::text::{Text, mqctl, text};
 
-/// The object and detail of the step that waits for all brokers. The detail lists the ones that
-/// will restart, and the ones that are down or new.
-pub(super) fn describe(change: &ReleaseChange<'_>) -> (String, String) {
-    let Release { profile, names, .. } = change.release;
-    if change.rollout.is_full_stop {
-        return describe_boot(&[], names, change.timeout);
+/// `None` unless the change restarts a running broker, or follows one that began to.
+pub(super) fn plan(change: &ReleaseChange<'_>, runs_helm: bool) -> Option<Rollout> {
+    let ReleaseChange { release, state, transition, .. } = *change;
+    if change.opt_ins.without_chart || transition.is_full_stop {
+        return None;
     }
 
-    let restarting = restarting(change);
-    let mut booting = unready(change.state, names);
-    booting.retain(|pod| !restarting.contains(pod));
-    if restarting.is_empty() {
-        return describe_boot(&booting, names, change.timeout);
+    let mut pods = restarting(change);
+    pods.extend(reconfigure::outdated_pods(change, runs_helm).iter().map(|it| it.name.as_str()));
+    let is_needed = !pods.is_empty() && !change.repairs_first_install();
+    if !is_needed && !state.has_unfinished_rollout() {
+        return None;
     }
 
-    let object = format!("{} to restart", count(restarting.len(), "broker"));
-    if names.pods.len() == 1 {
-        return (object, "clients can't connect in the meantime".to_owned());
+    let by_kubernetes = left_to_kubernetes(change);
+    pods.retain(|pod| !by_kubernetes.contains(pod) && !has_restarted_for_settings(change));
+    Some(Rollout {
+        release: release.clone(),
+        is_paced: is_paced(change),
+        announced: pods.into_iter().map(str::to_owned).collect(),
+        was_degraded: missing_members(change).is_some(),
+        direction: Direction::Forward,
+    })
+}
+
+/// Whether Helm will leave a pause in place, and nobody else owns the rollout.
+pub(super) fn is_paced(change: &ReleaseChange<'_>) -> bool {
+    let ReleaseChange { release, state, transition, .. } = *change;
+    let Some(set) = &state.stateful_set else { return false };
+    let has_other_owner = release.target.has_operator || state.git_sync.is_some();
+    if (has_other_owner && !set.is_paused) || transition.recreates_set {
+        return false;
     }
 
-    let order = match (restarting.len(), profile.waits_for_quorum_on_stop()) {
-        (1, true) => "once it's safe to stop",
-        (1, false) => "even if a queue loses quorum",
-        (_, true) => "one at a time, as each becomes safe to stop",
-        (_, false) => "one at a time, even if a queue loses quorum",
+    let Some(preview) = change.preview() else {
+        return set.is_paused || set.spec.update_strategy.is_default();
     };
-    let boots = match booting.as_slice() {
-        [] => String::new(),
-        [pod] => format!("; {pod} will start"),
-        pods => format!("; {} will start", pods.join(", ")),
+    let [deployed, next] = [&preview.deployed, &preview.rendered].map(|objects| {
+        let set = StatefulSet::find(objects, &release.target.stateful_set).ok()??;
+        Some(set.spec.update_strategy)
+    });
+    deployed == next && next.is_some_and(|strategy| strategy.is_default())
+}
+
+/// The running pods that Kubernetes replaces as soon as Helm has run.
+pub(super) fn left_to_kubernetes<'a>(change: &'a ReleaseChange<'_>) -> Vec<&'a str> {
+    if is_paced(change) || has_restarted_for_settings(change) {
+        return Vec::new();
+    }
+    restarting(change)
+}
+
+/// Whether the restarts in the preview are all due to settings that the plan applies earlier.
+fn has_restarted_for_settings(change: &ReleaseChange<'_>) -> bool {
+    change.transition.follows_settings && !change.changes_series()
+}
+
+/// The step that comes before anything changes the release's objects.
+pub(super) fn begin(change: &ReleaseChange<'_>, rollout: &Rollout, runs_helm: bool) -> Step {
+    let state = change.state;
+    let step = Step::changes(Verb::START, "the rollout", "records how well each broker serves");
+    let mut step = rollout.measure(step.internal(), revisions::intended(change));
+    if !runs_helm {
+        return step;
+    }
+
+    if !change.transition.follows_settings || change.changes_series() {
+        let objects = change.preview().map(|it| (it.deployed.as_slice(), it.rendered.as_slice()));
+        let (deployed, next) = objects.unwrap_or_default();
+        step.actions.extend(old_mounts::keep(state, deployed, next));
+    }
+
+    // Behind the pause, an evicted broker would come back with the version that it has left.
+    let has_old_series = |pod: &BrokerPod| pod.tag().is_some_and(|it| !state.is_other_series(it));
+    if change.continues_version_step() || !state.pods.iter().all(has_old_series) {
+        let is_old =
+            |name: &&String| state.pods.iter().any(|it| it.name == **name && has_old_series(it));
+        return rollout.pause_below(step, state.names().pods.iter().take_while(is_old).count());
+    }
+    rollout.pause(step)
+}
+
+/// Ends an earlier pause during a full stop, or the brokers would start from the old template.
+pub(super) fn unpause(change: &ReleaseChange<'_>) -> Option<Step> {
+    let is_in_the_way = change.state.is_rollout_paused() && change.transition.is_full_stop;
+    let step = Step::changes(Verb::END, "the paused rollout", "this change replaces it");
+    is_in_the_way.then(|| step.action(rollout::unpause()))
+}
+
+pub(super) fn replace_pods(change: &ReleaseChange<'_>, rollout: &Rollout) -> Step {
+    let profile = &change.release.profile;
+    let mut pods = left_to_kubernetes(change);
+    let order = if profile.replicas == 1 {
+        "clients can't connect in the meantime"
+    } else if pods.is_empty() {
+        "each must serve as well as before"
+    } else if profile.waits_for_quorum_on_stop() {
+        "Kubernetes restarts each once it's safe to stop"
+    } else {
+        "Kubernetes restarts them even if a queue loses quorum"
     };
-    (object, format!("{}: {order}{boots}", restarting.join(", ")))
+    pods.extend(rollout.announced.iter().map(String::as_str));
+
+    let mut step = if pods.is_empty() {
+        Step::changes(Verb::FINISH, "the rollout", "")
+    } else {
+        Step::changes(Verb::ROLL_OUT, "the change", format!("{}: {order}", pods.join(", ")))
+    };
+    if has_restarted_for_settings(change) {
+        step = step.internal();
+    }
+
+    // The preconditions only ask for an intact cluster if the template changes.
+    if !change.restarts() && !change.state.has_unfinished_rollout() {
+        step.guards.push(majorities::require_intact(change.state, &pods));
+    }
+    rollout.replace_pods(change.state, step)
 }
 
 pub(super) fn stops_brokers(change: &ReleaseChange<'_>) -> bool {
@@ -64,24 +151,28 @@ pub(super) fn stream_warning(change: &ReleaseChange<'_>) -> Option<Text> {
         .find_map(streams::new_leader_warning)
 }
 
-/// Warns if a preStop hook will hold up the rollout for a queue that is missing a member.
-pub(super) fn hook_warning(change: &ReleaseChange<'_>) -> Option<Text> {
-    let profile = &change.release.profile;
-    let report = change.statuses().find_map(BrokerStatus::impaired_queues);
-
-    let mut safeties = restarting(change).into_iter().map(|pod| StopSafety::of(pod, report, false));
-    let waiting =
-        safeties.find(|it| matches!(it, StopSafety::QueuesNeedIt { may_recover: true, .. }))?;
-    let reason = waiting.reason().filter(|_| profile.waits_for_quorum_on_stop())?;
+/// Warns if a queue that is missing a member will lose its quorum.
+pub(super) fn quorum_warning(change: &ReleaseChange<'_>) -> Option<Text> {
+    let reason = missing_members(change)?;
     Some(text![
-        format!("a broker may take its whole grace period to stop, because {reason}; "),
+        format!("the restart may be slow and interrupt queues, because {reason}; "),
         "to add the missing members first, run ",
-        mqctl!["recover", profile.name]
+        mqctl!["recover", change.release.profile.name]
     ])
 }
 
-/// The running pods that the change replaces, in the order the StatefulSet controller replaces
-/// them.
+fn missing_members(change: &ReleaseChange<'_>) -> Option<String> {
+    // A broker that the last run restarted is still booting, and its members will be back.
+    if change.state.has_unfinished_rollout() && change.state.is_outage() {
+        return None;
+    }
+
+    let report = change.statuses().find_map(BrokerStatus::impaired_queues);
+    let mut safeties = restarting(change).into_iter().map(|pod| StopSafety::of(pod, report, false));
+    safeties.find(|it| matches!(it, StopSafety::QueuesNeedIt { may_recover: true, .. }))?.reason()
+}
+
+/// The running pods that get another template, highest ordinal first.
 pub(super) fn restarting<'a>(change: &'a ReleaseChange<'_>) -> Vec<&'a str> {
     // A broker that the change removes is stopped before the rollout.
     let staying = &change.release.names.pods;

@@ -10,6 +10,7 @@ use std::time::Duration;
 use anyhow::Result;
 
 use super::release_change::ReleaseChange;
+use super::{revisions, rollout};
 use crate::engine::roll_call::CheckApplications;
 use crate::engine::{Action, Condition, Plan, Step, Verb};
 use crate::error::code::ErrorCode;
@@ -18,7 +19,8 @@ use crate::kube::kubectl;
 use crate::kube::objects::Kind;
 use crate::live::refusals::refusal;
 use crate::live::state::{ClusterState, PodState};
-use crate::operations::brokers::{login, roll};
+use crate::operations::brokers::login;
+use crate::operations::brokers::rollout::{Direction, Rollout};
 use crate::operations::credentials::credentials_secret::CredentialsSecret;
 use crate::operations::profile_file::{self, edit};
 use crate::profile::{Image, Profile, Release};
@@ -123,7 +125,11 @@ pub(super) fn await_rollout(
 ) -> Option<Plan> {
     let profile = &release.profile;
     let set = state.stateful_set.as_ref()?;
-    if set.all_ready() || state.journal.recovery.is_some() || set.replicas != profile.replicas {
+    if set.all_ready()
+        || set.is_paused
+        || state.journal.recovery.is_some()
+        || set.replicas != profile.replicas
+    {
         return None;
     }
 
@@ -304,12 +310,24 @@ fn change_image(change: &ReleaseChange<'_>, release: &Release) -> Step {
     let secret = CredentialsSecret { release, tag, recorded: None, next: None };
     let detail = format!("restarts {}", units::count(profile.replicas, "broker"));
 
-    let step = roll::by_controller(
-        change.state,
-        Step::changes(Verb::UPGRADE, format!("to {tag}"), detail),
-    );
-    step.run(kubectl::apply(target, &[Kind::Secret.named(&names.secret)], secret.manifest()))
-        .deploy(change.deploy(release).restarting(&names.pods))
+    let rollout = Rollout {
+        release: release.clone(),
+        is_paced: rollout::is_paced(change),
+        announced: names.pods.clone(),
+        was_degraded: false,
+        direction: Direction::Forward,
+    };
+
+    let mut step = Step::changes(Verb::UPGRADE, format!("to {tag}"), detail).run(kubectl::apply(
+        target,
+        &[Kind::Secret.named(&names.secret)],
+        secret.manifest(),
+    ));
+    step = rollout.measure(step, revisions::intended(change));
+    step = rollout.pause(step).deploy(change.deploy(release));
+
+    rollout
+        .replace_pods(change.state, step)
         .wait(Condition::AllReady)
         .run(kubectl::record_boot(target, &names.secret, tag))
         .done(format!("All brokers are running {tag}"))

@@ -14,6 +14,8 @@ use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::applications::Applications;
 use crate::live::refusals::refusal;
+use crate::live::state::PodState;
+use crate::profile::Release;
 use crate::rabbitmq::BrokerStatus;
 use crate::rabbitmq::habits::{self, Habit};
 use crate::rabbitmq::unavailable::is_missing_function;
@@ -70,6 +72,10 @@ pub(super) fn refused(change: &ReleaseChange<'_>) -> Option<Failure> {
         return Some(unsupported(change, &brokers, &UpgradeError::Downgrade));
     }
 
+    if let Some(failure) = downgrade_of_silent_broker(change) {
+        return Some(failure);
+    }
+
     // Another tool has already upgraded the version.
     let runs_desired_tag = change.state.pods.iter().any(|pod| pod.has_tag(desired_tag));
     if change.opt_ins.without_chart && runs_desired_tag {
@@ -85,6 +91,11 @@ pub(super) fn refused(change: &ReleaseChange<'_>) -> Option<Failure> {
     let never_booted = brokers.is_empty() && change.state.secret_annotations.booted.is_none();
     if never_booted || change.opt_ins.without_chart || !change.state.release.is_present() {
         return Some(needs_upgrade(change, existing_tag));
+    }
+
+    // The step passed its checks when it began, and this change may be what a failed broker needs.
+    if change.continues_version_step() {
+        return None;
     }
     refused_version_step(change, &brokers)
 }
@@ -134,6 +145,39 @@ pub(super) fn fetch_compatibility(
         compatibility.is_verbose = context.globals.verbose > 0;
     }
     Ok(compatibility)
+}
+
+/// In the middle of a version step, a broker that is down may already have converted its data.
+fn downgrade_of_silent_broker(change: &ReleaseChange<'_>) -> Option<Failure> {
+    let Release { profile, target, .. } = change.release;
+    let tag = change.state.paused_version_step(target)?;
+    if Series::parse(&profile.image.tag)? >= Series::parse(tag)? {
+        return None;
+    }
+
+    // A pod that hasn't started may have had a predecessor that did, unless the image is missing.
+    let state = change.state;
+    let partition = state.stateful_set_spec()?.update_strategy.partition();
+    let may_have_run = |(ordinal, name): &(usize, &String)| match state
+        .pods
+        .iter()
+        .find(|pod| pod.name == **name && pod.exists())
+    {
+        Some(pod) if matches!(pod.state, PodState::ImagePullFailed(_)) && !pod.has_started() => {
+            false
+        }
+        Some(pod) => pod.tag().and_then(Series::parse) == Series::parse(tag),
+        None => *ordinal >= partition,
+    };
+    let (_, pod) = state.names().pods.iter().enumerate().find(may_have_run)?;
+
+    let message = format!(
+        "`{}`: {tag} may have converted the data of `{pod}`, and RabbitMQ can't be downgraded",
+        version_field(change)
+    );
+    let keep = Text::setting(profile.line_for_tag(tag)).comment("in the profile");
+    let doctor = mqctl!["doctor", profile.name].comment("shows why the broker is down");
+    Some(refusal(ErrorCode::VersionStep, &message).hint(keep).hint(doctor))
 }
 
 fn too_old(change: &ReleaseChange<'_>) -> Failure {

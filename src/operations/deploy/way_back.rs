@@ -1,11 +1,11 @@
-//! Decides whether a change that restarts brokers can be rolled back if the first one fails.
+//! Decides whether a change that restarts brokers can be rolled back if one of them fails.
 
-use anyhow::{Result, anyhow};
+use anyhow::{Result, anyhow, bail};
 
-use super::release_change::ReleaseChange;
-use super::rollout;
+use super::release_change::{NextRevision, ReleaseChange};
 use super::steps::replaced_secrets;
-use crate::context::Context;
+use super::{profile_changes, rollout};
+use crate::engine::execution::Execution;
 use crate::engine::{Approval, Fallback, Step, Verb};
 use crate::live::Live;
 use crate::live::journal::LastGood;
@@ -14,12 +14,17 @@ use crate::live::state::BrokerSet;
 use crate::operations::pending_release;
 use crate::operations::rollback::{self, OTHER_SERIES, OTHER_SIZE};
 use crate::profile::Release;
+use crate::system::secret::in_values::MASK;
+
+const UNPROVEN: &str = "the current revision isn't known to work";
 
 #[derive(Debug)]
 pub(super) struct WayBack {
     release: Release,
     /// Where to return to, or why that wouldn't be safe.
     destination: Result<LastGood, &'static str>,
+    /// Why the rest of a mixed change has no way back, once its settings are in place.
+    after_settings: Option<&'static str>,
     recorded_profile: Option<String>,
     approval: Approval,
 }
@@ -28,12 +33,19 @@ impl WayBack {
     /// `None` unless the change stops a running broker, or follows one that did.
     pub(super) fn of(change: &ReleaseChange<'_>, runs_helm: bool) -> Option<Self> {
         let ReleaseChange { release, state, .. } = *change;
-        let deployed = state.release.get()?;
+        state.release.get()?;
 
         let (destination, recorded_profile) = if !runs_helm {
-            let good = state.journal.last_good.clone();
-            (Ok(good.filter(|good| good.applies_to(deployed))?), None)
-        } else if rollback::pending(state).is_some() {
+            if !state.has_unfinished_rollout() {
+                return None;
+            }
+            (
+                rollback::pending(state)
+                    .cloned()
+                    .ok_or_else(|| destination(change).err().unwrap_or(UNPROVEN)),
+                None,
+            )
+        } else if state.has_unfinished_rollout() {
             // By now, the Secret has the profile of the change that failed.
             (destination(change), None)
         } else if rollout::stops_brokers(change) {
@@ -42,9 +54,20 @@ impl WayBack {
             return None;
         };
 
-        let rendered = change.preview().map_or(&[][..], |preview| &preview.rendered);
+        let rendered = change.next.map_or(&[][..], NextRevision::objects);
         let approval = Approval::of(rendered, &release.target);
-        Some(Self { release: release.clone(), destination, recorded_profile, approval })
+        Some(Self {
+            release: release.clone(),
+            destination,
+            after_settings: None,
+            recorded_profile,
+            approval,
+        })
+    }
+
+    /// Makes this the way back for the first part of `whole`. `None` if it doesn't lead anywhere.
+    pub(super) fn only_for_settings(self, whole: &ReleaseChange<'_>) -> Option<Self> {
+        self.destination.is_ok().then(|| Self { after_settings: destination(whole).err(), ..self })
     }
 
     /// The row for the plan.
@@ -53,7 +76,10 @@ impl WayBack {
             Ok(good) if good.image_tag != self.release.profile.image.tag => {
                 "Automatic only if the new image never starts".to_owned()
             }
-            Ok(_) => "Automatic if the first broker fails to start".to_owned(),
+            Ok(_) if self.after_settings.is_some() => {
+                "Automatic, but only for the settings".to_owned()
+            }
+            Ok(_) => "Automatic if a broker fails, or serves worse than before".to_owned(),
             Err(reason) => format!("None, because {reason}"),
         };
         ("Rollback", text)
@@ -73,10 +99,16 @@ pub(super) fn record(change: &ReleaseChange<'_>, way_back: Option<&WayBack>) -> 
 }
 
 impl Fallback for WayBack {
-    fn plan(&self, context: &Context) -> Result<Vec<Step>> {
+    fn plan(&self, run: &Execution<'_>) -> Result<Vec<Step>> {
         let good = self.destination.as_ref().map_err(|reason| anyhow!(*reason))?;
-        let live = Live::observe(&context.tools, &StateQuery::new(&self.release, &[]))?;
-        rollback::steps(&live, good, self.recorded_profile.as_deref())
+        if run.journal().last_good.is_none() {
+            bail!(self.after_settings.unwrap_or("the rollout had already finished"));
+        }
+
+        let live = Live::observe(&run.context.tools, &StateQuery::new(&self.release, &[]))?;
+        let steps = rollback::steps(&live, good, self.recorded_profile.as_deref())?;
+        rollback::require_harmless(run, &live, good)?;
+        Ok(steps)
     }
 
     fn approval(&self) -> &Approval {
@@ -86,21 +118,25 @@ impl Fallback for WayBack {
 
 fn destination(change: &ReleaseChange<'_>) -> Result<LastGood, &'static str> {
     let state = change.state;
-    if state.is_other_series(&change.final_profile().image.tag) {
+    if change.changes_series() {
         return Err(OTHER_SERIES);
     }
     if change.changes_replicas() {
         return Err(OTHER_SIZE);
     }
-    if change.rollout.recreates_set {
+    if change.transition.recreates_set {
         return Err("Helm can't bring back the old StatefulSet");
     }
-    if change.rollout.is_full_stop {
+    if change.transition.is_full_stop {
         return Err("all brokers restart together");
     }
 
+    // The old ones may have been revoked for a reason.
     let values = &change.credentials.secrets.values;
+    let mut removed_lines = profile_changes::of(change).into_iter().flat_map(|it| it.old);
     if !replaced_secrets::leaving(change).is_empty()
+        || removed_lines.any(|line| line.contains(MASK))
+        || change.has_pending_password()
         || !values.conflicts_with(&state.secret_values).is_empty()
     {
         return Err("secrets are replaced too");
@@ -110,7 +146,7 @@ fn destination(change: &ReleaseChange<'_>) -> Result<LastGood, &'static str> {
     if change.preview().is_some_and(|preview| !preview.foreign.is_empty()) {
         return Err("the release was changed outside Helm");
     }
-    working_revision(state).ok_or("the current revision isn't known to work")
+    working_revision(state).ok_or(UNPROVEN)
 }
 
 fn working_revision(live: &Live) -> Option<LastGood> {
@@ -128,6 +164,7 @@ fn working_revision(live: &Live) -> Option<LastGood> {
     Some(LastGood {
         revision: release.revision.parse().ok()?,
         image_tag: live.image_tag()?.to_owned(),
+        memory_limit: rollback::memory_limit(live),
         pod_uids: live.pods.iter().map(|pod| pod.uid.clone()).collect(),
         retried_from: None,
     })

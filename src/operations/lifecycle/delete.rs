@@ -20,8 +20,8 @@ use crate::live::observe::{StateQuery, require_permissions};
 use crate::live::refusals::refusal;
 use crate::live::state::{ClusterState, helm_records};
 use crate::operations::backup::schedule;
-use crate::operations::brokers::removal;
 use crate::operations::brokers::shutdown::{Shutdown, shut_down};
+use crate::operations::brokers::{old_mounts, removal};
 use crate::operations::{expose, pending_release};
 use crate::profile::{Profile, Release, tls};
 use crate::system::units;
@@ -174,6 +174,7 @@ pub(crate) fn plan(context: &Context, release: &Release, purge: bool) -> Result<
     let timeout = context.timeout_or(profile.timeouts.boot);
     let mut plan = delete(&state, purge, timeout)?;
     plan.begin_with(schedule::delete(release, &state));
+    plan.steps.extend(old_mounts::delete(&context.tools, target)?);
     if purge {
         plan.steps.extend(delete_kept_secrets(context, &state)?);
     }

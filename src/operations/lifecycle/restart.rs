@@ -11,7 +11,7 @@ use crate::live::journal::Operation;
 use crate::live::refusals::require_running_set;
 use crate::live::state::{BrokerPod, PodState};
 use crate::operations::brokers::login::log_in;
-use crate::operations::brokers::roll::{Roll, RollReason};
+use crate::operations::brokers::roll::Roll;
 use crate::operations::brokers::start::{brokers_ready, withdraw_announcement};
 use crate::profile::Release;
 use crate::system::units;
@@ -38,7 +38,7 @@ pub(crate) fn restart(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
     }
 
     let pods: Vec<&str> = pending.iter().map(|pod| pod.name.as_str()).collect();
-    let roll = Roll::new(live, RollReason::Request { is_resumed: resumes }, &pods)?;
+    let roll = Roll::new(live, &pods, resumes)?;
     let detail = match live.size() {
         1 => "",
         2 => "once all brokers and queue members are running",

@@ -9,11 +9,13 @@ use crate::chart::split_title;
 use crate::context::Context;
 use crate::engine::Deploy;
 use crate::helm::manifest_diff::ManifestDiff;
+use crate::helm::stored_revision::{Approval, StoredRevision};
 use crate::helm::{self, ChartSource, review};
 use crate::kube::objects::container::Container;
 use crate::kube::objects::stateful_set::StatefulSetSpec;
 use crate::live::Live;
 use crate::live::data_location::ExistingData;
+use crate::live::preview::render::render_chart;
 use crate::live::rendered::RenderedRelease;
 use crate::profile::Release;
 use crate::system::process::StdinPart;
@@ -68,6 +70,11 @@ impl DeployedChart {
             ManifestDiff::between(&manifest, &rendered).objects.is_empty(),
             "the chart has changed since it was deployed, or would generate new secrets"
         );
+        require_approved(
+            context,
+            live,
+            &StoredRevision::for_upgrade(&manifest, &rendered, target),
+        )?;
         require_same_brokers(live, &RenderedRelease::parse(&manifest))?;
         Ok(chart)
     }
@@ -124,6 +131,23 @@ impl DeployedChart {
         ensure!(reply.success(), "Helm can't render the chart with the deployed values");
         Ok(reply.stdout.to_string())
     }
+}
+
+/// Catches what an innocent-looking value makes the chart render.
+fn require_approved(context: &Context, live: &Live, revision: &StoredRevision) -> Result<()> {
+    if revision.concerns(None).is_empty() {
+        return Ok(());
+    }
+
+    let reply = render_chart(&context.tools, &context.cache()?, live.release(), live)?;
+    let approval = Approval::of(&yaml::parse_documents(&reply.stdout), live.target());
+
+    // The concerns aren't quoted, because this revision was rendered from real secrets.
+    ensure!(
+        revision.concerns(Some(&approval)).is_empty(),
+        "the deployed revision has roles, bindings or other privileges that the profile doesn't"
+    );
+    Ok(())
 }
 
 /// Helm reverts manual edits, and the brokers may not be able to boot without these.

@@ -165,7 +165,7 @@ impl Recovery<'_> {
 
         let is_set_usable = self.state.stateful_set.as_ref().is_some_and(|set| {
             set.parallel && set.replicas == self.state.size() && set.pod_spec().has_start_gate()
-        });
+        }) && !self.would_revert_pods();
         if !is_set_usable {
             step = statefulset::remove(self.state, step);
         }

@@ -41,9 +41,12 @@ impl Recovery<'_> {
 
         let detail = format!("at the start gate (ConfigMap {})", self.names.start_gate);
         let step = Step::changes(Verb::HOLD_BACK, list, detail).run(self.close_start_gate(&held));
-        let step = self.delete_separate_volumes(step);
+        let mut step = self.delete_separate_volumes(step);
 
         if self.state.stateful_set.as_ref().is_some_and(|set| set.parallel) {
+            if self.would_revert_pods() {
+                step = statefulset::recreate(self.state, step, &[], &self.desired);
+            }
             self.recreate_pods(step)
         } else {
             self.recreate_statefulset(step, &self.desired, |_| false)

@@ -1,12 +1,18 @@
 //! The second half of a recovery: the cluster forgets lost members, force boot is turned off, and
 //! the remaining brokers join the ones that are serving clients.
 
+use anyhow::Result;
+
 use super::Recovery;
 use super::start_first::ForceBootMethod;
+use crate::chart::ResourceNames;
 use crate::diagnosis::strategy::{self, Strategy};
-use crate::engine::{Condition, Loss, Step, Verb};
+use crate::engine::execution::Execution;
+use crate::engine::{Condition, Loss, Step, Task, Verb};
 use crate::error::{ErrorKind, Failure};
+use crate::kube::op::Op;
 use crate::kube::recovery;
+use crate::kube::target::Target;
 use crate::live::state::PodState;
 use crate::operations::brokers::statefulset;
 use crate::rabbitmq::membership::{self, Placement};
@@ -169,13 +175,16 @@ impl Recovery<'_> {
     }
 
     pub(super) fn verify_streams(&self) -> Step {
+        // An earlier run may have recorded the lengths on any of the survivors.
+        let mut pods = self.details.first.clone();
+        pods.retain(|pod| self.absence_of(pod).is_none());
+
         Step::reads(
             Verb::CHECK,
             "the streams",
             "none may be shorter than before the blank brokers joined",
         )
-        .run(membership::verify_streams().op(self.target, self.first_pod()))
-        .done("No stream lost messages")
+        .action(VerifyStreams { pods })
     }
 
     /// Removes a `force_load` file left by an interrupted run. It wasn't meant for the broker's
@@ -239,5 +248,33 @@ impl Recovery<'_> {
         let restore = statefulset::apply(self.state, restore, &self.desired);
 
         vec![wait, restore]
+    }
+}
+
+#[derive(Debug)]
+struct VerifyStreams {
+    pods: Vec<String>,
+}
+
+impl Task for VerifyStreams {
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        self.pods.iter().map(|pod| membership::verify_streams().op(target, pod)).collect()
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let call = membership::verify_streams();
+        let mut is_verified = false;
+        for pod in &self.pods {
+            let reply = run.require(&call.on(&run.plan.target, pod))?;
+            is_verified |= call.read(&reply) == Ok(true);
+        }
+
+        let result = if is_verified {
+            "No stream lost messages"
+        } else {
+            "Could not check the streams for lost messages: their earlier lengths are unknown"
+        };
+        run.done_message = Some(result.to_owned());
+        Ok(())
     }
 }

@@ -212,6 +212,12 @@ impl<'a> Recovery<'a> {
         warnings.extend(self.interruption_warning());
         warnings.extend(self.image_tag_warning());
         warnings.extend(self.no_backup_warning());
+        if self.state.stateful_set.as_ref().is_some_and(|set| !set.settled)
+            && self.final_spec.update_strategy.is_paused()
+        {
+            let warning = "the rollout stays paused, but recreated pods may get its changes early";
+            warnings.push(warning.into());
+        }
 
         let mut next_steps = vec![recovered_line(name)];
         next_steps.extend(self.backup_notice());
@@ -402,6 +408,16 @@ impl Recovery<'_> {
     fn has_earlier_run_changed(&self, field: &str) -> bool {
         let Some(live) = &self.state.stateful_set else { return false };
         self.is_resumed() && live.manifest.pointer(field) != self.desired.pointer(field)
+    }
+
+    /// Whether a partition would bring a pod back from an older template than it has now, and so
+    /// perhaps on an older RabbitMQ version. A recreated StatefulSet only uses the newest template.
+    fn would_revert_pods(&self) -> bool {
+        let Some(set) = &self.state.stateful_set else { return false };
+        self.state.pods.iter().any(|pod| {
+            let next = set.next_revision_of(pod);
+            next != set.revision.as_ref() && next != pod.revision.as_ref()
+        })
     }
 
     /// The pod that starts first, or the lowest ordinal if all start together.

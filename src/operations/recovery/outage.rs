@@ -356,6 +356,17 @@ impl Outage {
         save_evidence::plan(&self.release, &self.state, &merged, effect)
     }
 
+    /// Whether a partition or `OnDelete` is in effect, other than one that a recovery has set.
+    pub(crate) fn is_rollout_paused(&self) -> Result<bool, Failure> {
+        let Some(recovery) = &self.state.journal.recovery else {
+            let live = self.state.stateful_set.as_ref();
+            return Ok(live.is_some_and(|set| set.spec.update_strategy.is_paused()));
+        };
+
+        let original: StatefulSet = objects::read(recovery.stateful_set.manifest())?;
+        Ok(original.spec.update_strategy.is_paused())
+    }
+
     /// Whether this plan has already failed on the same evidence.
     pub(crate) fn has_tried(&self, strategy: Strategy, details: &StrategyDetails) -> bool {
         tried::refusal(strategy, details, &self.readings.evidence, &self.state).is_some()

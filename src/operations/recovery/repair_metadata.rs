@@ -124,11 +124,12 @@ impl Recovery<'_> {
 
     /// Applies the StatefulSet, recreating it if the immutable `podManagementPolicy` has to change.
     /// It's also recreated if an earlier force boot set `ordinals`: Helm doesn't own that field, so
-    /// an apply would keep it.
+    /// an apply would keep it. And below a partition, only a new StatefulSet uses the new image.
     fn apply_as_parallel(&self, step: Step, manifest: &Value) -> Step {
         if let Some(set) = &self.state.stateful_set
             && set.parallel
             && set.spec.ordinals.is_none()
+            && set.spec.update_strategy.partition() == 0
         {
             return statefulset::apply(self.state, step, manifest);
         }

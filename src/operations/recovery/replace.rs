@@ -73,13 +73,7 @@ fn replace_given_up(recovery: Recovery<'_>) -> Result<Plan, Failure> {
     let RecoveryInput { release, state, queues, details, .. } = *recovery.input;
     let lost = &details.lost;
     let pods = lost.join(", ");
-
-    // The journal alone is no reason to delete a claim.
-    let is_member = queues.brokers.iter().any(|broker| lost.contains(&pod_of(broker)));
-    if is_member || queues.brokers.is_empty() {
-        let message = format!("the brokers do not confirm that the cluster has forgotten {pods}");
-        return Err(Failure::before_changes(ErrorKind::Mismatch, message));
-    }
+    recovery.require_forgotten()?;
 
     let blocked = all_pods(&release.names, state)
         .into_iter()
@@ -129,6 +123,34 @@ fn replace_given_up(recovery: Recovery<'_>) -> Result<Plan, Failure> {
 }
 
 impl Recovery<'_> {
+    /// The journal alone is no reason to delete a claim.
+    fn require_forgotten(&self) -> Result<(), Failure> {
+        let members = &self.input.queues.brokers;
+        let name = &self.profile.name;
+        let retry = mqctl!["recover", name, "--strategy", "replace"];
+
+        if members.is_empty() {
+            let message = format!(
+                "cannot confirm that the cluster has forgotten {}: no broker listed its members",
+                self.details.lost.join(", ")
+            );
+            return Err(Failure::before_changes(ErrorKind::Mismatch, message)
+                .hint(retry.comment("asks again"))
+                .hint(mqctl!["doctor", name].comment("if the brokers still don't respond")));
+        }
+
+        let is_member = |pod: &&String| members.iter().any(|broker| pod_of(broker) == **pod);
+        let Some(pod) = self.details.lost.iter().find(is_member) else { return Ok(()) };
+
+        let broker = self.evidence.name_of(pod);
+        let forget =
+            self.target.exec(self.earliest_pod(), &["rabbitmqctl", "forget_cluster_node", &broker]);
+        let message = format!("`{pod}` is recorded as given up, but is still a cluster member");
+        Err(Failure::before_changes(ErrorKind::Mismatch, message)
+            .hint(forget.comment("only if you gave up on it; deletes the queues that only it has"))
+            .hint(retry.comment("afterward")))
+    }
+
     /// From here on, an interrupted run is finished by starting all brokers.
     fn start_replacements(&self) -> Step {
         let gate = Kind::ConfigMap.named(&self.names.start_gate);

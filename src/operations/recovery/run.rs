@@ -6,7 +6,7 @@ use super::deployed_chart::DeployedChart;
 use super::outage::Outage;
 use super::selection::SelectedStrategy;
 use super::start_first::ForceBootMethod;
-use super::volume_reader;
+use super::{volume_reader, way_forward};
 use crate::context::Context;
 use crate::diagnosis::strategy::{Strategy, tried};
 use crate::engine::{Impact, journal};
@@ -43,7 +43,9 @@ pub(crate) fn run_recovery(
 
     let (chart, chart_warning) = fetch_chart(context, outage, selected, &secrets)?;
     let timeout = context.timeout_or(outage.release.profile.timeouts.boot);
-    let mut plan = outage.plan(selected, command, chart.as_ref(), timeout)?;
+    let mut plan = outage
+        .plan(selected, command, chart.as_ref(), timeout)
+        .map_err(|failure| way_forward::add_hints(context, outage, failure))?;
     plan.warnings.extend(chart_warning);
     plan.begin_with(volume_reader::delete_leftovers(&plan.target, &outage.state));
     require_permissions_for(plan.ops(), &outage.state, &outage.release.target)?;

@@ -10,7 +10,7 @@ use crate::error::Failure;
 use crate::helm;
 use crate::kube::{kubectl, recovery};
 use crate::live::state::pod::FORCE_BOOT_MARKER;
-use crate::operations::brokers::{roll, statefulset};
+use crate::operations::brokers::{guards, roll, statefulset};
 use crate::rabbitmq::membership;
 
 const ENTRY_POINT: &str = include_str!("entry_point.sh");
@@ -161,7 +161,7 @@ impl Recovery<'_> {
     pub(super) fn add_revision(&self, step: Step, forced: Option<usize>) -> Step {
         let chart = self.input.chart;
         match chart.and_then(|chart| chart.revision(self.state, &self.final_spec, forced)) {
-            Some(revision) => roll::by_controller(self.state, step).deploy(revision),
+            Some(revision) => guards::announce_lost_data(self.state, step).deploy(revision),
             None => step,
         }
     }

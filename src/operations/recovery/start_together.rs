@@ -16,7 +16,9 @@ impl Recovery<'_> {
 
         let open_gate = self.state.pods_held_back.then(|| self.open_gate());
         match &self.state.stateful_set {
-            Some(set) if set.parallel && !self.has_leftover_changes() => {
+            Some(set)
+                if set.parallel && !self.has_leftover_changes() && !self.would_revert_pods() =>
+            {
                 steps.extend(open_gate);
                 steps.extend(self.recreate_stuck_pods());
                 if set.replicas < self.state.size() {

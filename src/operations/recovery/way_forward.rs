@@ -50,6 +50,17 @@ pub(crate) fn refusal(context: &Context, outage: &Outage, mut message: String) -
     Failure { hints, ..Failure::before_changes(ErrorKind::Mismatch, message) }
 }
 
+/// Completes a planner's refusal that has no hints. A planner only knows its own strategy, and
+/// another one may work.
+pub(super) fn add_hints(context: &Context, outage: &Outage, failure: Failure) -> Failure {
+    if !failure.hints.is_empty() {
+        return failure;
+    }
+
+    let Failure { message, hints, .. } = refusal(context, outage, failure.message.clone());
+    Failure { message, hints, ..failure }
+}
+
 /// Returns `doctor`'s first error whose fix isn't a recovery, without the alternatives that are.
 pub(crate) fn find_cause(context: &Context, outage: &Outage) -> Option<Finding> {
     let release = &outage.release;

@@ -2,14 +2,14 @@
 %% its peers has no queues.
 -module(mqctl_status).
 
--export([read/1, password_backends/2]).
+-export([read/1]).
 
 
 -spec read(map()) -> map().
 read(#{<<"details">> := Details} = Input) ->
     IsRunning = mqctl_errors:or_null(fun rabbit:is_running/0),
     Always = [node, version, khepri, members, isPaused, isStopped, alarms, memory, memoryLimit, watermark, diskFree, diskLimit, uptime],
-    Credentials = [authBackends, cookie, cookieFile, login],
+    Credentials = [authBackends, cookie, cookieFile, login, restrictsLogin],
     Requested = [ binary_to_atom(Detail, utf8) || Detail <- Details ],
     WhileRunning = [ Field || IsRunning =:= true, Field <- [flagsOff, users, serving, wal, dataId | Requested] ],
     {AboutQueues, Others} = lists:partition(fun(Field) -> Field =:= impaired orelse Field =:= queueReport end, WhileRunning),
@@ -75,17 +75,19 @@ fact(uptime, _) ->
 fact(flagsOff, _) ->
     lists:sort(maps:keys(rabbit_feature_flags:list(disabled, stable)));
 fact(authBackends, _) ->
-    lists:sort(authentication_backends());
+    lists:sort(mqctl_credentials:backends());
 fact(cookie, _) ->
     mqctl_credentials:fingerprint(atom_to_list(erlang:get_cookie()));
 fact(cookieFile, _) ->
     mqctl_credentials:fingerprint(mqctl_credentials:next_cookie());
 fact(login, #{<<"username">> := Username, <<"password">> := Password}) ->
     %% LDAP, OAuth 2 or an HTTP server cannot know the password of the profile's user.
-    true = lists:member(rabbit_auth_backend_internal, authentication_backends()),
+    true = lists:member(rabbit_auth_backend_internal, mqctl_credentials:backends()),
     mqctl_credentials:accepts(Username, Password);
 fact(login, _) ->
     null;
+fact(restrictsLogin, #{<<"username">> := Username}) ->
+    mqctl_credentials:restricts_login(Username);
 fact(users, #{<<"username">> := Username}) ->
     %% A cluster may have many users.
     [ #{name => Name, tags => lists:sort(Tags)}
@@ -143,27 +145,6 @@ integer(_Unknown) -> null.
 
 policy(#{definition := Pairs} = Policy) when is_list(Pairs) -> Policy#{definition := maps:from_list(Pairs)};
 policy(Policy) -> Policy.
-
-
-authentication_backends() ->
-    {ok, Backends} = application:get_env(rabbit, auth_backends),
-    Cached = application:get_env(rabbitmq_auth_backend_cache, cached_backend, rabbit_auth_backend_internal),
-    password_backends(Backends, Cached).
-
-
-%% The modules that check passwords. The second module in a pair only handles authorization, and the
-%% cache resolves to `Cached`.
--spec password_backends([module() | {module(), term()}], module() | {module(), term()}) -> [module()].
-password_backends(Backends, Cached) ->
-    [ case authenticator(Backend) of
-          rabbit_auth_backend_cache -> authenticator(Cached);
-          Module -> Module
-      end
-      || Backend <- Backends ].
-
-
-authenticator({Module, _Authorizers}) -> Module;
-authenticator(Module) -> Module.
 
 
 %% Each broker has the metrics of the queues that it leads.

@@ -75,20 +75,22 @@ require_running_without(Lost) ->
     end.
 
 
-%% Fails if a stream ends before the offset that `shrink` recorded on this broker.
--spec verify(map()) -> ok.
+%% Fails if a stream ends before the offset that `shrink` recorded on this broker. Returns `false` if
+%% there are streams, but no record to compare them with.
+-spec verify(map()) -> boolean().
 verify(_Input) ->
     mqctl_members:lock(),
-    Recorded =
-        case file:read_file(offsets_file()) of
-            {ok, Bytes} -> binary_to_term(Bytes);
-            {error, enoent} -> #{}
-        end,
+    case file:read_file(offsets_file()) of
+        {ok, Bytes} -> require_offsets(binary_to_term(Bytes));
+        {error, enoent} -> mqctl_queues:streams() =:= []
+    end.
 
+
+require_offsets(Recorded) ->
     case [ Stream || Stream <- mqctl_queues:streams(), {ok, Offset} <- [maps:find(id(Stream), Recorded)], last_offset(Stream) < Offset ] of
         [] ->
             file:delete(offsets_file()),
-            ok;
+            true;
         [First | _] = Shorter ->
             Format = "some streams have lost messages (~b affected), such as `~ts`; to accept the loss, delete the file ~ts",
             mqctl_errors:fail(Format, [length(Shorter), mqctl_queues:title(First), offsets_file()])

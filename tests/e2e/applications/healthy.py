@@ -71,6 +71,9 @@ def feeder():
         for queue in [*queues, "recent"]:
             publish(channel, queue)
         publish(channel, "quotes", expiration="30000")
+        is_time_for_burst = int(time.time()) % 20 == 0
+        if is_time_for_burst:
+            publish(channel, "crasher", 300)
         channel.connection.sleep(1)
 
 

@@ -47,7 +47,7 @@ fn ten_changes(world: &mut World) {
     world.namespace.shell("mq-0", &format!("rabbitmqctl set_parameter shovel relay '{shovel}'"));
 
     // Every change stops all three brokers, because the others hold no roll call.
-    let commands = [&["restart"][..], &["upgrade"], &["backup", "create"]];
+    let commands = [&["upgrade"][..], &["restart"], &["backup", "create"]];
     let mut delays = Vec::new();
     for (round, command) in commands.into_iter().cycle().take(10).enumerate() {
         if command == ["upgrade"] {

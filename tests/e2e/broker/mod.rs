@@ -52,6 +52,7 @@ fn each_function(world: &mut World) {
     let caller = Caller { world, called: RefCell::default() };
     let modules_before = modules_of_mqctl(world);
     credentials(&caller);
+    service_level(&caller);
     users(&caller);
     if world.has_version(version(KHEPRI)) {
         amqp_sessions(&caller);
@@ -190,6 +191,23 @@ fn credentials(caller: &Caller<'_>) {
         error.as_ref().is_err_and(|text| text.contains("no_such_user") && !text.contains("canary")),
         "{error:?}"
     );
+}
+
+fn service_level(caller: &Caller<'_>) {
+    let mut input = json!({"username": "user", "password": PASSWORD});
+    let before = caller.call(Function::MeasureService, input.clone());
+    assert_eq!(before["login"], json!({"reached": "confirm"}), "{before}");
+    assert_eq!(before["demand"]["global_qos"], 0, "{before}");
+
+    let tls = json!({"port": 5671, "protocol": "amqp/ssl", "refusal": null});
+    assert!(before["listeners"].as_array().unwrap().contains(&tls), "{before}");
+
+    input["clients"] = json!([{
+        "user": "alice", "vhost": "/", "port": 5672, "isMqtt": false,
+        "mechanism": "PLAIN", "tlsVersion": null, "backends": ["ldap"],
+    }]);
+    let after = caller.call(Function::MeasureService, input);
+    assert_eq!(after["refused"][0]["refusal"]["restriction"], "backends", "{after}");
 }
 
 fn users(caller: &Caller<'_>) {
@@ -452,6 +470,8 @@ fn members(caller: &Caller<'_>) {
     for function in [Function::BootSurvivors, Function::TakeOverQueues] {
         caller.call_twice(function, json!({"survivors": [node], "lost": ["rabbit@gone"]}));
     }
+    assert_eq!(caller.call(Function::VerifyStreams, json!({})), true);
+    // A repeated call still succeeds, although the first one has deleted the record.
     caller.call_twice(Function::VerifyStreams, json!({}));
     assert_eq!(caller.call_twice(Function::SizesToRestore, json!({})), json!([]));
 

@@ -3,6 +3,8 @@
 mod bad_edits;
 mod drift;
 mod guards;
+mod harmful_edits;
+mod pacing;
 mod references;
 mod repairs;
 mod rollback;
@@ -18,6 +20,8 @@ pub(crate) fn tests() -> Vec<Test> {
         references::tests(),
         bad_edits::tests(),
         rollback::tests(),
+        harmful_edits::tests(),
+        pacing::tests(),
         guards::tests(),
     ]
     .into_iter()

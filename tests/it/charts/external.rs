@@ -218,7 +218,7 @@ fn resolves_a_deadlock_of_stable_and_restores_its_policy() {
 
        0.0s Service prodmq-headless now publishes unready pods
        0.0s Recreated StatefulSet prodmq
-       0.0s (3 brokers become ready)
+       0.0s 3 brokers are ready
        0.0s Restored ordered startup
        0.0s The cluster is healthy, and `user` can log in
        0.0s 37 queues, each with a leader, 1,204 messages

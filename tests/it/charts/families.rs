@@ -146,29 +146,27 @@ fn keeps_an_ordered_statefulset() {
 }
 
 #[test]
-fn stops_a_broker_without_a_hook_despite_critical_queues() {
+fn an_unpaced_rollout_depends_on_the_hook_of_the_chart() {
     for (chart, order) in [
         (
             "cloudpirates",
-            "prodmq-2, prodmq-1, prodmq-0: one at a time, even if a queue loses quorum",
+            "prodmq-2, prodmq-1, prodmq-0: Kubernetes restarts them even if a queue loses quorum",
         ),
         (
             "groundhog2k",
-            "prodmq-2, prodmq-1, prodmq-0: one at a time, as each becomes safe to stop",
+            "prodmq-2, prodmq-1, prodmq-0: Kubernetes restarts each once it's safe to stop",
         ),
     ] {
         let world = in_order(chart);
         let claim = if chart == "groundhog2k" { "name: rabbitmq-volume" } else { "name: data" };
-        let deployed = DEPLOYED.replace("name: data", claim);
+        let strategy = "  updateStrategy: {rollingUpdate: {partition: 0}}\n  replicas:";
+        let deployed = DEPLOYED.replace("name: data", claim).replace("  replicas:", strategy);
         world.use_stateful_set_of(&deployed);
         world.write("cluster/manifest", &deployed);
         world.object("next", &json!({"manifest": deployed.replace("512Mi", "1Gi")}));
-        let verbose = world.run(&["upgrade", "prodmq", "--dry-run", "-v"]).assert_exit(0);
-        assert!(verbose.stdout.contains(order), "{verbose}");
 
-        // The risk to a quorum must show without -v.
         let run = world.run(&["upgrade", "prodmq", "--dry-run"]).assert_exit(0);
-        assert_eq!(run.stdout.contains(order), order.contains("loses quorum"), "{run}");
+        assert!(run.stdout.contains(order), "{run}");
     }
 }
 

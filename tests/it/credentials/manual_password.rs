@@ -161,21 +161,6 @@ fn reports_a_split_cluster() {
     assert!(run.stderr.contains("`prodmq-2` sees 1 of 3 members"), "{run}");
 }
 
-#[test]
-fn warns_about_an_alarm_if_nothing_changes() {
-    let world = World::installed();
-    let mut answer = objects::broker_status("prodmq-0");
-    answer["alarms"] =
-        serde_json::json!(["{{resource_limit,memory,'rabbit@prodmq-0.prodmq-headless'},[]}"]);
-    ["prodmq-0", "prodmq-1"].iter().for_each(|pod| world.object(&format!("answer.{pod}"), &answer));
-    assert_snapshot!(world.run(&["install", "prodmq", "--yes"]).assert_exit(0).output(), @"
-    $ mqctl install prodmq --yes   [exit 0]
-    test / rabbitmq / prodmq     nothing to change (revision 1, 3 brokers ready)
-
-    warning: memory alarm on prodmq-0: publishers are blocked
-    ");
-}
-
 /// The password was changed while the brokers were down, so they reject it until `install` sets it.
 #[test]
 fn accepts_a_new_password_that_the_brokers_do_not_have_yet() {

@@ -211,7 +211,7 @@ fn stops_all_brokers_for_a_new_cookie() {
        0.0s Stopped prodmq-0
        0.0s Updated prodmq.secrets.yaml
        0.0s Wrote Secret prodmq-mqctl-credentials
-       0.0s (3 brokers become ready)
+       0.0s 3 brokers are ready
        0.0s The cluster is healthy, and `user` can log in
     ");
     let now = assert_everywhere(&world, &run);

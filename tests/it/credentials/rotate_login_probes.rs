@@ -111,7 +111,7 @@ fn changes_the_password_during_a_downtime() {
 
     // No pod becomes ready until its broker has the password, so that must come first.
     let at = |words: &str| last.find(words).unwrap_or_else(|| panic!("no {words}: {last}"));
-    assert!(at("Changed the password") < at("prodmq-0 ready"), "{last}");
+    assert!(at("Changed the password") < at("brokers are ready"), "{last}");
     let read = |path: &str| std::fs::read_to_string(world.path(path)).unwrap();
     let secret = read("cluster/secret.prodmq-mqctl-credentials");
     assert!(!secret.contains(&objects::base64(PASSWORD)) && !secret.contains("next-"), "{secret}");

@@ -70,7 +70,7 @@ fn imports_definitions_on_the_first_install_only() {
 
        0.0s Created Secret prodmq-mqctl-credentials
        0.0s Installed the Helm release
-       0.0s (3 brokers become ready)
+       0.0s 3 brokers are ready
        0.0s Imported and verified definitions: 1 virtual host, 1 user, 1 queue
        0.0s The cluster is healthy, and `user` can log in
        0.0s The release matches the profile

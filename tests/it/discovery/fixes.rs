@@ -335,10 +335,10 @@ fn advises_a_rollback_only_after_reviewing_the_record() {
     for (status, reason) in [
         (
             json!({"version": 1, "manifest": reader.to_string()}).to_string(),
-            "Role/forged may grant more",
+            "Role/forged allows get on secrets",
         ),
         (with_object("ClusterRole"), "ClusterRole/forged is cluster-wide"),
-        (with_object("RoleBinding"), "RoleBinding/forged may grant more"),
+        (with_object("RoleBinding"), "RoleBinding/forged grants a role"),
         (hook.to_string(), "it runs the hook Job/forged"),
         ("unreadable".to_owned(), "couldn't review"),
     ] {

@@ -62,7 +62,7 @@ fn rolls_over_a_write_ahead_log_that_fills_the_memory() {
 }
 
 #[test]
-fn makes_the_statefulset_parallel_if_the_alarm_blocks_its_rollout() {
+fn keeps_ordered_pods_even_if_the_alarm_makes_one_unready() {
     let mut scenario = with_limits(245 << 20, 128 << 20);
     scenario.object("StatefulSet", "rmq")["spec"]["podManagementPolicy"] = json!("OrderedReady");
     scenario.pod(0)["status"]["containerStatuses"][0]["ready"] = json!(false);
@@ -70,6 +70,6 @@ fn makes_the_statefulset_parallel_if_the_alarm_blocks_its_rollout() {
     {"profile":{"storage":{"size":"2048Mi"}}}
     {"command":"mqctl upgrade rmq"}
     {"profile":{"values":{"resources":{"limits":{"memory":"1024Mi"}}}}}
-    {"command":"mqctl upgrade rmq --recreate-statefulset"}
+    {"command":"mqctl upgrade rmq"}
     "#);
 }

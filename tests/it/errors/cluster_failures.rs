@@ -180,9 +180,6 @@ fn reports_a_quota_that_rejects_pods() {
 
        0.0s Created Secret prodmq-mqctl-credentials
        0.0s Installed the Helm release
-       0.0s prodmq-0 not created yet
-       0.0s prodmq-1 not created yet
-       0.0s prodmq-2 not created yet
        0.0s prodmq-0 create Pod prodmq-0 in StatefulSet prodmq failed error: pods "prodmq-0" is forbidden: exceeded quota: small, requested: pods=1, used: pods=0, limited: pods=0
     error: failed while waiting for 3 brokers to start: timed out after 1s with 0 of 3 brokers ready
       prodmq-0   create Pod prodmq-0 in StatefulSet prodmq failed error: pods "prodmq-0" is forbidden: exceeded quota: small, requested: pods=1, used: pods=0, limited: pods=0

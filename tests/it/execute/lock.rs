@@ -162,7 +162,7 @@ fn replaces_an_expired_lease() {
     Took over the lock held by ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
        0.0s Created Secret prodmq-mqctl-credentials
        0.0s Installed the Helm release
-       0.0s (3 brokers become ready)
+       0.0s 3 brokers are ready
        0.0s The cluster is healthy, and `user` can log in
        0.0s The release matches the profile
     ");

@@ -100,7 +100,7 @@ fn install_creates_the_service_of_the_profile() {
        0.0s Created Secret prodmq-mqctl-credentials
        0.0s Installed the Helm release
        0.0s Created Service prodmq-external
-       0.0s (3 brokers become ready)
+       0.0s 3 brokers are ready
        0.0s The cluster is healthy, and `user` can log in
     warning: cannot connect to 127.83.0.1:5672 from 127.0.0.1: connection refused; test it from a client's network
        0.0s The external address is assigned

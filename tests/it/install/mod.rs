@@ -32,9 +32,6 @@ fn first_install_uses_existing_secrets() {
     stderr | 
     stderr |    0.0s Created Secret prodmq-mqctl-credentials
     stderr |    0.0s Installed the Helm release
-    stderr |    0.0s prodmq-0 ready
-    stderr |    0.0s prodmq-1 ready
-    stderr |    0.0s prodmq-2 ready
     stderr |    0.0s 3 brokers are ready
     stderr |    0.0s The cluster is healthy, and `user` can log in
     stderr |    0.0s The release matches the profile
@@ -162,9 +159,6 @@ fn generates_and_saves_missing_secrets_first() {
        0.0s Created Secret prodmq-mqctl-credentials
        0.0s Wrote prodmq.secrets.yaml
        0.0s Installed the Helm release
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
        0.0s 3 brokers are ready
        0.0s The cluster is healthy, and `user` can log in
        0.0s The release matches the profile
@@ -420,7 +414,7 @@ fn checks_brokers_after_the_pods_are_ready() {
 
        0.0s Created Secret prodmq-mqctl-credentials
        0.0s Installed the Helm release
-       0.0s (3 brokers become ready)
+       0.0s 3 brokers are ready
     error: failed while testing the login: `prodmq-2` uses a different Erlang cookie
     hint: mqctl doctor prodmq
     see: mqctl explain CRED-MISMATCH

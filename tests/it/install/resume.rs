@@ -88,9 +88,7 @@ fn only_waits_if_pods_are_starting() {
       ·  Test the login              as user; also checks membership, alarms and Erlang cookies
       ·  Verify the release          version, settings, plugins, volume size and address
 
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 recovering queues
+       0.0s prodmq-2 starting
     error: failed while waiting for 1 broker to start: timed out after 1s with 2 of 3 brokers ready
       prodmq-0   ready
       prodmq-1   ready
@@ -137,7 +135,7 @@ fn a_reinstall_restores_a_lost_secrets_file_from_the_cluster() {
 
        0.0s Wrote prodmq.secrets.yaml
        0.0s Installed the Helm release
-       0.0s (3 brokers become ready)
+       0.0s 3 brokers are ready
        0.0s The cluster is healthy, and `user` can log in
        0.0s All queues have enough members
        0.0s The release matches the profile
@@ -224,7 +222,7 @@ fn reports_a_password_that_differs_from_the_volumes() {
     Use -v to see all 4 steps.
 
        0.0s Upgraded the Helm release
-       0.0s (3 brokers become ready)
+       0.0s 3 brokers are ready
     error: failed while testing the login: `prodmq-0` rejected the login for `user`: its volume was created with a different password
     hint: put the volumes' original password in the secrets file
     see: mqctl explain CRED-MISMATCH

@@ -88,7 +88,7 @@ fn starts_the_previous_number_of_brokers() {
     Use -v to see all 3 steps.
 
        0.0s Scaled the StatefulSet to 3 brokers
-       0.0s (3 brokers become ready)
+       0.0s 3 brokers are ready
        0.0s The cluster is healthy, and `user` can log in
     ");
     assert_eq!((note(&world), &set(&world)["spec"]["replicas"]), (None, &json!(3)));

@@ -209,9 +209,6 @@ fn moves_and_counts_all_messages() {
        0.0s Created Secret prodmq-next-mqctl-credentials
        0.0s Wrote prodmq-next.secrets.yaml
        0.0s Installed the Helm release
-       0.0s prodmq-next-0 ready
-       0.0s prodmq-next-1 ready
-       0.0s prodmq-next-2 ready
        0.0s 3 brokers are ready
        0.0s The cluster is healthy, and `user` can log in
        0.0s The release matches the profile
@@ -341,9 +338,6 @@ fn reports_queues_missing_in_the_new_cluster() {
        0.0s Created Secret prodmq-next-mqctl-credentials
        0.0s Wrote prodmq-next.secrets.yaml
        0.0s Installed the Helm release
-       0.0s prodmq-next-0 ready
-       0.0s prodmq-next-1 ready
-       0.0s prodmq-next-2 ready
        0.0s 3 brokers are ready
        0.0s The cluster is healthy, and `user` can log in
        0.0s The release matches the profile
@@ -417,9 +411,6 @@ fn keeps_the_shovels_while_clients_are_connected() {
        0.0s Created Secret prodmq-next-mqctl-credentials
        0.0s Wrote prodmq-next.secrets.yaml
        0.0s Installed the Helm release
-       0.0s prodmq-next-0 ready
-       0.0s prodmq-next-1 ready
-       0.0s prodmq-next-2 ready
        0.0s 3 brokers are ready
        0.0s The cluster is healthy, and `user` can log in
        0.0s The release matches the profile
@@ -486,9 +477,6 @@ fn stops_waiting_for_messages_at_the_timeout() {
        0.0s Created Secret prodmq-next-mqctl-credentials
        0.0s Wrote prodmq-next.secrets.yaml
        0.0s Installed the Helm release
-       0.0s prodmq-next-0 ready
-       0.0s prodmq-next-1 ready
-       0.0s prodmq-next-2 ready
        0.0s 3 brokers are ready
        0.0s The cluster is healthy, and `user` can log in
        0.0s The release matches the profile

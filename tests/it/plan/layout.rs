@@ -45,13 +45,14 @@ fn diff_adds_the_objects_and_no_steps() {
       ~  Upgrade the Helm release  1 object changed
            ~ StatefulSet/prodmq
                spec.template.spec.containers[rabbitmq].resources.limits.memory: 512Mi -> 2Gi
+      ~  Roll out the change       prodmq-2, prodmq-1, prodmq-0: each must serve as well as before
 
       Restarts   3 brokers, one at a time
       Clients    None are connected
       Messages   No message loss is expected
-      Rollback   Automatic if the first broker fails to start
+      Rollback   Automatic if a broker fails, or serves worse than before
 
-    Use -v to see all 8 steps.
+    Use -v to see all 9 steps.
     ");
 }
 
@@ -65,7 +66,7 @@ fn json_includes_the_effect_on_clients() {
             {"about": "Queues", "text": "Classic queues are unavailable while their broker restarts"},
             {"about": "Clients", "text": "Connections are closed when their broker stops"},
             {"about": "Messages", "text": "Transient messages are lost when their broker stops"},
-            {"about": "Rollback", "text": "Automatic if the first broker fails to start"},
+            {"about": "Rollback", "text": "Automatic if a broker fails, or serves worse than before"},
         ])
     );
 }
@@ -117,13 +118,14 @@ fn a_named_entry_of_a_list_shows_only_its_changed_field() {
       ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       ~  Upgrade the Helm release  1 object changed
            ~ StatefulSet/prodmq
+      ~  Roll out the change       prodmq-2, prodmq-1, prodmq-0: each must serve as well as before
 
       Restarts   3 brokers, one at a time
       Clients    None are connected
       Messages   No message loss is expected
-      Rollback   Automatic if the first broker fails to start
+      Rollback   Automatic if a broker fails, or serves worse than before
 
-    Use --diff to see the manifests, or -v to see all 8 steps.
+    Use --diff to see the manifests, or -v to see all 9 steps.
     ");
 }
 
@@ -226,11 +228,11 @@ fn a_scale_down_does_not_count_the_leaving_broker_as_a_restart() {
     let page = world.run(&["scale", "prodmq", "2", "--dry-run"]).assert_exit(0).stdout;
     assert!(page.contains("Stop prodmq-2") && !page.contains("Restarts"), "{page}");
 
-    // If the pod template changes too, only the remaining brokers restart.
+    // If the pod template changes too, all brokers get it before one of them leaves.
     let next = DEPLOYED.replace("replicas: 3", "replicas: 2").replace("512Mi", "2Gi");
     let world = with_messages(changed(&next));
     world.profile("prodmq", &format!("{PROFILE}replicas: 2\n"));
 
     let page = world.run(&["plan", "prodmq"]).assert_exit(0).stdout;
-    assert!(page.contains("Stop prodmq-2") && page.contains("Restarts   2 brokers"), "{page}");
+    assert!(page.contains("Stop prodmq-2") && page.contains("Restarts   3 brokers"), "{page}");
 }

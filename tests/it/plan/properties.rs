@@ -14,7 +14,7 @@ use mqctl::live::Live;
 use mqctl::live::credentials::{CredentialOrigin, ResolvedCredentials};
 use mqctl::live::state::{BrokerSet, ClusterState, Existence};
 use mqctl::operations::deploy::planner::{Additions, install};
-use mqctl::operations::deploy::release_change::{DeployCommand, OptIns, ReleaseChange, Rollout};
+use mqctl::operations::deploy::release_change::{DeployCommand, OptIns, ReleaseChange, Transition};
 use mqctl::operations::lifecycle::delete;
 use mqctl::profile;
 use mqctl::profile::{Profile, Release};
@@ -150,6 +150,9 @@ fn secrets() -> SecretStore {
 
 fn set(replicas: u32, ready: u32, values_digest: Option<String>) -> BrokerSet {
     BrokerSet {
+        is_paused: false,
+        observed_generation: 1,
+        current_revision: None,
         replicas,
         ready,
         created: String::new(),
@@ -180,8 +183,9 @@ fn planned(
         timeout: LIMIT,
         address_timeout: LIMIT,
         compatibility: None,
+        intended: None,
         next: None,
-        rollout: Rollout::default(),
+        transition: Transition::default(),
         import: None,
         forecast: &[],
         drift: &[],

@@ -12,7 +12,7 @@ fn wait(world: &World) -> String {
     let line = run
         .stdout
         .lines()
-        .find(|line| line.contains("·  Wait for "))
+        .find(|line| line.contains("·  Wait for ") || line.contains("~  Roll out "))
         .unwrap_or_else(|| panic!("{run}"));
     let words: Vec<&str> = line.split_whitespace().skip(1).collect();
     words.join(" ")
@@ -47,10 +47,9 @@ fn half_rolled(world: &World, new: &[&str]) {
 fn does_not_restart_a_broker_that_is_down() {
     let world = more_memory();
     without_image(&world, "prodmq-2");
-    let restarted = "prodmq-1, prodmq-0: one at a time, as each becomes safe to stop";
     assert_eq!(
         wait(&world),
-        format!("Wait for 2 brokers to restart {restarted}; prodmq-2 will start")
+        "Roll out the change prodmq-1, prodmq-0: each must serve as well as before"
     );
 }
 
@@ -65,7 +64,7 @@ fn estimates_the_start_of_one_new_broker() {
 fn continues_an_interrupted_rollout() {
     let world = World::installed();
     half_rolled(&world, &["prodmq-2", "prodmq-1"]);
-    assert_eq!(wait(&world), "Wait for 1 broker to restart prodmq-0: once it's safe to stop");
+    assert_eq!(wait(&world), "Roll out the change prodmq-0: each must serve as well as before");
 }
 
 /// `prodmq-2` failed to pull a bad image, and the profile has been reverted to the old tag.
@@ -80,11 +79,7 @@ fn corrected_tag_restarts_only_affected_brokers() {
     let right = mqctl::profile::Image::TAG;
     for (tag, words) in [
         (right, "Wait for 1 broker to start prodmq-2; up to 10m"),
-        (
-            "4.3.9",
-            "Wait for 2 brokers to restart prodmq-1, prodmq-0: one at a time, as each \
-             becomes safe to stop; prodmq-2 will start",
-        ),
+        ("4.3.9", "Roll out the change prodmq-1, prodmq-0: each must serve as well as before"),
     ] {
         let world = changed(&manifest(tag));
         world.write("cluster/manifest", &manifest("9.9.9"));

@@ -102,6 +102,12 @@ fn never_deploys_objects_from_forged_values() {
     let world = stopped("bitnami");
     deployed_with(&world, &json!({"extraDeploy": [{"kind": "RoleBinding"}]}));
     assert_forced_without_helm(&world, "`extraDeploy` differs from the profile");
+
+    let world = stopped("bitnami");
+    let binding = "{kind: RoleBindingList, items: [{roleRef: {kind: Role, name: admin}}]}";
+    let forged = format!("{}\n---\n{binding}\n", manifest(&world));
+    renders(&world, &forged, &forged);
+    assert_forced_without_helm(&world, "has roles, bindings or other privileges");
 }
 
 #[test]
@@ -176,19 +182,14 @@ fn resets_the_force_boot_value_of_the_chart() {
 
        0.0s Backed up the data on prodmq-0, prodmq-1, prodmq-2
        0.0s Held back prodmq-0, prodmq-1
-       0.0s prodmq-2 ready
        0.0s Checked the evidence again
        0.0s prodmq-2 is starting with the chart's force boot enabled
-       0.0s prodmq-2 ready
        0.0s Clients can connect to prodmq-2
        0.0s No force_load file is left in prodmq-2
        0.0s Recreated StatefulSet prodmq
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
        0.0s All pods are ready
        0.0s Reverted StatefulSet prodmq
-       0.0s (3 brokers become ready)
+       0.0s 3 brokers are ready
        0.0s Restored ordered startup
        0.0s Disabled force boot in the chart
        0.0s (3 brokers become ready, pass all checks, and the recovery ends)

@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 use crate::cli::prompts::{at_terminal, to_the_end};
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
-use crate::recover::evidence::{RUNS, logged, probe};
+use crate::recover::evidence::{RUNS, WAITS, logged, probe};
 use crate::recover::resume::nothing_is_left;
-use crate::recover::{AUTO, stateful_set, trap};
+use crate::recover::{AUTO, blank, stateful_set, trap};
 
 const FORCE: [&str; 6] = ["force-boot", "prodmq", "--broker", "0", "--confirm", "prodmq"];
 const CONFIRMED: [&str; 6] = ["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"];
@@ -90,7 +90,6 @@ fn serves_from_the_survivor_and_keeps_all_claims() {
        0.0s Held back prodmq-1, prodmq-2
        0.0s Force-booted prodmq-0
        0.0s Forgot prodmq-1, prodmq-2
-       0.0s prodmq-0 ready
        0.0s Clients can connect to prodmq-0
        0.0s `user` can log in
        0.0s 37 queues, each with a leader, 1,204 messages
@@ -300,4 +299,50 @@ fn a_passing_error_costs_no_volume() {
 
     let run = world.run(&["recover", "prodmq", "--strategy", "replace", "--confirm", "prodmq"]);
     assert!(run.stderr.contains("no leader") && has_all_claims(&world), "{run}");
+}
+
+#[test]
+fn says_how_to_go_on_unless_the_old_members_are_known_to_be_forgotten() {
+    let replace = ["recover", "prodmq", "--strategy", "replace", "--confirm", "prodmq"];
+
+    let world = given_up();
+    world.refuse("*queues:list*", "timeout");
+    assert_eq!(world.run(&replace).assert_exit(78).hint_with("doctor"), "mqctl doctor prodmq");
+
+    let world = given_up();
+    let listed = json!({
+        "brokers": ["rabbit@prodmq-0", "rabbit@prodmq-2"], "running": ["rabbit@prodmq-0"],
+        "silent": [], "stoppedVhosts": [], "queues": [],
+    });
+    world.answer("*queues:list*", &listed);
+    let run = world.run(&replace).assert_exit(78);
+    assert!(run.hint().contains("forget_cluster_node rabbit@prodmq-2"), "{run}");
+    assert!(has_all_claims(&world));
+}
+
+/// Two of four volumes are blank, and the chart has no gate. `prodmq-1` outlived `prodmq-0`.
+#[test]
+fn is_offered_if_the_survivors_cannot_start_ahead_of_blank_brokers() {
+    let world = trap();
+    let mut set = stateful_set("Parallel", false);
+    set["spec"]["replicas"] = json!(4);
+    world.object("statefulset.prodmq", &set);
+    blank(&world, "prodmq-2");
+
+    let fourth = "'rabbit@prodmq-3.prodmq-headless.rabbitmq.svc.cluster.local'";
+    let older = probe("prodmq-0", &PODS[..2], &[], WAITS);
+    let newer = probe("prodmq-1", &["prodmq-1"], &[("prodmq-0", 1_795_337_600)], WAITS);
+    for (pod, probe) in PODS.iter().zip([older, newer]) {
+        let with_four_members = probe
+            .replace("'],[", &format!("',{fourth}],["))
+            .replace("']}.", &format!("',{fourth}]}}."));
+        world.write(&format!("cluster/probe.{pod}"), &with_four_members);
+    }
+
+    let run = world.run(&["recover", "prodmq", "--strategy", "forget", "--yes"]).assert_exit(78);
+    assert!(run.stderr.contains("ahead of the blank brokers"), "{run}");
+
+    let command: Vec<&str> = run.hint_with("force-boot").split(' ').skip(1).collect();
+    let plan = world.run(&[&command[..], &["--dry-run"]].concat()).assert_exit(0);
+    assert!(plan.stdout.contains("continue without prodmq-2, prodmq-3"), "{plan}");
 }

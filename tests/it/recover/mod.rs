@@ -13,6 +13,7 @@ mod helper_pod_admission;
 mod helper_pod_consent;
 pub mod helper_pods;
 mod output;
+mod paused_rollout;
 pub mod permissions;
 mod probe;
 pub mod prompts;
@@ -136,15 +137,10 @@ fn starts_the_newest_brokers_first_after_a_tie() {
        0.0s prodmq-1 waiting for tables from peers (retries left: 9)
        0.0s prodmq-2 waiting for tables from peers (retries left: 9)
        0.0s Checked the evidence again
-       0.0s prodmq-1 waiting for tables from peers (retries left: 9)
-       0.0s prodmq-2 waiting for tables from peers (retries left: 9)
        0.0s Unblocked prodmq-1
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
        0.0s Clients can connect to prodmq-1, prodmq-2
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
        0.0s 3 brokers are ready
        0.0s The cluster is healthy, and `user` can log in
        0.0s 37 queues, each with a leader, 1,204 messages
@@ -230,14 +226,8 @@ fn holds_back_the_oldest_broker_without_a_start_gate() {
     Use -v to see all 10 steps.
 
        0.0s Held back prodmq-0
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
        0.0s Checked the evidence again
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
        0.0s Unblocked prodmq-1
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
        0.0s Clients can connect to prodmq-1, prodmq-2
        0.0s Recreated StatefulSet prodmq
        0.0s (3 brokers become ready, pass all checks, and the recovery ends)
@@ -314,17 +304,14 @@ fn forgets_a_lost_member_only_after_typed_consent() {
        0.0s Held back prodmq-0, prodmq-1
        0.0s prodmq-2 waiting for tables from peers (retries left: 9)
        0.0s Checked the evidence again
-       0.0s prodmq-2 waiting for tables from peers (retries left: 9)
        0.0s Unblocked prodmq-2
        0.0s prodmq-2 ready
        0.0s Clients can connect to prodmq-2
        0.0s Forgot prodmq-1
        0.0s Started prodmq-0
-       0.0s prodmq-0 ready
        0.0s Clients can also connect to prodmq-0
-       0.0s prodmq-1 ready
        0.0s prodmq-1 joined the cluster
-       0.0s (3 brokers become ready)
+       0.0s 3 brokers are ready
        0.0s Added prodmq-1 back to quorum queues
        0.0s Restored queue members
        0.0s The cluster is healthy, and `user` can log in
@@ -378,6 +365,16 @@ fn is_not_back_with_a_truncated_stream() {
 }
 
 #[test]
+fn does_not_vouch_for_streams_that_it_could_not_compare() {
+    let world = with_one_khepri_volume();
+    world.answer("*streams:verify", &json!(false));
+
+    let run = world.run(&STANDALONE).assert_exit(0);
+    assert!(run.stderr.contains("Could not check the streams"), "{run}");
+    assert!(!run.stderr.contains("No stream lost"), "{run}");
+}
+
+#[test]
 fn starts_the_only_khepri_volume_alone() {
     let world = with_one_khepri_volume();
     let run = world
@@ -408,10 +405,9 @@ fn starts_the_only_khepri_volume_alone() {
 
        0.0s Held back prodmq-0, prodmq-1
        0.0s Force-booted prodmq-2
-       0.0s prodmq-2 ready
        0.0s Clients can connect to prodmq-2
        0.0s Forgot prodmq-0, prodmq-1
-       0.0s (3 brokers become ready)
+       0.0s 3 brokers are ready
        0.0s Added prodmq-0 back to quorum queues
        0.0s Added prodmq-1 back to quorum queues
        0.0s Added stream members

@@ -85,7 +85,7 @@ fn starts_all_brokers_with_khepri() {
        0.0s Stopped all brokers
        0.0s Wrote the feature flags on prodmq-2
        0.0s Started all brokers
-       0.0s (3 brokers become ready)
+       0.0s 3 brokers are ready
        0.0s Restored the routing tables
        0.0s The cluster is healthy, and `user` can log in
        0.0s 37 queues, each with a leader, 1,204 messages

@@ -158,14 +158,10 @@ fn force_boots_a_running_container() {
        0.0s Held back prodmq-0, prodmq-1
        0.0s prodmq-2 waiting for tables from peers (retries left: 9)
        0.0s Checked the evidence again
-       0.0s prodmq-2 waiting for tables from peers (retries left: 9)
        0.0s Unblocked prodmq-2
        0.0s prodmq-2 ready
        0.0s Clients can connect to prodmq-2
        0.0s No force_load file is left in prodmq-2
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
        0.0s 3 brokers are ready
        0.0s The cluster is healthy, and `user` can log in
        0.0s 37 queues, each with a leader, 1,204 messages
@@ -216,7 +212,6 @@ fn counts_the_attempts_of_a_force_boot_by_file() {
        0.0s Held back prodmq-0, prodmq-1
        0.0s prodmq-2 waiting for tables from peers (retries left: 9)
        0.0s Checked the evidence again
-       0.0s prodmq-2 waiting for tables from peers (retries left: 9)
        0.0s Succeeded after 3 attempts
        0.0s Wrote force_load in prodmq-2 and restarted its container
        0.0s prodmq-2 ready
@@ -272,9 +267,6 @@ fn removes_the_force_boot_command_from_the_statefulset() {
        0.0s prodmq-2 ready
        0.0s Clients can connect to prodmq-2
        0.0s No force_load file is left in prodmq-2
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
        0.0s All pods are ready
        0.0s Reverted StatefulSet prodmq
        0.0s (3 brokers become ready, pass all checks, and the recovery ends)

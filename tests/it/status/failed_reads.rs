@@ -266,7 +266,7 @@ fn accepts_external_authentication_backends() {
     let world = World::with_secrets();
     with_backends(&world, "chart", &["rabbit_auth_backend_oauth2"]);
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
-    assert!(run.stderr.contains(WORDS), "{run}");
+    assert!(run.stderr.contains(WORDS) && !run.stderr.contains("can log in"), "{run}");
 }
 
 #[test]

@@ -51,16 +51,16 @@ fn plan_explains_the_change_of_the_secret() {
     assert_snapshot!(taken_over(&stable()).run(&["plan", "prodmq"]).assert_exit(0).stdout, @"
     test / rabbitmq / prodmq     Upgrade: stable rabbitmq-6.18.2 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
-      ·  Save the definitions           to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
-      ~  Keep Secret prodmq             for applications, until `delete --purge`
-      ~  Upgrade the Helm release       1 object changed, 1 object removed
+      ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+      ~  Keep Secret prodmq        for applications, until `delete --purge`
+      ~  Upgrade the Helm release  1 object changed, 1 object removed
            ~ StatefulSet/prodmq
                spec.template.spec.containers[rabbitmq].env[RABBITMQ_DEFAULT_PASS].valueFrom.secretKeyRef.name: prodmq -> prodmq-mqctl-credentials
                spec.template.spec.containers[rabbitmq].env[RABBITMQ_ERL_COOKIE].valueFrom.secretKeyRef.name: prodmq -> prodmq-mqctl-credentials
            - Secret/prodmq
            livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s
            The pods will restart to read the cookie and password from Secret prodmq-mqctl-credentials instead of prodmq
-      ·  Wait for 3 brokers to restart  prodmq-2, prodmq-1, prodmq-0: one at a time, even if a queue loses quorum
+      ~  Roll out the change       prodmq-2, prodmq-1, prodmq-0: each must serve as well as before
 
       Restarts   3 brokers, one at a time
       Clients    None are connected
@@ -72,7 +72,7 @@ fn plan_explains_the_change_of_the_secret() {
       GRACE  a broker that takes more than 30 s to stop is killed and loses unconfirmed messages
              fix: use a chart that sets terminationGracePeriodSeconds to 120 or more
 
-    Use -v to see all 7 steps.
+    Use -v to see all 8 steps.
     ");
     let run = taken_over(&bitnami())
         .run(&["plan", "prodmq", "--detailed-exitcode", "-vv"])
@@ -106,16 +106,16 @@ fn keeps_the_secret_of_the_chart_even_if_no_pod_uses_it() {
     prodmq is ready.
     test / rabbitmq / prodmq     Upgrade: stable rabbitmq-6.18.2 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
-      ·  Save the definitions           to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
-      ~  Keep Secret prodmq             for applications, until `delete --purge`
-      ~  Upgrade the Helm release       1 object changed, 1 object removed
+      ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+      ~  Keep Secret prodmq        for applications, until `delete --purge`
+      ~  Upgrade the Helm release  1 object changed, 1 object removed
            ~ StatefulSet/prodmq
                spec.template.spec.containers[rabbitmq].env[RABBITMQ_DEFAULT_PASS].valueFrom.secretKeyRef.name: prodmq -> prodmq-mqctl-credentials
                spec.template.spec.containers[rabbitmq].env[RABBITMQ_ERL_COOKIE].valueFrom.secretKeyRef.name: prodmq -> prodmq-mqctl-credentials
            - Secret/prodmq
            livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s
            The pods will restart to read the cookie and password from Secret prodmq-mqctl-credentials instead of prodmq
-      ·  Wait for 3 brokers to restart  prodmq-2, prodmq-1, prodmq-0: one at a time, even if a queue loses quorum
+      ~  Roll out the change       prodmq-2, prodmq-1, prodmq-0: each must serve as well as before
 
       Restarts   3 brokers, one at a time
       Queues     Classic queues are unavailable while their broker restarts
@@ -128,11 +128,11 @@ fn keeps_the_secret_of_the_chart_even_if_no_pod_uses_it() {
       GRACE  a broker that takes more than 30 s to stop is killed and loses unconfirmed messages
              fix: use a chart that sets terminationGracePeriodSeconds to 120 or more
 
-    Use -v to see all 7 steps.
+    Use -v to see all 8 steps.
 
        0.0s Kept Secret prodmq
        0.0s Upgraded the Helm release
-       0.0s (3 brokers become ready)
+       0.0s 3 brokers are ready
        0.0s The cluster is healthy, and `user` can log in
        0.0s The release matches the profile
     ");
@@ -141,11 +141,13 @@ fn keeps_the_secret_of_the_chart_even_if_no_pod_uses_it() {
         .iter()
         .map(|call| call.to_string().lines().next().unwrap().to_owned())
         .collect();
-    assert_snapshot!(lines.join("\n"), @"
+    assert_snapshot!(lines.join("\n"), @r#"
     kubectl --context test --namespace rabbitmq patch secret prodmq-mqctl-credentials --type merge --patch-file /dev/stdin
     kubectl --context test --namespace rabbitmq annotate secret prodmq --overwrite 'helm.sh/resource-policy=keep'
+    kubectl --context test --namespace rabbitmq patch statefulset prodmq --field-manager mqctl-rollout --type merge --patch '{"metadata":{"annotations":{"mqctl/rollout-paused":"true"}},"spec":{"updateStrategy":{"rollingUpdate":{"partition":64},"type":"RollingUpdate"}}}'
     helm upgrade --install prodmq profiles/../charts/stable-like --disable-openapi-validation --values - --history-max 10 --timeout 600s --namespace rabbitmq --kube-context test
-    ");
+    kubectl --context test --namespace rabbitmq patch statefulset prodmq --field-manager mqctl-rollout --type merge --patch '{"metadata":{"annotations":{"mqctl/rollout-paused":null}},"spec":{"updateStrategy":{"rollingUpdate":null,"type":"RollingUpdate"}}}'
+    "#);
     assert!(text(&world, "cluster/secret.prodmq").contains("keep"), "{run}");
     assert!(!text(&world, &format!("cluster/secret.{MINE}")).contains("outgoing"), "{run}");
     world.write("cluster/manifest", &stable().manifest(MINE));
@@ -225,7 +227,7 @@ fn a_kept_secret_does_not_prevent_a_rollback() {
     world.write("cluster/next", &json!({"manifest": format!("---\n{set}\n")}).to_string());
 
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
-    assert!(run.stdout.contains("Automatic if the first broker fails"), "{run}");
+    assert!(run.stdout.contains("Automatic if a broker fails"), "{run}");
 }
 
 #[test]

@@ -4,6 +4,8 @@ pub mod compatibility;
 pub mod helm_records;
 mod hooks;
 mod imported_release;
+mod old_mounts;
+mod pacing;
 mod pending;
 mod pod_management_policy;
 mod read_back;
@@ -84,13 +86,14 @@ fn plan_explains_changes_of_objects_and_pods() {
                data.90-configuration.conf: + auth_ldap.dn_lookup_bind.password = (masked)
            ~ StatefulSet/prodmq
                spec.template.spec.containers[rabbitmq].resources.limits.memory: 512Mi -> 1Gi
+      ~  Roll out the change       prodmq-2, prodmq-1, prodmq-0: each must serve as well as before
 
       Restarts   3 brokers, one at a time
       Clients    None are connected
       Messages   No message loss is expected
-      Rollback   Automatic if the first broker fails to start
+      Rollback   Automatic if a broker fails, or serves worse than before
 
-    Use -v to see all 7 steps.
+    Use -v to see all 8 steps.
     ");
 }
 
@@ -128,19 +131,20 @@ fn saves_definitions_before_running_helm() {
                data.90-configuration.conf: + auth_ldap.dn_lookup_bind.password = (masked)
            ~ StatefulSet/prodmq
                spec.template.spec.containers[rabbitmq].resources.limits.memory: 512Mi -> 1Gi
+      ~  Roll out the change       prodmq-2, prodmq-1, prodmq-0: each must serve as well as before
 
       Restarts   3 brokers, one at a time
       Queues     Classic queues are unavailable while their broker restarts
       Clients    Connections are closed when their broker stops
       Messages   Transient messages are lost when their broker stops
-      Rollback   Automatic if the first broker fails to start
+      Rollback   Automatic if a broker fails, or serves worse than before
 
-    Use -v to see all 7 steps.
+    Use -v to see all 8 steps.
 
        0.0s A trial broker started with the change
        0.0s Saved the definitions to ~/home/.local/state/mqctl/prodmq/DATE.json
        0.0s Upgraded the Helm release
-       0.0s (3 brokers become ready)
+       0.0s 3 brokers are ready
        0.0s The cluster is healthy, and `user` can log in
        0.0s The release matches the profile
     ");
@@ -153,7 +157,7 @@ fn saves_definitions_before_running_helm() {
 fn enables_feature_flags_last_and_only_on_request() {
     let run =
         more_memory().run(&["upgrade", "prodmq", "--yes", "--enable-feature-flags"]).assert_exit(0);
-    assert_eq!(run.changing_verbs(), ["upgrade", "exec"], "{run}");
+    assert_eq!(run.changing_verbs(), ["patch", "upgrade", "patch", "exec"], "{run}");
     assert!(
         run.plan_changes()
             .last()
@@ -186,9 +190,9 @@ fn reverts_changes_of_other_programs() {
     ~  Upgrade the Helm release  2 objects changed
     ");
     let run = world.run(&UPGRADE).assert_exit(0);
-    assert_eq!(run.changing_verbs(), ["apply", "upgrade"], "{run}");
-    assert!(run.plan_changes()[0].args.contains(&"--force-conflicts".to_owned()), "{run}");
-    let list: Value = serde_json::from_str(&run.plan_changes()[0].stdin).unwrap();
+    assert_eq!(run.changing_verbs(), ["patch", "apply", "upgrade", "patch"], "{run}");
+    assert!(run.plan_changes()[1].args.contains(&"--force-conflicts".to_owned()), "{run}");
+    let list: Value = serde_json::from_str(&run.plan_changes()[1].stdin).unwrap();
     let owner = &list["items"][1]["metadata"]["annotations"]["meta.helm.sh/release-name"];
     assert_eq!(owner, "prodmq", "without helm's marks the objects would lose them");
 }
@@ -389,6 +393,17 @@ fn does_not_restart_an_incomplete_cluster() {
     let silent = from_to("4.2.1", "4.3.8", &json!({"version": "4.2.1", "khepri": true}));
     silent.remove("cluster/answer.prodmq-1");
     assert!(refused(&silent.run(&UPGRADE), 78).contains("not all brokers are responding"));
+}
+
+#[test]
+fn a_rerun_fails_while_an_alarm_blocks_publishers() {
+    let world = more_memory();
+    world.run(&UPGRADE).assert_exit(0);
+    brokers_say(&world, &json!({"alarms": ["{resource_limit,disk,rabbit@prodmq-0}"]}));
+
+    world.run(&["plan", "prodmq", "--detailed-exitcode"]).assert_exit(0);
+    let run = world.run(&["upgrade", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(1);
+    assert!(run.stderr.contains("publishers are blocked"), "{run}");
 }
 
 #[test]

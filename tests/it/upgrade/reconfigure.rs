@@ -66,13 +66,13 @@ fn changing(prefix: &str) -> World {
     world
 }
 
-/// Gives these pods the uids from before the change. The fake Helm and the fake kubectl create pods
-/// without one.
+/// Gives these pods the uids from before the change. Only a deletion gives them new ones.
 fn keep_pods(world: &World, pods: &[&str]) {
     for name in pods {
         let mut pod = objects::pod(name, &objects::running(true));
         pod["metadata"]["uid"] = format!("old-{name}").into();
         world.object(&format!("pod.{name}"), &pod);
+        world.chart(&format!("pod.{name}"), &pod);
     }
 }
 
@@ -100,7 +100,6 @@ fn restarts_each_broker_for_a_changed_config_map() {
     }
 
     let run = world.run(&UPGRADE).assert_exit(0);
-    assert_eq!(run.changing_verbs(), ["upgrade", "delete", "delete", "delete"], "{run}");
     assert_eq!(deleted_pods(&run), HIGHEST_FIRST);
 
     deploy_next(&world);
@@ -172,7 +171,7 @@ fn restarts_brokers_that_lack_a_setting_of_a_later_revision() {
 
     // The fake brokers keep giving the same response.
     let run = world.run(&UPGRADE).assert_exit(78);
-    assert_eq!(run.changing_verbs(), ["delete"; 3], "{run}");
+    assert_eq!(deleted_pods(&run), HIGHEST_FIRST, "{run}");
 }
 
 #[test]

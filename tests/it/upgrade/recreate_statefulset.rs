@@ -170,7 +170,7 @@ fn expands_volumes_before_recreating_the_statefulset() {
        0.0s Requested 16Gi for data-prodmq-0, data-prodmq-1, data-prodmq-2
        0.0s Deleted StatefulSet prodmq, but kept its pods
        0.0s Upgraded the Helm release
-       0.0s (3 brokers become ready)
+       0.0s 3 brokers are ready
        0.0s The cluster is healthy, and `user` can log in
        0.0s The release matches the profile
     ");

@@ -99,3 +99,48 @@ fn unknown_use_needs_the_release_name_except_in_an_outage() {
     let run = world.run(&UPGRADE).assert_exit(0);
     assert!(run.stderr.contains("could not check what uses plugin `rabbitmq_top`"), "{run}");
 }
+
+#[test]
+fn the_plan_announces_the_end_of_a_kind_of_login() {
+    for (setting, ended) in [
+        ("auth_backends.1 = ldap", Some("the `internal` backend")),
+        ("auth_mechanisms.1 = PLAIN", Some("the `AMQPLAIN` mechanism")),
+        ("auth_backends.1 = rabbit_auth_backend_internal\n    auth_backends.2 = ldap", None),
+        ("auth_backends.1 = cache", None),
+    ] {
+        let run = replacing("heartbeat = 60", setting).run(&["plan", "prodmq"]).assert_exit(0);
+        let announced = run.stdout.lines().find_map(|line| line.split_once("able to log in with "));
+        assert_eq!(announced.map(|(_, login)| login), ended, "{run}");
+    }
+}
+
+/// Switches to LDAP. These brokers refuse the profile's user once the rollout has begun.
+fn locking_out(pods: &[&str]) -> World {
+    let world = super::pacing::good_change();
+    let next = DEPLOYED.replace("512Mi", "1Gi").replace("heartbeat = 60", "auth_backends.1 = ldap");
+    world.object("next", &json!({"manifest": next}));
+
+    let refusal = json!({"restriction": "backends", "reason": "no backend accepts it"});
+    for pod in pods {
+        let level = json!({"login": {"reached": "nothing", "refusal": refusal}});
+        world.object(&format!("service-level.{pod}"), &level);
+        world.write(&format!("with-change.{pod}"), &level.to_string());
+    }
+    world
+}
+
+#[test]
+fn a_lost_login_needs_the_release_name() {
+    let run = locking_out(&["prodmq-2"]).run(&UPGRADE).assert_exit(78);
+    assert!(run.stderr.contains("`prodmq-2` restarted, but now turns clients away"), "{run}");
+    assert!(run.stderr.contains("the same command with --confirm prodmq"), "{run}");
+
+    locking_out(&["prodmq-2"]).run(&["upgrade", "prodmq", "--confirm", "prodmq"]).assert_exit(0);
+}
+
+#[test]
+fn a_login_that_untouched_brokers_refuse_too_is_not_blamed_on_the_change() {
+    let run = locking_out(&PODS).run(&UPGRADE);
+    assert!(run.calls.iter().any(|call| call.fits("*service:measure")), "{run}");
+    assert!(!run.stderr.contains("`prodmq-2` restarted, but"), "{run}");
+}

@@ -1,4 +1,4 @@
-//! Going back when the first broker fails to start with a change.
+//! Going back when a broker fails to start with a change.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -9,15 +9,13 @@ use crate::harness::objects;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
 
-const POLL: &str = "kubectl * get pods --selector app.kubernetes.io/instance=prodmq *";
-
 fn new_pod(name: &str, status: &Value) -> Value {
     let mut pod = objects::pod(name, status);
     pod["metadata"]["uid"] = format!("new-{name}").into();
     pod
 }
 
-fn out_of_memory(restarts: u32) -> Value {
+pub(super) fn out_of_memory(restarts: u32) -> Value {
     let state = json!({"terminated": {"reason": "OOMKilled", "exitCode": 137}});
     let broker = json!({"name": "rabbitmq", "restartCount": restarts, "state": state});
     new_pod("prodmq-2", &json!({"containerStatuses": [broker]}))
@@ -40,7 +38,7 @@ fn with_failing_pod(world: World, pod: &Value) -> World {
 }
 
 fn upgrade_into_crash_loop(world: &World) -> Transcript {
-    world.respond_once(POLL, &json!({"kind": "List", "items": [out_of_memory(0)]}).to_string());
+    world.write("crash-loop", "");
     world.run(&["upgrade", "prodmq", "--yes", "--timeout", "30s"]).assert_exit(78)
 }
 
@@ -65,22 +63,14 @@ fn rolls_back(run: &Transcript) -> bool {
 fn goes_back_and_shows_the_cause() {
     let world = change_leading_to(&out_of_memory(3));
     let run = upgrade_into_crash_loop(&world);
-    assert_eq!(run.changing_verbs(), ["upgrade", "rollback", "patch", "delete"], "{run}");
     assert_snapshot!(run.stderr.split_once("Upgraded the Helm release\n").unwrap().1, @"
-       0.0s prodmq-0 not created yet
-       0.0s prodmq-1 not created yet
-       0.0s prodmq-2 crashed: OOMKilled, exit code 137, 0 restarts
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 crashed: OOMKilled, exit code 137, 3 restarts
+       0.0s prodmq-2 crashed: OOMKilled, exit code 137, 4 restarts
        0.0s Rolled back to revision 1
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 brokers are ready
+       0.0s Rolled back prodmq-2; no other broker restarted
        0.0s The cluster is healthy, and `user` can log in
-    error: failed while waiting for 3 brokers to restart: `prodmq-2` keeps failing to start (crashed: OOMKilled, exit code 137, 3 restarts)
-        | last exit: code 137 (OOMKilled), 3 restarts
+    error: could not roll out the change: `prodmq-2` keeps failing to start (crashed: OOMKilled, exit code 137, 5 restarts)
+        | last exit: code 137 (OOMKilled), 5 restarts
     mqctl rolled the change back, and all brokers are ready again
     hint: correct the profile, then run the same command again
     see: mqctl explain NOT-READY
@@ -109,12 +99,12 @@ fn a_rerun_or_abandon_goes_back_after_a_kill() {
 }
 
 #[test]
-fn stays_if_another_broker_already_serves_with_the_change() {
+fn stays_if_kubernetes_would_restart_a_broker_that_the_quorum_needs() {
     let world = change_leading_to(&out_of_memory(3));
     world.chart("pod.prodmq-1", &new_pod("prodmq-1", &objects::running(true)));
 
     let run = upgrade_into_crash_loop(&world);
-    assert!(!rolls_back(&run) && run.stderr.contains("`prodmq-1` is already serving"), "{run}");
+    assert!(!rolls_back(&run) && run.stderr.contains("`prodmq-1` would cost the quorum"), "{run}");
 }
 
 #[test]
@@ -143,12 +133,44 @@ fn leaves_a_forged_record_to_a_review() {
 
 #[test]
 fn does_not_create_a_role_binding_that_the_profile_lacks() {
-    let world = change_leading_to(&out_of_memory(3));
-    let manifest = "---\nkind: RoleBinding\nmetadata: {name: a}\nroleRef: {kind: Role, name: b}\n";
-    world.object("status", &json!({"version": 2, "manifest": manifest}));
+    let fields = "metadata: {name: a}, roleRef: {kind: Role, name: b}";
+    let binding = format!("{{kind: RoleBinding, {fields}}}");
 
-    let run = upgrade_into_crash_loop(&world);
-    assert!(!rolls_back(&run), "{run}");
+    for document in [
+        format!("{{kind: List, items: [{{kind: List, items: [{binding}]}}]}}"),
+        format!("{{kind: RoleBindingList, items: [{{{fields}}}]}}"),
+        binding,
+    ] {
+        let world = change_leading_to(&out_of_memory(3));
+        world.object("status", &json!({"version": 2, "manifest": format!("---\n{document}\n")}));
+
+        let run = upgrade_into_crash_loop(&world);
+        assert!(!rolls_back(&run), "{run}");
+
+        let plan = world.run(&["abandon", "prodmq", "--dry-run"]).assert_exit(0);
+        assert!(plan.stdout.contains("Review: RoleBinding/a grants Role `b`"), "{plan}");
+    }
+}
+
+#[test]
+fn the_charts_own_role_and_binding_need_no_review() {
+    let rbac = "---
+{kind: Role, metadata: {name: peers}, rules: [{resources: [endpoints], verbs: [get]}]}
+---
+kind: RoleBinding
+metadata: {name: peers}
+roleRef: {kind: Role, name: peers}
+subjects: [{kind: ServiceAccount, name: prodmq}]
+";
+    let next = super::DEPLOYED.replace("512Mi", "1Gi") + rbac;
+
+    for (account, is_automatic) in [("prodmq", true), ("editor", false)] {
+        let world = with_failing_pod(super::changed(&next), &out_of_memory(3));
+        world.object("status", &json!({"version": 2, "manifest": rbac.replace("prodmq", account)}));
+
+        let run = upgrade_into_crash_loop(&world);
+        assert_eq!(rolls_back(&run), is_automatic, "{run}");
+    }
 }
 
 fn add_third_revision(world: &World, status: &str) {

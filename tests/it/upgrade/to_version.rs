@@ -82,6 +82,7 @@ fn shows_all_steps_from_3_10_as_one_plan() {
       ~  Upgrade the Helm release               1 object changed
            ~ StatefulSet/prodmq
                spec.template.spec.containers[rabbitmq].image: rabbitmq:3.10.8-management -> rabbitmq:3.11.28-management
+      ~  Roll out the change                    prodmq-2, prodmq-1, prodmq-0: each must serve as well as before
       ~  Enable the 3.11 feature flags          all stable flags; can't be undone
       ~  Upgrade to 3.12.14-management          restarts 3 brokers
       ~  Enable the 3.12 feature flags          all stable flags; can't be undone
@@ -111,7 +112,7 @@ fn shows_all_steps_from_3_10_as_one_plan() {
     warning: this can't be undone without a backup, so create one first:
              mqctl backup create prodmq --repository backups
 
-    Use -v to see all 20 steps.
+    Use -v to see all 21 steps.
     ");
     assert_eq!(
         (run.changing_verbs(), version_line(&world).as_str()),

@@ -74,6 +74,18 @@ fn the_last_version_is_tried_before_flags_or_the_profile_change() {
 }
 
 #[test]
+fn a_definitions_file_must_exist_although_it_is_not_loaded() {
+    let world = || restart_with("heartbeat = 60", "management.load_definitions = /etc/all.json");
+    world().run(&UPGRADE).assert_exit(0);
+
+    let world = world();
+    world.respond("kubectl * exec *test -r /etc/all.json*", 0, "missing\n", "");
+    let run = rejected(&world, &[]);
+    assert!(run.stderr.contains("`/etc/all.json`, which is missing"), "{run}");
+    assert!(run.stderr.contains("`definitions: FILE`"), "{run}");
+}
+
+#[test]
 fn a_ready_pod_is_not_enough() {
     let world = more_memory();
     world.object(

@@ -182,6 +182,7 @@ volumes:
   volumeMounts:
     - {name: data, mountPath: /var/lib/rabbitmq}
     - {name: config, mountPath: /etc/rabbitmq, readOnly: true}
+    - {name: config, mountPath: /etc/rabbitmq/conf.d, readOnly: true}
     - {name: scripts, mountPath: /mqctl/scripts, readOnly: true}
     - {name: pod, mountPath: /mqctl/pod, readOnly: true}
     - {name: home, mountPath: /mqctl/home, readOnly: true}
@@ -225,16 +226,29 @@ volumes:
 
 {{- define "mqctl-rabbitmq.volumes" -}}
 - name: config
-  configMap:
-    name: {{ .Release.Name }}-config
-    items:
-      - {key: 10-defaults.conf, path: conf.d/10-defaults.conf}
-      - {key: 20-cluster.conf, path: conf.d/20-cluster.conf}
-      - {key: 90-configuration.conf, path: conf.d/90-configuration.conf}
-      - {key: enabled_plugins, path: enabled_plugins}
+  projected:
+    sources:
+      - configMap:
+          name: {{ .Release.Name }}-config
+          items:
+            - {key: 10-defaults.conf, path: 10-defaults.conf}
+            - {key: 20-cluster.conf, path: 20-cluster.conf}
+            - {key: 90-configuration.conf, path: 90-configuration.conf}
+            - {key: enabled_plugins, path: enabled_plugins}
       {{- if .Values.advancedConfiguration }}
-      - {key: advanced.config, path: advanced.config}
+      # Optional, so that this pod can still be recreated after a later revision drops the key.
+      - configMap:
+          name: {{ .Release.Name }}-config
+          optional: true
+          items:
+            - {key: advanced.config, path: advanced.config}
       {{- end }}
+      # A frozen copy of this configuration, which normally doesn't exist. The last source wins.
+      {{- /* It can't have `items`, because Kubernetes rejects a path that is listed twice. That's why the volume has no
+      subdirectory, and is mounted a second time as conf.d. */}}
+      - configMap:
+          name: {{ .Release.Name }}-mqctl-config-{{ include "mqctl-rabbitmq.checksum" . | trunc 10 }}
+          optional: true
 - name: scripts
   configMap:
     name: {{ .Release.Name }}-config

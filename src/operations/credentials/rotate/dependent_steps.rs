@@ -7,7 +7,7 @@ use crate::engine::{Action, Condition, Deploy, Plan, Step, Verb};
 use crate::kube::kubectl;
 use crate::live::Live;
 use crate::live::state::COPIES_ANNOTATION;
-use crate::operations::brokers::roll;
+use crate::operations::brokers::guards;
 use crate::operations::credentials::copies::{Maintainer, PasswordCopy};
 use crate::operations::credentials::credentials_secret;
 use crate::profile::Release;
@@ -96,7 +96,7 @@ fn warn_of_old_password(plan: &mut Plan, copy: &PasswordCopy, release: &Release)
 
 fn render_again(live: &Live, upgrade: Deploy) -> Step {
     let detail = "renders the chart with the new password; may restart the pods";
-    roll::by_controller(live, Step::changes(Verb::UPGRADE, "the Helm release", detail))
+    guards::announce_lost_data(live, Step::changes(Verb::UPGRADE, "the Helm release", detail))
         .deploy(upgrade.restarting(&live.names().pods))
         .wait(Condition::AllReady)
 }

@@ -35,17 +35,16 @@ pub(crate) fn needs_shutdown(change: &ReleaseChange<'_>) -> bool {
 pub(crate) fn tolerates_missing_brokers(change: &ReleaseChange<'_>) -> bool {
     let was_interrupted = change.state.pods.iter().any(|pod| pod.full_stop_announced);
     let serves_clients = change.state.ready().next().is_some();
-    change.rollout.is_full_stop && (was_interrupted || !serves_clients)
+    change.transition.is_full_stop && (was_interrupted || !serves_clients)
 }
 
 /// Refuses to combine the shutdown with a change that needs running brokers.
 pub(crate) fn refused(change: &ReleaseChange<'_>) -> Option<Failure> {
-    if !change.rollout.is_full_stop {
+    if !change.transition.is_full_stop {
         return None;
     }
 
-    let changes_series = change.state.is_other_series(&change.final_profile().image.tag);
-    if changes_series || change.rollout.recreates_set {
+    if change.changes_series() || change.transition.recreates_set {
         let message = "changing TLS between brokers stops them all, but changing the version or size \
              needs them running";
         let hint = "change `tls` in a separate upgrade";
@@ -59,7 +58,7 @@ pub(crate) fn refused(change: &ReleaseChange<'_>) -> Option<Failure> {
 /// # Errors
 /// Kubernetes would delete the volumes.
 pub(crate) fn shut_down(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failure> {
-    if !change.rollout.is_full_stop {
+    if !change.transition.is_full_stop {
         return Ok(Vec::new());
     }
 

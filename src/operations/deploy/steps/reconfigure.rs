@@ -9,19 +9,18 @@ use jiff::Timestamp;
 
 use crate::chart::ChartRef;
 use crate::diagnosis::drift;
-use crate::engine::{Condition, Step, Verb};
-use crate::error::Failure;
+use crate::engine::{Step, Verb};
 use crate::helm::HelmRelease;
 use crate::helm::manifest_diff::{ChangeKind, ObjectChange};
 use crate::kube::objects::pod::PodSpec;
 use crate::live::state::{BrokerPod, PodState};
-use crate::operations::brokers::roll::{Roll, RollReason};
 use crate::operations::deploy::release_change::ReleaseChange;
-use crate::profile::Release;
 
-/// The pods that mqctl restarts itself, highest ordinal first.
+/// The pods that need a restart although their template stays the same, highest ordinal first.
 pub(crate) fn outdated_pods<'a>(change: &ReleaseChange<'a>, runs_helm: bool) -> Vec<&'a BrokerPod> {
-    if change.opt_ins.without_chart || change.rollout.is_full_stop || change.repairs_first_install()
+    if change.opt_ins.without_chart
+        || change.transition.is_full_stop
+        || change.repairs_first_install()
     {
         return Vec::new();
     }
@@ -101,40 +100,20 @@ fn is_older_than_revision(change: &ReleaseChange<'_>, pod: &BrokerPod) -> bool {
 }
 
 /// Records the outdated pods before Helm runs. After that the revisions no longer differ, so this
-/// record is the only way to resume interrupted restarts. It never needs clearing, because a new
-/// pod has a different UID.
-pub(crate) fn record_outdated_pods(change: &ReleaseChange<'_>) -> Option<Step> {
-    let pods = outdated_pods(change, true);
+/// record is the only way to resume interrupted restarts.
+pub(crate) fn record_outdated_pods(change: &ReleaseChange<'_>, runs_helm: bool) -> Option<Step> {
+    let pods = outdated_pods(change, runs_helm);
     let objects = changed_objects(change);
-    if pods.is_empty() || objects.is_empty() {
+    if pods.is_empty() {
         return None;
     }
 
     let uids: Vec<String> = pods.iter().map(|pod| pod.uid.clone()).collect();
-    let detail = format!("the chart doesn't restart pods for changes to {}", objects.join(", "));
+    let files =
+        if objects.is_empty() { "the configuration".to_owned() } else { objects.join(", ") };
+    let detail = format!("the chart doesn't restart pods for changes to {files}");
     let step = Step::changes(Verb::RECORD, "the pending restart", detail)
         .record(&change.release.target, move |journal| journal.outdated_pods.clone_from(&uids))
         .internal();
     Some(step)
-}
-
-/// One step per pod, to run after the wait for all brokers.
-pub(crate) fn restart_pods(
-    change: &ReleaseChange<'_>,
-    pods: &[&BrokerPod],
-) -> Result<Vec<Step>, Failure> {
-    let Release { profile, names, .. } = change.release;
-    let pods: Vec<&str> = pods.iter().map(|pod| pod.name.as_str()).collect();
-    let reason = RollReason::NewConfiguration { brokers: profile.replicas };
-    let roll = Roll::new(change.state, reason, &pods)?;
-
-    let effect = if profile.replicas == 1 {
-        "clients can't connect in the meantime"
-    } else {
-        "waits for all brokers and queue members first"
-    };
-    let detail = format!("loads the configuration; {effect}");
-
-    let restart = |pod: &&str| roll.restart(pod, &detail, Condition::Ready(names.pods.clone()));
-    Ok(pods.iter().map(restart).collect())
 }

@@ -97,19 +97,33 @@ fn is_only_storage(changes: &ManifestDiff) -> bool {
     immutable_changes(changes).next().is_some() && immutable_changes(changes).all(is_storage)
 }
 
+/// Whether the StatefulSet could stay if the volume size did.
+pub(crate) fn is_only_for_size(change: &ReleaseChange<'_>) -> bool {
+    change.preview().is_some_and(|preview| {
+        is_only_storage(&preview.changes)
+            && ImmutableField::Class.find_in(&preview.changes).is_none()
+            && !preview.keeps_old_field
+    })
+}
+
+pub(crate) fn grow_volumes(change: &ReleaseChange<'_>) -> Option<Step> {
+    ImmutableField::Size.find_in(&change.preview()?.changes)?;
+    enlarge_claims(change)
+}
+
 fn is_needed(preview: &UpgradePreview) -> bool {
     preview.keeps_old_field || !preview.changes.immutable.is_empty()
 }
 
 pub(crate) fn before_helm(change: &ReleaseChange<'_>) -> Vec<Step> {
     let Some(preview) = change.preview() else { return Vec::new() };
-    if !change.rollout.recreates_set {
+    if !change.transition.recreates_set {
         return Vec::new();
     }
 
     let mut steps = Vec::new();
-    if ImmutableField::Size.find_in(&preview.changes).is_some() {
-        steps.extend(enlarge_claims(change));
+    if !change.transition.follows_settings {
+        steps.extend(grow_volumes(change));
     }
     steps.extend(delete_set(change, &preview.changes));
     steps
@@ -120,7 +134,7 @@ pub(crate) fn after_helm(change: &ReleaseChange<'_>, step: Step) -> Step {
     let state = change.state;
     let is_deployed = state.release.get().is_some_and(HelmRelease::deployed);
     let was_interrupted = was_recreating(state) || (is_deployed && state.stateful_set.is_none());
-    if !was_interrupted && !change.rollout.recreates_set {
+    if !was_interrupted && !change.transition.recreates_set {
         return step;
     }
 
@@ -131,7 +145,7 @@ pub(crate) fn after_helm(change: &ReleaseChange<'_>, step: Step) -> Step {
 /// one.
 fn delete_set(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Step> {
     let Release { target, .. } = change.release;
-    let set = change.state.stateful_set.as_ref()?;
+    change.state.stateful_set.as_ref()?;
 
     let object = format!("StatefulSet {}", target.stateful_set);
     let notes = immutable_changes(changes).map(|field| {
@@ -142,7 +156,7 @@ fn delete_set(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Step
         Step::changes(Verb::DELETE, &object, "Helm will recreate it; pods and volumes are kept")
             .notes(notes)
             .done(format!("Deleted {object}, but kept its pods"));
-    Some(statefulset::save_and_remove(change.state, step, &set.manifest))
+    Some(statefulset::save_latest_and_remove(change.state, step))
 }
 
 /// Expands claims that are smaller than their StatefulSet's template because they predate it, such
@@ -201,7 +215,7 @@ pub(crate) fn refused(change: &ReleaseChange<'_>) -> Option<Failure> {
     let impossible = other_identity(change, changes)
         .or_else(|| other_volumes(change, changes))
         .or_else(|| cannot_grow(change));
-    if impossible.is_some() || change.rollout.recreates_set {
+    if impossible.is_some() || change.transition.recreates_set {
         return impossible;
     }
     Some(not_allowed(change, changes))

@@ -77,7 +77,7 @@ fn require_only_scaling(change: &ReleaseChange<'_>, input: &ScaleInput<'_>) -> R
         && has_fewer_members
         && !distribution::tolerates_missing_brokers(change);
     let changes_all_brokers =
-        change.state.is_other_series(&profile.image.tag) || change.rollout.is_full_stop;
+        change.state.is_other_series(&profile.image.tag) || change.transition.is_full_stop;
     if !changes_all_brokers || !(adds_brokers || input.removes_brokers()) {
         return Ok(());
     }

@@ -3,20 +3,11 @@
 
 use super::{distribution, reconfigure};
 use crate::engine::{Step, Verb};
-use crate::error::Failure;
 use crate::kube::kubectl;
 use crate::operations::definitions::backup::{backup_step, precautionary_step};
+use crate::operations::deploy::object_changes;
 use crate::operations::deploy::release_change::ReleaseChange;
-use crate::operations::deploy::{object_changes, upgrade_path};
 use crate::system::units;
-
-pub(crate) fn before_helm(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failure> {
-    let mut steps = Vec::new();
-    steps.extend(upgrade_path::prepare_first_step(change));
-    steps.extend(distribution::shut_down(change)?);
-    steps.extend(reset_fields(change));
-    Ok(steps)
-}
 
 pub(crate) fn back_up_before_restart(change: &ReleaseChange<'_>) -> Option<Step> {
     if distribution::tolerates_missing_brokers(change) {
@@ -27,8 +18,7 @@ pub(crate) fn back_up_before_restart(change: &ReleaseChange<'_>) -> Option<Step>
     }
 
     // There's no way back from a new RabbitMQ series or a feature flag.
-    let is_final = change.state.is_other_series(&change.final_profile().image.tag)
-        || enable_feature_flags(change, false).is_some();
+    let is_final = change.changes_series() || enable_feature_flags(change, false).is_some();
     let step = if is_final { backup_step } else { precautionary_step };
 
     let pod = change.state.ready().next()?;
@@ -37,7 +27,7 @@ pub(crate) fn back_up_before_restart(change: &ReleaseChange<'_>) -> Option<Step>
 
 /// Makes Helm the manager of fields that others have changed. Otherwise Helm 4 reports a conflict
 /// and marks the release as failed.
-fn reset_fields(change: &ReleaseChange<'_>) -> Option<Step> {
+pub(crate) fn reset_fields(change: &ReleaseChange<'_>) -> Option<Step> {
     let preview = change.preview()?;
     if preview.foreign.is_empty() {
         return None;

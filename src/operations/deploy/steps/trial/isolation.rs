@@ -7,6 +7,8 @@ use crate::rabbitmq::plugins;
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::system::{conf, erlang};
 
+pub(super) const DATA_DIRECTORY: &str = "/var/lib/rabbitmq/";
+
 /// The rabbitmq.conf prefixes that make a broker look for peers, or import shovels and federation
 /// links.
 const CONTACT_SETTINGS: [&str; 6] = [
@@ -56,7 +58,7 @@ pub(super) fn require(revision: &Revision, secrets: &SecretStore) -> Result<()> 
 
     let lines = secrets.fill_json(&without_contacts(revision.file("90-configuration.conf")))?;
     let values = conf::settings(&lines).map(|setting| setting.value);
-    let uses_data = values.chain([terms.as_str()]).any(|it| it.contains("/var/lib/rabbitmq/"));
+    let uses_data = values.chain([terms.as_str()]).any(|it| it.contains(DATA_DIRECTORY));
     ensure!(!uses_data, "the settings refer to files on the brokers' volumes");
     Ok(())
 }
@@ -100,7 +102,9 @@ fn has_other_files(revision: &Revision) -> bool {
     let broker = revision.broker();
     let is_foreign = |path: &str| !path.starts_with("/mqctl/");
 
-    let mut mounts = items(&broker["volumeMounts"]).filter_map(|it| it["mountPath"].as_str());
+    let mut mounts = items(&broker["volumeMounts"])
+        .filter(|it| it["name"] != "config")
+        .filter_map(|it| it["mountPath"].as_str());
     let by_mount = mounts.any(|path| path.starts_with("/etc/rabbitmq/") && path.contains("conf"));
     let by_variable = items(&broker["env"]).any(|variable| {
         let [name, value] = ["name", "value"].map(|key| variable[key].as_str().unwrap_or_default());

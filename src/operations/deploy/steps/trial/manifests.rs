@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::isolation;
 use crate::kube::{helper_pod, objects};
-use crate::profile::{Image, Release};
+use crate::profile::Release;
 use crate::rabbitmq::plugins;
 
 /// The label of a trial's objects. Its value is different for each boot.
@@ -44,12 +44,12 @@ impl Revision {
         })
     }
 
-    pub(super) fn with_image(&self, image: &Image) -> Self {
+    pub(super) fn with_image(&self, image: &str) -> Self {
         let mut other = self.clone();
         for list in ["initContainers", "containers"] {
             let containers = items_mut(&mut other.set["spec"]["template"]["spec"][list]);
             for container in containers.filter(|it| it["image"] == self.image()) {
-                container["image"] = format!("{}:{}", image.repository, image.tag).into();
+                container["image"] = image.into();
             }
         }
         other
@@ -104,7 +104,8 @@ impl Revision {
     }
 
     fn config_map_of(&self, volume: &Value) -> Option<&Value> {
-        self.config_maps.iter().find(|it| volume["configMap"]["name"] == objects::name(it))
+        let source = config_map_sources(volume).next()?;
+        self.config_maps.iter().find(|it| source["name"] == objects::name(it))
     }
 
     /// The pod template. `secret` has the trial's files and credentials.
@@ -180,8 +181,17 @@ impl Revision {
         if !is_replaced {
             return volume.clone();
         }
-        json!({"name": name, "secret": {"secretName": secret, "items": volume["configMap"]["items"]}})
+
+        let files: Vec<_> = config_map_sources(volume).flat_map(|it| items(&it["items"])).collect();
+        let files = (!files.is_empty()).then_some(files);
+        json!({"name": name, "secret": {"secretName": secret, "items": files}})
     }
+}
+
+/// The ConfigMaps behind a plain or projected volume.
+fn config_map_sources(volume: &Value) -> impl Iterator<Item = &Value> {
+    let sources = std::iter::once(volume).chain(items(&volume["projected"]["sources"]));
+    sources.filter_map(|source| source.get("configMap"))
 }
 
 /// A sidecar might be a client or register somewhere, so the trial only pulls its image.

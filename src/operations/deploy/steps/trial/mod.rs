@@ -22,10 +22,49 @@ mod explain;
 mod isolation;
 mod job;
 mod manifests;
+mod skipped_files;
 mod verdict;
 
 /// Returns `None` unless the built-in chart is about to replace the pods of a working release.
 pub(crate) fn step(change: &ReleaseChange<'_>, issues_certificate: bool) -> Option<Step> {
+    let step = Step::changes(Verb::TEST, "the change", "on a trial broker")
+        .id(StepId::TRIAL)
+        .done("A trial broker started with the change")
+        .action(prepare(change, issues_certificate)?);
+    Some(step)
+}
+
+/// Finds out whether new settings can be applied ahead of a new version. If not, the run skips the
+/// steps with the id `skips`. Returns `None` if there's no trial, or unless the change has both.
+pub(crate) fn on_current_version(
+    change: &ReleaseChange<'_>,
+    issues_certificate: bool,
+    skips: StepId,
+) -> Option<Step> {
+    let Trial { revisions, current, .. } = prepare(change, issues_certificate)?;
+    let (next, current) = (revisions.first()?, current?);
+
+    // A plugin that only the new version has must count as a failure here.
+    let mut revision = next.with_image(current.image());
+    revision.is_intermediate = false;
+
+    // The live StatefulSet is full of defaults, so only Helm's record can be compared.
+    let deployed = Revision::new(change.release, &change.preview()?.deployed);
+    let has_same_settings = deployed.is_some_and(|it| {
+        it.spec() == revision.spec() && it.trial_files() == revision.trial_files()
+    });
+    if has_same_settings || next.image() == current.image() {
+        return None;
+    }
+
+    let step = Step::changes(Verb::TEST, "the new settings", "on the current version")
+        .id(StepId::TRIAL)
+        .done("The new settings also work on the current version")
+        .action(SettingsTrial { revision, current, skips });
+    Some(step)
+}
+
+fn prepare(change: &ReleaseChange<'_>, issues_certificate: bool) -> Option<Trial> {
     let profile = &change.release.profile;
     let is_builtin = profile.uses_embedded_chart() && !profile.uses_operator();
     if !is_builtin || !change.restarts() || is_repair(change) {
@@ -38,7 +77,9 @@ pub(crate) fn step(change: &ReleaseChange<'_>, issues_certificate: bool) -> Opti
 
     // Every version on an upgrade path is tried up front, because there's no way back later.
     let mut revisions = vec![next.clone()];
-    revisions.extend(change.later.iter().map(|later| next.with_image(&later.profile.image)));
+    for image in change.later.iter().map(|later| &later.profile.image) {
+        revisions.push(next.with_image(&format!("{}:{}", image.repository, image.tag)));
+    }
     for revision in &mut revisions[..change.later.len()] {
         revision.is_intermediate = true;
     }
@@ -48,11 +89,7 @@ pub(crate) fn step(change: &ReleaseChange<'_>, issues_certificate: bool) -> Opti
     let running: Vec<_> = files.chain(change.state.manifest()).collect();
     let current = Revision::new(change.release, &running);
 
-    let step = Step::changes(Verb::TEST, "the change", "on a trial broker")
-        .id(StepId::TRIAL)
-        .done("A trial broker started with the change")
-        .action(Trial { profile: profile.clone(), revisions, current });
-    Some(step)
+    Some(Trial { profile: profile.clone(), revisions, current })
 }
 
 /// Whether clients may be waiting for this change.
@@ -131,6 +168,38 @@ impl Trial {
         let is_temporary = reasons.iter().any(|reason| is_registry_outage(reason));
         let kind = if is_temporary { ErrorKind::TimedOut } else { ErrorKind::InvalidProfile };
         Failure::before_changes(kind, lines.join("\n"))
+    }
+}
+
+#[derive(Debug)]
+struct SettingsTrial {
+    /// The next revision, with the current image.
+    revision: Revision,
+    current: Revision,
+    skips: StepId,
+}
+
+impl Task for SettingsTrial {
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        job::ops(target)
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let needs_new_version = match job::boot(run, &self.revision)? {
+            Verdict::Works => return Ok(()),
+            // The settings only lose their way back if they're really the cause.
+            Verdict::Fails(_) => !matches!(job::boot(run, &self.current)?, Verdict::Fails(_)),
+            Verdict::NoMatchingNode(_) | Verdict::Unknown(_) => false,
+        };
+
+        let result = if needs_new_version {
+            run.report.skipped.push(self.skips);
+            "The new settings need the new version, and will be applied with it"
+        } else {
+            "Skipped the trial on the current version"
+        };
+        run.done_message = Some(result.to_owned());
+        Ok(())
     }
 }
 

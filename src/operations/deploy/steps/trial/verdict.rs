@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 
 use super::manifests::{LABEL, Revision};
-use super::{explain, job};
+use super::{explain, job, skipped_files};
 use crate::engine::execution::Execution;
 use crate::engine::wait;
 use crate::kube::kubectl;
@@ -93,6 +93,10 @@ impl Watch<'_, '_> {
                 return Ok(Observation::Tentative(Verdict::Fails(vec![reason])));
             }
             Some(PodState::Unschedulable(reason)) if matches_no_node(&reason) => {
+                // An autoscaler may be about to give an empty node pool its first node.
+                if wait::awaits_node(self.run, &pod)? {
+                    return Ok(Observation::Starting);
+                }
                 return Ok(Observation::Tentative(Verdict::NoMatchingNode(reason)));
             }
             Some(PodState::Unschedulable(reason)) => bail!("no node has room for it: {reason}"),
@@ -141,7 +145,9 @@ impl Watch<'_, '_> {
         let mut problems = problems(&status, self.revision, is_ready);
         problems.extend(self.tls_problem(pod)?);
         if problems.is_empty() {
-            return Ok(Observation::Final(Verdict::Works));
+            let missing = skipped_files::problems(self.run, self.revision, pod)?;
+            let verdict = if missing.is_empty() { Verdict::Works } else { Verdict::Fails(missing) };
+            return Ok(Observation::Final(verdict));
         }
         problems.extend(events::most_informative(&self.log(pod)));
         Ok(Observation::Tentative(Verdict::Fails(problems)))
@@ -165,10 +171,22 @@ impl Watch<'_, '_> {
 }
 
 /// The scheduler gives each node's first objection, and checks labels and taints before capacity.
-/// So a node that it calls full does match.
+/// So a node with any other objection may well match. It could be full, or a live broker's
+/// anti-affinity could keep the trial away.
 fn matches_no_node(reason: &str) -> bool {
-    let mentions = |signs: &[&str]| signs.iter().any(|sign| reason.contains(sign));
-    mentions(&["node affinity", "taint"]) && !mentions(&["Insufficient", "Too many pods"])
+    // For example: "0/3 nodes are available: 1 Insufficient cpu, 2 node(s) had …. preemption: …"
+    let list = reason.split_once("available: ").map_or(reason, |(_, list)| list);
+    let list = list.split_once(". ").map_or(list, |(list, _)| list);
+    let objections: Vec<&str> =
+        list.split(", ").filter(|it| it.starts_with(|c: char| c.is_ascii_digit())).collect();
+
+    let is_mismatch = |objection: &str| {
+        // Kubernetes puts its own taints on a node that is only unavailable for now.
+        let is_reserved =
+            objection.contains("taint") && !objection.contains("{node.kubernetes.io/");
+        is_reserved || objection.contains("Pod's node affinity")
+    };
+    !objections.is_empty() && objections.into_iter().all(is_mismatch)
 }
 
 fn require_undisturbed(pod: &Pod) -> Result<()> {
@@ -246,4 +264,29 @@ fn problems(status: &BrokerStatus, revision: &Revision, is_ready: bool) -> Vec<S
         problems.push("its memory alarm blocks publishers even without any messages".to_owned());
     }
     problems
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_placement_is_only_wrong_if_labels_or_taints_rule_out_every_node() {
+        for (objection, is_wrong) in [
+            ("node(s) had untolerated taint {node-role.kubernetes.io/control-plane: }", true),
+            ("node(s) had taint {pool: db}, that the pod didn't tolerate", true),
+            ("node(s) had untolerated taint {node.kubernetes.io/not-ready: }", false),
+            ("node(s) didn't satisfy existing pods anti-affinity rules", false),
+            ("node(s) didn't have free ports for the requested pod ports", false),
+            ("node(s) were unschedulable", false),
+            ("Insufficient memory", false),
+        ] {
+            let reason = format!(
+                "0/3 nodes are available: 2 node(s) didn't match Pod's node affinity/selector, \
+                 1 {objection}. preemption: 0/3 nodes are available: 1 No preemption victims \
+                 found for incoming pod, 2 Preemption is not helpful for scheduling."
+            );
+            assert_eq!(matches_no_node(&reason), is_wrong, "{objection}");
+        }
+    }
 }

@@ -1,0 +1,283 @@
+//! mqctl lets a change reach one broker at a time, and judges each of them.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use super::{DEPLOYED, UPGRADE, changed, more_memory};
+use crate::harness::objects::{self, PODS};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::{PROFILE, World};
+
+const ABANDON: [&str; 3] = ["abandon", "prodmq", "--yes"];
+const SET: &str = "statefulset.prodmq";
+const FIRST_RESTART: &str = r#"kubectl * patch statefulset *"partition":2*"#;
+
+/// Turns on the stand-in's StatefulSet controller.
+fn with_controller(world: World) -> World {
+    let mut set = read(&world, SET);
+    set["status"]["currentRevision"] = "old".into();
+    set["status"]["updateRevision"] = "old".into();
+    world.object(SET, &set);
+
+    std::fs::create_dir(world.path("previous")).unwrap();
+    world.write(&format!("previous/{SET}"), &set.to_string());
+    for pod in PODS {
+        set_old_pod(&world, pod, &objects::running(true));
+    }
+    world.write("restarts", "");
+    world
+}
+
+fn set_old_pod(world: &World, name: &str, status: &Value) {
+    let mut pod = objects::pod(name, status);
+    pod["metadata"]["uid"] = format!("old-{name}").into();
+    pod["metadata"]["labels"]["controller-revision-hash"] = "old".into();
+    world.object(&format!("pod.{name}"), &pod);
+}
+
+fn read(world: &World, object: &str) -> Value {
+    serde_json::from_slice(&std::fs::read(world.path(&format!("cluster/{object}"))).unwrap())
+        .unwrap()
+}
+
+pub(super) fn good_change() -> World {
+    with_controller(more_memory())
+}
+
+fn change_that_blocks(pod: &str) -> World {
+    let world = good_change();
+    let disk = json!({"bytes": 7_u64 << 30, "limit": 100_u64 << 30, "hasAlarm": true});
+    world.write(&format!("with-change.{pod}"), &json!({"disk": disk}).to_string());
+    world
+}
+
+/// `2 new, 2 old`
+fn restarts(world: &World) -> String {
+    let lines = std::fs::read_to_string(world.path("restarts")).unwrap();
+    lines.trim_end().replace("prodmq-", "").replace('\n', ", ")
+}
+
+fn is_paused(world: &World) -> bool {
+    let strategy = &read(world, SET)["spec"]["updateStrategy"];
+    strategy["type"] == "OnDelete" || strategy["rollingUpdate"].is_object()
+}
+
+fn revisions(world: &World) -> [Value; 3] {
+    PODS.map(|pod| {
+        read(world, &format!("pod.{pod}"))["metadata"]["labels"]["controller-revision-hash"].take()
+    })
+}
+
+fn deployed_values(run: &Transcript) -> Vec<Value> {
+    let upgrades = run.plan_changes().into_iter().filter(|call| call.verb() == "upgrade");
+    upgrades.map(|call| serde_json::from_str(&call.stdin).unwrap()).collect()
+}
+
+#[test]
+fn a_good_change_reaches_every_broker_and_leaves_no_pause() {
+    let world = good_change();
+    let run = world.run(&UPGRADE).assert_exit(0);
+
+    assert_eq!(restarts(&world), "2 new, 1 new, 0 new");
+    assert!(!is_paused(&world) && world.journal()["rollout"].is_null());
+    assert!(!deployed_values(&run)[0].to_string().contains("partition"));
+}
+
+#[test]
+fn a_regression_stops_at_its_first_broker() {
+    let world = change_that_blocks("prodmq-2");
+    let run = world.run(&UPGRADE).assert_exit(78);
+
+    assert_eq!(restarts(&world), "2 new, 2 old");
+    assert!(!is_paused(&world));
+    assert_snapshot!(run.stderr.split_once("Upgraded the Helm release\n").unwrap().1, @"
+       0.0s Rolled back to revision 1
+       0.0s Restarted prodmq-2
+       0.0s Rolled back prodmq-2; no other broker restarted
+       0.0s The cluster is healthy, and `user` can log in
+    error: could not roll out the change: `prodmq-2` restarted, but now blocks all publishers
+      disk alarm: 7.0Gi is free, and the new limit is 100.0Gi (was 1.0Gi)
+    mqctl rolled the change back, and all brokers are ready again
+    hint: correct the profile, then run the same command again
+    see: mqctl explain DISK-ALARM
+    Steps not run: Test the login, Verify the release
+    ");
+}
+
+#[test]
+fn a_rollback_starts_with_the_broker_that_failed() {
+    for (pod, expected) in [
+        ("prodmq-1", "2 new, 1 new, 1 old, 2 old"),
+        ("prodmq-0", "2 new, 1 new, 0 new, 0 old, 1 old, 2 old"),
+    ] {
+        let world = change_that_blocks(pod);
+        world.run(&UPGRADE).assert_exit(78);
+        assert_eq!(restarts(&world), expected);
+    }
+}
+
+#[test]
+fn an_alarm_that_the_load_explains_pauses_until_it_clears() {
+    let world = good_change();
+    let memory = json!({"bytes": 700 << 20, "limit": 600 << 20, "hasAlarm": true});
+    world.write("with-change.prodmq-2", &json!({"memory": memory}).to_string());
+
+    for _ in 0..2 {
+        let run = world.run(&["upgrade", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(75);
+        assert!(run.stderr.contains("plain Helm won't finish it"), "{run}");
+        assert_eq!(restarts(&world), "2 new");
+    }
+
+    world.object("service-level.prodmq-2", &json!({}));
+    world.assert_completes(&UPGRADE);
+    assert_eq!(restarts(&world), "2 new, 1 new, 0 new");
+}
+
+#[test]
+fn a_canceled_job_shows_how_to_resume_with_its_options() {
+    let world = good_change();
+    let upgrade = ["upgrade", "prodmq", "--enable-feature-flags", "--timeout", "90s", "--yes"];
+    world.run_killed("kill/after", FIRST_RESTART, &upgrade);
+
+    for command in ["status", "doctor"] {
+        let run = world.run(&[command, "prodmq"]);
+        for words in ["paused with 2 brokers to go", &upgrade[..5].join(" "), "abandon prodmq"] {
+            assert!(run.stdout.contains(words), "{words}: {run}");
+        }
+    }
+
+    world.run(&upgrade).assert_exit(0);
+    assert_eq!(restarts(&world), "2 new, 1 new, 0 new");
+}
+
+#[test]
+fn a_resumed_run_judges_the_broker_that_restarted_unwatched() {
+    let world = change_that_blocks("prodmq-2");
+    world.run_killed("kill/after", FIRST_RESTART, &UPGRADE);
+
+    world.run(&UPGRADE).assert_exit(78);
+    assert_eq!(restarts(&world), "2 new, 2 old");
+}
+
+#[test]
+fn every_kill_leaves_a_way_forward() {
+    World::after_each_kill(good_change, &UPGRADE, |world| {
+        world.assert_completes(&UPGRADE);
+        assert_eq!(restarts(world), "2 new, 1 new, 0 new");
+        assert!(!is_paused(world));
+    });
+}
+
+/// This includes the kills during the rollback itself.
+#[test]
+fn every_kill_leaves_a_way_back() {
+    let upgrade = ["upgrade", "prodmq", "--yes", "--timeout", "1s"];
+    World::after_each_kill_before_exit(
+        78,
+        || change_that_blocks("prodmq-0"),
+        &upgrade,
+        |world| {
+            world.run(&ABANDON).assert_exit(0);
+            assert_eq!(revisions(world), ["old"; 3]);
+            assert!(!is_paused(world));
+        },
+    );
+}
+
+#[test]
+fn going_back_never_costs_the_quorum() {
+    let world = good_change();
+    world.run_killed("kill/after", FIRST_RESTART, &UPGRADE);
+    set_old_pod(&world, "prodmq-0", &objects::running(false));
+
+    let run = world.run(&ABANDON).assert_exit(78);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("would cost the quorum"), "{run}");
+}
+
+#[test]
+fn going_back_never_lowers_the_memory_during_an_alarm() {
+    let world = change_that_blocks("prodmq-2");
+    let memory = json!({"bytes": 700 << 20, "limit": 600 << 20, "hasAlarm": true});
+    world.object("service-level-before.prodmq-2", &json!({"memory": memory}));
+
+    let mut set = read(&world, SET);
+    set["spec"] = objects::stateful_set_in(DEPLOYED)["spec"].take();
+    world.object(SET, &set);
+
+    let run = world.run(&UPGRADE).assert_exit(78);
+    assert!(run.stderr.contains("the old memory limit is too low"), "{run}");
+    assert!(restarts(&world) == "2 new" && is_paused(&world));
+}
+
+/// Kubernetes alone would never replace an ordered pod while one of them is unready.
+#[test]
+fn a_repair_starts_with_the_unready_broker() {
+    let world = good_change();
+    set_old_pod(&world, "prodmq-0", &objects::running(false));
+
+    world.run(&UPGRADE).assert_exit(0);
+    assert_eq!(restarts(&world), "0 new, 2 new, 1 new");
+}
+
+#[test]
+fn a_chart_with_its_own_partition_is_judged_afterward() {
+    let own = "  replicas: 3\n  updateStrategy: {rollingUpdate: {partition: 0}}\n";
+    let world =
+        with_controller(changed(&DEPLOYED.replace("512Mi", "1Gi").replace("  replicas: 3\n", own)));
+    world.write("with-change.prodmq-1", r#"{"listeners": []}"#);
+
+    let run = world.run(&UPGRADE).assert_exit(78);
+    assert!(!run.calls.iter().any(|call| call.fits("* patch statefulset *")), "{run}");
+    assert_eq!(revisions(&world), ["old"; 3]);
+}
+
+#[test]
+fn a_bad_setting_is_rolled_back_before_any_broker_is_removed() {
+    let world = change_that_blocks("prodmq-2");
+    let profile = PROFILE.replace("replicas: 3\n", "");
+    world.profile("prodmq", &format!("{profile}replicas: 1\nvalues: {{podLabels: {{a: b}}}}\n"));
+
+    let run = world.run(&["upgrade", "prodmq", "--confirm", "prodmq"]).assert_exit(78);
+    assert_eq!(deployed_values(&run)[0]["replicas"], 3);
+    assert_eq!(restarts(&world), "2 new, 2 old");
+    assert!(!run.changing_verbs().contains(&"scale"), "{run}");
+}
+
+#[test]
+fn a_failed_repair_needs_the_release_name_to_cost_the_quorum() {
+    let world = good_change();
+    let crashing = super::rollback::out_of_memory(3);
+    set_old_pod(&world, "prodmq-2", &crashing["status"]);
+    world.chart("pod.prodmq-2", &crashing);
+    world.write("crash-loop", "");
+
+    let mut set = read(&world, SET);
+    set["status"]["readyReplicas"] = 2.into();
+    world.object(SET, &set);
+
+    let run = world.run(&UPGRADE).assert_exit(78);
+    assert!(run.stderr.contains("add --confirm prodmq"), "{run}");
+    assert_eq!(restarts(&world), "2 new");
+
+    world.run(&["upgrade", "prodmq", "--confirm", "prodmq", "--timeout", "10s"]);
+    assert_eq!(restarts(&world), "2 new, 1 new, 0 new");
+}
+
+#[test]
+fn a_paused_version_step_only_goes_forward() {
+    let world = with_controller(super::to_version::with_next_image("4.2.9", "4.3.8"));
+    let mut set = read(&world, SET);
+    let crashing = super::rollback::out_of_memory(3);
+    set["metadata"]["annotations"]["mqctl/rollout-paused"] = "true".into();
+    set["spec"]["template"]["spec"] = crashing["spec"].clone();
+    world.object(SET, &set);
+    world.object("pod.prodmq-2", &crashing);
+
+    for command in [UPGRADE, ABANDON] {
+        let run = world.run(&command).assert_exit(78);
+        assert!(run.stderr.contains("can't be downgraded"), "{run}");
+    }
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(78).assert_unchanged();
+    world.run(&["plan", "prodmq", "--to", "4.3.8"]).assert_exit(0);
+}
