@@ -148,8 +148,14 @@ impl Cell<'_> {
         let planned = steps.iter().flat_map(|step| step["calls"].as_array().unwrap());
         let unquoted = |line: &str| line.replace(['\'', '\\'], "");
         let planned: String = planned.map(|call| unquoted(call.as_str().unwrap())).collect();
-        let is_planned =
-            |call: &&Call| planned.contains(&unquoted(&call.line())) || calls::saves_evidence(call);
+        let is_planned = |call: &&Call| {
+            let line = unquoted(&call.line());
+
+            // A plan shows the patch that pauses a rollout, but picks each partition at run time.
+            let known =
+                line.split_once(r#""partition":"#).map_or(line.as_str(), |(start, _)| start);
+            planned.contains(known) || calls::saves_evidence(call)
+        };
 
         let unplanned = run.plan_changes().into_iter().find(|call| !is_planned(call))?;
         Some(format!("a change that the plan doesn't show: {}", unplanned.line()))
