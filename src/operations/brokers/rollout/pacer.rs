@@ -39,6 +39,9 @@ pub(super) fn run(rollout: &Rollout, run: &mut Execution<'_>) -> Result<()> {
     while let Some(pod) = pacer.next() {
         pacer.restart(run, &pod)?;
     }
+
+    // Each broker's result has ended the spinner, and the step's own result needs one too.
+    run.progress.start_step("Finishing the rollout");
     Ok(())
 }
 
