@@ -1,4 +1,4 @@
-//! Undoes a change with which a broker fails to start or to serve. This happens within the same
+//! Undoes a change that keeps a broker from starting or serving. This happens within the same
 //! run, so the lock is still held, and the data check covers both directions.
 
 use std::fmt::Debug;

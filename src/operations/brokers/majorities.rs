@@ -118,7 +118,7 @@ impl Guard for MajorityGuard {
     }
 }
 
-/// The guard for a change, which a queue with one member must not make impossible.
+/// The guard for a deploy. Unlike a restart, a deploy isn't refused over single-member queues.
 pub(crate) fn require_intact(live: &Live, pods: &[&str]) -> Arc<dyn Guard> {
     Arc::new(MajorityGuard::new(live, pods, SmallQueues::Pause, true))
 }

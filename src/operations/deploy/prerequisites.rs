@@ -63,8 +63,8 @@ fn new_objects(state: &ClusterState, preview: &ChangePreview) -> Vec<Value> {
     objects
 }
 
-/// Clears a revision that Helm left unfinished behind a pause, where it has reached no broker. Helm
-/// can then preview the change again, which it takes to pace it and to keep its way back.
+/// Clears a pending Helm revision during a paused rollout. mqctl needs a preview to pace a change
+/// and roll it back, and Helm can't render one while the release is pending.
 pub(super) fn pending_revision(change: &ReleaseChange<'_>) -> Result<Option<Plan>> {
     let ReleaseChange { release, state, .. } = *change;
     let Some(good) = rollback::pending(state) else { return Ok(None) };

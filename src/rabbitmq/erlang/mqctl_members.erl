@@ -228,7 +228,7 @@ read_sizes() ->
     {lists:usort(lists:append(Lists)), Brokers}.
 
 
-%% A file that a full disk cut short counts as empty, because no later call could decode it either.
+%% A full disk can leave the file truncated. Retrying won't help, so treat it as empty.
 read_sizes(Broker) ->
     case on_sizes_file(Broker, read_file, []) of
         {ok, Bytes} -> {ok, mqctl_errors:or_else(fun() -> binary_to_term(Bytes) end, [])};

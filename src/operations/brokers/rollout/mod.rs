@@ -23,11 +23,11 @@ mod pacer;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Rollout {
-    /// Has the number of brokers during the rollout.
+    /// Its size is the number of brokers during the rollout.
     pub(crate) release: Release,
     /// If not, Kubernetes replaces the pods whose template changed, and mqctl judges them afterward.
     pub(crate) is_paced: bool,
-    /// The running pods that mqctl expects to restart. It decides for good at run time.
+    /// The running pods that mqctl expects to restart. The final choice is made at run time.
     pub(crate) announced: Vec<String>,
     /// A queue was already missing a member, so waiting for it may never help.
     pub(crate) was_degraded: bool,

@@ -134,7 +134,7 @@ impl Pacer<'_> {
             return Err(error);
         }
 
-        run.progress.message(&format!("{pod} is still down, so the others restart without it"));
+        run.progress.message(&format!("{pod} is still down, so the others will restart without it"));
         self.lacks_broker = true;
         Ok(())
     }
@@ -318,7 +318,7 @@ impl Pacer<'_> {
 /// Waits for the broker, and returns why it won't start, if it won't.
 fn failure_to_boot(run: &Execution<'_>, pod: &BrokerPod) -> Result<Option<Error>> {
     if pod.state == PodState::NodeLost {
-        let message = format!("the node of `{}` is unreachable", pod.name);
+        let message = format!("`{}` is on an unreachable node", pod.name);
         return Ok(Some(Failure::new(ErrorKind::BrokerFailed, message).into()));
     }
 

@@ -97,7 +97,7 @@ fn is_only_storage(changes: &ManifestDiff) -> bool {
     immutable_changes(changes).next().is_some() && immutable_changes(changes).all(is_storage)
 }
 
-/// Whether the StatefulSet could stay if the volume size did.
+/// Whether the volume size is the only reason to recreate the StatefulSet.
 pub(crate) fn is_only_for_size(change: &ReleaseChange<'_>) -> bool {
     change.preview().is_some_and(|preview| {
         is_only_storage(&preview.changes)
