@@ -67,7 +67,12 @@ impl Judge<'_> {
         pod: &str,
         witness: Option<&str>,
     ) -> Result<Option<Regression>> {
-        let Some(baseline) = self.baseline(pod) else { return Ok(None) };
+        let Some(baseline) = self.baseline(pod) else {
+            run.progress.message(&format!(
+                "warning: can't judge {pod}, because no broker could be measured before the change"
+            ));
+            return Ok(None);
+        };
         let call = self.call(run, &baseline);
 
         let observation = Stopwatch::start();

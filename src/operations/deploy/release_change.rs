@@ -286,7 +286,13 @@ impl ReleaseChange<'_> {
     /// Whether a paused rollout has already begun the step to this release's series.
     pub(super) fn continues_version_step(&self) -> bool {
         let begun = self.state.paused_version_step(&self.release.target).and_then(Series::parse);
-        begun.is_some() && begun == Series::parse(&self.release.profile.image.tag)
+
+        // Plain Helm can change the template during a pause too. Only mqctl records the tag, and
+        // only after checking the upgrade path.
+        let checked = self.state.secret_annotations.tag.as_deref().and_then(Series::parse);
+        begun.is_some()
+            && begun == checked
+            && begun == Series::parse(&self.release.profile.image.tag)
     }
 
     /// Whether the StatefulSet's replica count differs from the profile's, for example after an

@@ -86,9 +86,10 @@ pub(super) fn begin(change: &ReleaseChange<'_>, rollout: &Rollout, runs_helm: bo
         step.actions.extend(old_mounts::keep(state, deployed, next));
     }
 
-    // Behind the pause, an evicted broker would come back with the version that it has left.
+    // Below the partition, an upgraded broker would come back on the old version if evicted.
     let has_old_series = |pod: &BrokerPod| pod.tag().is_some_and(|it| !state.is_other_series(it));
-    if change.continues_version_step() || !state.pods.iter().all(has_old_series) {
+    let mut tags = state.pods.iter().filter_map(BrokerPod::tag);
+    if change.continues_version_step() || tags.any(|tag| state.is_other_series(tag)) {
         let is_old =
             |name: &&String| state.pods.iter().any(|it| it.name == **name && has_old_series(it));
         return rollout.pause_below(step, state.names().pods.iter().take_while(is_old).count());

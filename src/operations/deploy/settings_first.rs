@@ -8,7 +8,7 @@ use super::way_back::{self, WayBack};
 use super::{profile_changes, rollout};
 use crate::diagnosis::drift;
 use crate::engine::{Condition, Step, StepId, Verb};
-use crate::profile::Release;
+use crate::profile::{Release, is_valid_tag};
 
 /// The steps that are skipped if the settings turn out to need the new version.
 const STEP: StepId = StepId("apply the settings first");
@@ -82,7 +82,8 @@ fn without_final_changes(change: &ReleaseChange<'_>) -> Option<Release> {
         if !has_separate_settings(change) {
             return None;
         }
-        state.volume_image()?.clone_into(&mut release.profile.image.tag);
+        let current = state.volume_image().filter(|tag| is_valid_tag(tag))?;
+        current.clone_into(&mut release.profile.image.tag);
     }
     Some(release)
 }

@@ -279,5 +279,33 @@ fn a_paused_version_step_only_goes_forward() {
         assert!(run.stderr.contains("can't be downgraded"), "{run}");
     }
     world.run(&["delete", "prodmq", "--yes"]).assert_exit(78).assert_unchanged();
-    world.run(&["plan", "prodmq", "--to", "4.3.8"]).assert_exit(0);
+
+    // A step that plain Helm began has never been checked.
+    let plan = ["plan", "prodmq", "--to", "4.3.8"];
+    world.run(&plan).assert_exit(78);
+
+    let mut secret = read(&world, "secret.prodmq-mqctl-credentials");
+    secret["metadata"]["annotations"]["mqctl/image-tag"] = "4.3.8-management".into();
+    world.object("secret.prodmq-mqctl-credentials", &secret);
+    world.run(&plan).assert_exit(0);
+}
+
+#[test]
+fn pods_whose_image_has_only_a_digest_are_paused_too() {
+    let world = good_change();
+    let mut pod = read(&world, "pod.prodmq-0");
+    pod["spec"]["containers"][0]["image"] = "rabbitmq@sha256:ab".into();
+    world.object("pod.prodmq-0", &pod);
+
+    world.run_killed("kill/after", "helm upgrade * --history-max *", &UPGRADE);
+    assert_eq!(restarts(&world), "");
+}
+
+#[test]
+fn warns_if_there_is_no_baseline_to_judge_by() {
+    let world = good_change();
+    world.respond("*service:measure", 0, "mqctl null", "");
+
+    let run = world.run(&UPGRADE).assert_exit(0);
+    assert!(run.stderr.contains("warning: can't judge prodmq-2"), "{run}");
 }

@@ -134,7 +134,8 @@ impl Pacer<'_> {
             return Err(error);
         }
 
-        run.progress.message(&format!("{pod} is still down, so the others will restart without it"));
+        run.progress
+            .message(&format!("{pod} is still down, so the others will restart without it"));
         self.lacks_broker = true;
         Ok(())
     }
