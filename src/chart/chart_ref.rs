@@ -5,7 +5,9 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::families::hints::{BUILTIN_HINTS, HintValues};
-use super::families::table::{BUILTIN_SHORTCUTS, NO_SECRET, OWN_SECRET, Path, ShortcutValues};
+use super::families::table::{
+    BUILTIN_SECRETS, BUILTIN_SHORTCUTS, ExistingSecret, NO_SECRET, OWN_SECRET, Path, ShortcutValues,
+};
 use super::{
     BUILTIN_VERSION, ChartFamily, Contents, EmbeddedChart, ExternalChart, VALUES_DIGEST,
     builtin_contents,
@@ -78,12 +80,6 @@ impl ChartRef {
         self.hints()?.variables
     }
 
-    /// The paths of values that the chart accepts but ignores.
-    pub(crate) fn ignored_values(&self) -> Vec<Path> {
-        let Some(chart) = self.external() else { return Vec::new() };
-        chart.family.table().ignored(chart.parsed_version()).collect()
-    }
-
     /// The values that Helm users set to pass the password and the Erlang cookie.
     pub(crate) fn credential_values(&self) -> Vec<(Path, SecretKind)> {
         let mut values = Vec::new();
@@ -93,6 +89,10 @@ impl ChartRef {
             values.push((path, kind));
         }
         values
+    }
+
+    pub(crate) fn existing_secrets(&self) -> &'static [ExistingSecret] {
+        self.family().map_or(BUILTIN_SECRETS, |family| family.table().existing_secrets)
     }
 
     /// The values that select the password and cookie keys in an existing Secret.

@@ -43,7 +43,7 @@ fn remove_equal(values: &mut Map<String, Value>, defaults: &Value) {
     });
 }
 
-pub(super) fn find<'a>(values: &'a Value, path: &[&str]) -> Option<&'a Value> {
+pub(crate) fn find<'a>(values: &'a Value, path: &[&str]) -> Option<&'a Value> {
     path.iter().try_fold(values, |section, key| section.get(key))
 }
 
@@ -63,6 +63,13 @@ pub(crate) fn set(values: &mut Value, path: &[&str], value: Value) {
         place = &mut place[*key];
     }
     *place = value;
+}
+
+/// Like [`set`], for a profile's `values:`.
+pub(crate) fn set_in(values: &mut Map<String, Value>, path: &[&str], value: Value) {
+    if let Some((first, rest)) = path.split_first() {
+        set(values.entry(*first).or_insert(Value::Null), rest, value);
+    }
 }
 
 /// Whether a value is null, an empty string or list, or a mapping of such values.

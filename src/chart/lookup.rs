@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::default_values::Contents;
 use super::external::first_document;
 use super::reference::{ChartLocation, ChartRequest};
-use super::{ChartFamily, ChartMetadata, describe};
+use super::{ChartFamily, ChartMetadata, available_versions, describe};
 use crate::error::{ErrorKind, Failure};
 use crate::helm::{self, ChartSource};
 use crate::kube::kubectl;
@@ -90,7 +90,7 @@ impl ChartLookup<'_> {
         let commands = [helm::show("chart", &source), helm::show("values", &source)];
         let replies = self.tools.run_all(&commands).into_iter().collect::<Result<Vec<_>>>()?;
         if let Some(refused) = replies.iter().find(|reply| !reply.success()) {
-            return Err(helm_error(request, refused));
+            return Err(helm_error(self.tools, request, refused));
         }
 
         // Helm doesn't print the schema, but validates the values itself when rendering.
@@ -187,14 +187,30 @@ fn ask_for_family(request: &ChartRequest, ambiguity: &str) -> Result<ChartFamily
 
 /// Wraps Helm's error message, adding a hint for remote charts. For a local chart, the path in the
 /// profile is at fault.
-fn helm_error(request: &ChartRequest, reply: &CommandOutput) -> LookupError {
+fn helm_error(tools: &Tools, request: &ChartRequest, reply: &CommandOutput) -> LookupError {
     let name = request.location.name();
     let message = kubectl::last_error_line(reply);
     let ChartLocation::Remote(reference) = &request.location else {
         return LookupError::InvalidReference(format!("helm: {message}"));
     };
 
+    let version = request.version.as_deref().unwrap_or_default();
+    let text = format!("could not fetch chart `{name}` {version}: helm: {message}");
+    let mut failure = Failure::before_changes(ErrorKind::Unreachable, text);
+
+    // After a network or login error, a second request would only fail the same way.
+    let lacks_version = message.contains(version)
+        && ["not found", "manifest unknown"].iter().any(|words| message.contains(words));
+    let available = if lacks_version {
+        available_versions::hint(tools, &request.location, version)
+    } else {
+        None
+    };
+    failure.hints.extend(available.iter().map(Text::from));
+
     let hint = match request.location.repository() {
+        // The registry responded, so logging in wouldn't help.
+        None if available.is_some() => return LookupError::Failed(failure.into()),
         None => {
             let host = reference.split('/').nth(2).unwrap_or_default();
             Command::new(["helm", "registry", "login", host])
@@ -213,7 +229,5 @@ fn helm_error(request: &ChartRequest, reply: &CommandOutput) -> LookupError {
             .into(),
     };
 
-    let version = request.version.as_deref().unwrap_or_default();
-    let text = format!("could not fetch chart `{name}` {version}: helm: {message}");
-    LookupError::Failed(Failure::before_changes(ErrorKind::Unreachable, text).hint(hint).into())
+    LookupError::Failed(failure.hint(hint).into())
 }

@@ -6,7 +6,7 @@ use crate::text::Text;
 pub(crate) use chart_ref::ChartIdentity;
 pub use chart_ref::ChartRef;
 pub use default_values::Contents;
-pub(crate) use default_values::{find_in, is_empty, set};
+pub(crate) use default_values::{find, find_in, is_empty, set, set_in};
 pub use embedded::{BUILTIN_VERSION, EmbeddedChart, VALUES_DIGEST, export, extract, require_empty};
 pub(crate) use embedded::{builtin_contents, builtin_values, builtin_variables};
 pub use exported::ExportedChart;
@@ -22,6 +22,7 @@ pub use rendered_names::RenderedNames;
 pub(crate) use rendered_names::{broker, data_claim};
 pub(crate) use values_schema::{Refused, Violation, violations};
 
+mod available_versions;
 pub mod chart_ref;
 mod default_values;
 mod embedded;

@@ -14,7 +14,7 @@ use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::observe::permissions::{EXPOSE_PERMISSIONS, UNEXPOSE_PERMISSIONS};
 use crate::live::observe::{StateQuery, require_can_change, require_permissions};
-use crate::operations::expose::{open_users, planner};
+use crate::operations::expose::{closed_ports, open_users, planner};
 use crate::profile::exposure::{self, ExposedPort, Exposure, ServiceType, SourceRange};
 use crate::profile::{Profile, Release};
 use crate::system::units;
@@ -93,6 +93,7 @@ pub(crate) fn run(args: &ExposeArgs, context: &Context) -> Result<ExitCode> {
     require_can_change(&state, target)?;
     let mut plan = planner::expose(&input)?;
     plan.warnings.extend(open_users::refuse(context, &release, &state, &[])?);
+    plan.warnings.extend(closed_ports::refuse(context, &release, &state, &exposure.ports)?);
     if profile.restricts_clients() {
         plan.warnings.push(Text::from(format!(
             "`networkPolicy.clients` may block these ports until you add them to \

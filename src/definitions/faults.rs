@@ -15,6 +15,7 @@ use crate::profile::Profile;
 use crate::profile::helm::chart_change::BUILTIN_PLUGINS;
 use crate::rabbitmq::plugins;
 use crate::rabbitmq::versions::{NEWEST_TESTED, Series};
+use crate::system::secret::placeholder::variables_in;
 use crate::system::yaml::walk;
 
 /// A problem and the path to the offending value, such as `queues/3/arguments`.
@@ -94,6 +95,7 @@ impl<'a> Checker<'a> {
         self.check_transient_queues();
         self.check_bindings();
         self.check_nulls();
+        self.check_variables();
     }
 
     fn series(&self) -> Series {
@@ -345,6 +347,25 @@ impl<'a> Checker<'a> {
                         kind.describe(&entry)
                     );
                     self.error(format!("{}/{index}/{}", kind.key, path.join("/")), text);
+                }
+            }
+        }
+    }
+
+    /// Warns once for each variable, without quoting it, since it may be part of a URI's password.
+    /// Users have their own checks.
+    fn check_variables(&mut self) {
+        const TEXT: &str = "contains a variable, which mqctl doesn't expand; use the real value";
+
+        let mut seen = HashSet::new();
+        for kind in KINDS.iter().filter(|kind| kind.key != "users") {
+            for (index, entry) in self.imported(kind.key) {
+                for (path, value) in entry.as_object().map(walk).unwrap_or_default() {
+                    let variables = variables_in(value.as_str().unwrap_or_default());
+                    if variables.iter().any(|variable| seen.insert(variable.text.to_owned())) {
+                        let path = format!("{}/{index}/{}", kind.key, path.join("/"));
+                        self.warn(path, TEXT.to_owned());
+                    }
                 }
             }
         }

@@ -6,6 +6,7 @@ use serde_json::Value;
 use super::document::text_field;
 use super::faults::Fault;
 use crate::rabbitmq::well_known_passwords::{self, HashFault};
+use crate::system::secret::placeholder;
 use crate::text::Command;
 
 /// Returns the problems with one user. The messages never include a password or hash.
@@ -30,7 +31,7 @@ pub(super) fn faults(user: &Value, version: Option<&str>) -> Vec<Fault> {
         faults.push(Fault::error("tags", text));
     }
 
-    if is_placeholder(name) {
+    if placeholder::is_unexpanded_name(name) {
         let text =
             format!("`{name}` is a placeholder, which mqctl doesn't expand; use the real name");
         faults.push(Fault::warning("name", text));
@@ -52,7 +53,7 @@ fn password_fault(user: &Value, version: Option<&str>, who: &str, name: &str) ->
         let text = format!("anyone can log in as {who}: {known}; {FIX} instead");
         return Some(Fault::error("name", text));
     }
-    if user["password"].as_str().is_some_and(is_placeholder) {
+    if user["password"].as_str().and_then(placeholder::source_instead).is_some() {
         let text =
             format!("the password for {who} is a placeholder, which mqctl doesn't expand; {FIX}");
         return Some(Fault::error("password", text));
@@ -91,18 +92,4 @@ fn password_fault(user: &Value, version: Option<&str>, who: &str, name: &str) ->
         }
     };
     Some(fault)
-}
-
-/// Returns whether this looks like a variable that a script or template was meant to fill in.
-fn is_placeholder(text: &str) -> bool {
-    let has_reference = [("${", "}"), ("$(", ")"), ("{{", "}}")]
-        .iter()
-        .any(|(open, close)| text.split_once(open).is_some_and(|(_, rest)| rest.contains(close)));
-    let is_enclosed = [("<", ">"), ("%", "%"), ("@", "@"), ("__", "__")]
-        .iter()
-        .any(|(open, close)| text.len() > 2 && text.starts_with(open) && text.ends_with(close));
-    let is_variable = text.contains('_')
-        && text.chars().all(|c| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_');
-
-    has_reference || is_enclosed || is_variable
 }

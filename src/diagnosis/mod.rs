@@ -21,6 +21,7 @@ pub mod causes;
 pub(crate) mod collect;
 pub mod compatibility;
 pub(crate) mod data_in_pods;
+pub(crate) mod dead_values;
 pub mod drift;
 pub mod evidence;
 pub mod finding;

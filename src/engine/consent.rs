@@ -33,7 +33,7 @@ pub(crate) fn require_consent(context: &Context, plan: &Plan) -> Result<Consent>
         && changes_release(plan)
     {
         // `--confirm` wouldn't be a way forward if the release's protection applies.
-        let is_protected = plan.protected && plan.impact() == Impact::Destructive;
+        let is_protected = plan.protected && plan.impact().is_destructive();
         let can_confirm = confirm.is_some() || context.interactivity == Interactivity::Interactive;
         if !can_confirm && !is_protected {
             return Err(other_profile_refusal(plan, mismatch).into());
@@ -46,7 +46,9 @@ pub(crate) fn require_consent(context: &Context, plan: &Plan) -> Result<Consent>
     let may_modify = context.globals.yes || confirm == Some(plan.target.release.as_str());
 
     let needs_name = plan.steps.iter().find_map(|step| step.needs_release_name);
-    if let Some(reason) = needs_name.filter(|_| plan.impact() < Impact::Destructive) {
+    if let Some(reason) = needs_name
+        && !plan.impact().is_destructive()
+    {
         return confirm_by_name(context.interactivity, plan, confirm, reason);
     }
 
@@ -54,8 +56,8 @@ pub(crate) fn require_consent(context: &Context, plan: &Plan) -> Result<Consent>
         Impact::ReadOnly | Impact::Additive => Ok(Consent::Immediate),
         Impact::Modifying if may_modify => Ok(Consent::Immediate),
         Impact::Modifying => confirm_changes(context.interactivity, plan),
-        Impact::Destructive => {
-            confirm_by_name(context.interactivity, plan, confirm, destructive_reason(plan))
+        Impact::Destructive(danger) => {
+            confirm_by_name(context.interactivity, plan, confirm, danger.reason())
         }
     }
 }
@@ -72,14 +74,6 @@ fn other_profile_refusal(plan: &Plan, mismatch: &ProfileMismatch) -> Failure {
         .hint(kubeconfig::check_context_hint())
         .hint(format!("if you renamed the profile, confirm with --confirm {release}"))
         .code(ErrorCode::Context)
-}
-
-/// A destructive step deletes data unless it gives another reason. Data loss outranks any other
-/// reason.
-fn destructive_reason(plan: &Plan) -> &'static str {
-    let destructive = plan.steps.iter().filter(|step| step.impact == Impact::Destructive);
-    let reasons: Option<Vec<_>> = destructive.map(|step| step.needs_release_name).collect();
-    reasons.and_then(|reasons| reasons.first().copied()).unwrap_or("this deletes data")
 }
 
 fn confirm_changes(interactivity: Interactivity, plan: &Plan) -> Result<Consent> {
@@ -108,7 +102,7 @@ fn confirm_by_name(
     reason: &str,
 ) -> Result<Consent> {
     let release = &plan.target.release;
-    let is_protected = plan.protected && plan.impact() == Impact::Destructive;
+    let is_protected = plan.protected && plan.impact().is_destructive();
 
     if let Some(name) = confirm {
         if name != release {

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::{Impact, Loss, Plan};
+use super::{Loss, Plan};
 use crate::context::Context;
 use crate::kube::op::Effect;
 use crate::live::state::PodState;
@@ -149,7 +149,7 @@ fn messages(plan: &Plan, usage: &Usage, stops_all: bool) -> Option<String> {
     let Some(queues) = &usage.queues else {
         return Some("Transient messages are lost when their broker stops".to_owned());
     };
-    let has_other_risks = plan.impact() == Impact::Destructive
+    let has_other_risks = plan.impact().is_destructive()
         || !losses.is_empty()
         || !plan.notes.forecast.is_empty()
         || !plan.all_warnings().is_empty();

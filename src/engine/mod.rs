@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use crate::chart::ResourceNames;
 use crate::context::operation::OperationKind;
+use crate::diagnosis::finding::Finding;
+use crate::diagnosis::lint;
 use crate::helm::manifest_diff::ObjectChange;
 use crate::kube::gitops::GitSync;
 use crate::kube::op::Op;
@@ -21,6 +23,7 @@ use crate::ui::page::Page;
 pub use crate::diagnosis::health::ExpectedHealth;
 pub(crate) use crate::helm::stored_revision::Approval;
 pub(crate) use comparison::Loss;
+pub use danger::Danger;
 pub(crate) use deploy::Deploy;
 pub(crate) use fallback::Fallback;
 pub(crate) use guard::Guard;
@@ -37,6 +40,7 @@ mod chart_review;
 mod comparison;
 mod consent;
 pub(crate) mod create_secret;
+mod danger;
 mod dead_letters;
 pub(crate) mod deploy;
 mod disruption;
@@ -87,6 +91,8 @@ pub struct Plan {
     pub(crate) owners: Owners,
     /// Explanations, drift and lint warnings, which are printed below the steps.
     pub notes: PlanNotes,
+    /// Lint warnings for the release as it is now. Every plan gets them, whichever command made it.
+    pub(crate) live_risks: Vec<Finding>,
     /// The release objects that the plan creates, changes or removes.
     pub changes: Vec<ObjectChange>,
     /// Printed if there are no steps.
@@ -162,6 +168,7 @@ impl Plan {
             owners: state.owners.clone(),
             warnings: Vec::new(),
             notes: PlanNotes::default(),
+            live_risks: lint::of_live(release, state),
             changes: Vec::new(),
             no_change_message: Text::default(),
             next_steps: Vec::new(),
@@ -242,10 +249,6 @@ impl Plan {
         self.impact() > Impact::ReadOnly
     }
 
-    pub fn count(&self, impact: Impact) -> usize {
-        self.steps.iter().filter(|step| step.impact == impact).count()
-    }
-
     /// Every operation in the plan that may change something, including the ones that suspend and
     /// resume controllers.
     pub(crate) fn ops(&self) -> impl Iterator<Item = Op> {
@@ -280,7 +283,7 @@ impl Plan {
                 warnings.push(warning.clone());
             }
         }
-        if self.protected && self.impact() == Impact::Destructive {
+        if self.protected && self.impact().is_destructive() {
             let remark = format!(
                 "`{}` is protected: to run this plan, you must type its name in a terminal",
                 self.target.release
@@ -324,10 +327,8 @@ mod tests {
 
     #[test]
     fn orders_impacts_and_shows_waits() {
-        assert!(
-            [Impact::ReadOnly, Impact::Additive, Impact::Modifying, Impact::Destructive]
-                .is_sorted()
-        );
+        let [mild, serious] = [Danger::DeletesSecret, Danger::DeletesData].map(Impact::Destructive);
+        assert!([Impact::ReadOnly, Impact::Additive, Impact::Modifying, mild, serious].is_sorted());
         let step = Step::reads(Verb::WAIT_FOR, "a", "b").wait(Condition::AllReady);
         assert_eq!(step.word(), "waits");
     }

@@ -66,7 +66,7 @@ pub(crate) fn plan_again_if_outdated(command: impl Fn() -> Result<ExitCode>) -> 
 pub(crate) fn require_same_state(context: &Context, plan: &Plan) -> Result<()> {
     let Some(request) = plan.lease_request() else { return Ok(()) };
     let additional = request.additional.iter().map(|other| (&other.target, &other.claim));
-    let is_destructive = plan.impact() == Impact::Destructive;
+    let is_destructive = plan.impact().is_destructive();
 
     for (target, request) in std::iter::once((&plan.target, request)).chain(additional) {
         let changes = request.baseline.fetch_changes(&context.tools, is_destructive)?;

@@ -13,9 +13,11 @@ use crate::diagnosis::compatibility::Compatibility;
 use crate::diagnosis::drift::{self, DriftEntry};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::lint;
+use crate::error::code::ErrorCode;
 use crate::helm::hooks::Hook;
 use crate::helm::manifest_diff::ObjectChange;
 use crate::helm::privileges::Privilege;
+use crate::kube::op::{Effect, Op};
 use crate::kube::target::Target;
 use crate::live::journal::RecordedChange;
 use crate::system::units::count;
@@ -96,7 +98,7 @@ impl Context {
         let is_compact = self.interactivity == Interactivity::Interactive
             && self.globals.yes
             && !self.globals.dry_run
-            && plan.impact() < Impact::Destructive
+            && !plan.impact().is_destructive()
             && plan.stops_running_broker();
         let detail = match (self.globals.verbose, self.globals.diff) {
             (0, false) if is_compact => Detail::Compact,
@@ -162,7 +164,7 @@ impl Plan {
             let is_hidden =
                 step.is_internal || (detail == Detail::Compact && step.impact == Impact::ReadOnly);
             !is_hidden
-                || step.impact == Impact::Destructive
+                || step.impact.is_destructive()
                 || step.needs_release_name.is_some()
                 || !step.notes.is_empty()
                 || step.consent_lines().next().is_some()
@@ -185,8 +187,8 @@ impl Plan {
         for step in steps {
             let title = Text::from(step.title());
             let remark = match (step.impact, step.detail.as_str()) {
-                (Impact::Destructive, "") => Style::Bad.text("DESTRUCTIVE"),
-                (Impact::Destructive, rest) => text![Style::Bad.text("DESTRUCTIVE:"), " ", rest],
+                (Impact::Destructive(_), "") => Style::Bad.text("DESTRUCTIVE"),
+                (Impact::Destructive(_), rest) => text![Style::Bad.text("DESTRUCTIVE:"), " ", rest],
                 (_, rest) => rest.into(),
             };
 
@@ -218,15 +220,31 @@ impl Plan {
         }
     }
 
+    /// The release's risks after the plan. Unless Helm replaces it, they're the ones it has now.
+    fn risks(&self) -> &[Finding] {
+        let replaces =
+            |op: Op| matches!(op.effect(), Effect::Deploys { .. } | Effect::Uninstalls { .. });
+        if self.live_risks.is_empty() || !self.notes.forecast.is_empty() || self.ops().any(replaces)
+        {
+            return &self.notes.forecast;
+        }
+        &self.live_risks
+    }
+
     /// Ends with what matters most, because that is what the user reads right before the prompt.
     fn warnings_page(&self, detail: Detail) -> Page {
         let mut page = drift::page(&self.notes.drift);
 
         let (standing, explained): (Vec<_>, Vec<_>) =
-            self.notes.forecast.iter().cloned().partition(|risk| {
-                detail < Detail::Steps && self.notes.standing_risks.contains(&risk.code)
+            self.risks().iter().cloned().partition(|risk| {
+                let is_standing = self.notes.forecast.is_empty()
+                    || self.notes.standing_risks.contains(&risk.code);
+
+                // A withdrawn image can strand the very next pod, however old the risk is.
+                detail < Detail::Steps && is_standing && risk.code != ErrorCode::Img
             });
-        if !standing.is_empty() {
+        // During an outage, the screen belongs to the way out.
+        if !standing.is_empty() && !self.starts_from_outage {
             let codes = Text::join(standing.iter().map(|risk| risk.code.as_str()), ", ");
             page.line(text!["Existing risks: ", codes, " (use -v for details)"]);
         }
@@ -278,7 +296,7 @@ impl Plan {
             objects: &self.changes,
             warnings: self.all_warnings(),
             explanations: self.explanations(&Usage::default()).collect(),
-            forecast: &notes.forecast,
+            forecast: self.risks(),
             drift: notes.fixed_by_steps.iter().chain(&notes.drift).map(DriftEntry::from).collect(),
             lost_messages: notes.lost_messages.as_ref(),
             compatibility: notes.compatibility.as_ref(),
@@ -289,7 +307,7 @@ impl Plan {
 fn sign_of(step: &Step) -> Text {
     match (step.impact, step.verb.sign) {
         (Impact::ReadOnly, _) => "·".into(),
-        (Impact::Destructive, _) => Style::Bad.text("!"),
+        (Impact::Destructive(_), _) => Style::Bad.text("!"),
         (_, '+') => Style::Added.text("+"),
         (_, '-') => Style::Removed.text("-"),
         _ => Style::Changed.text("~"),

@@ -12,7 +12,7 @@ use super::comparison::Loss;
 use super::execution::Execution;
 use super::guard::Guard;
 use super::local::LocalChange;
-use super::{Deploy, Verb, journal};
+use super::{Danger, Deploy, Verb, journal};
 use crate::chart::ResourceNames;
 use crate::helm::hooks::Hook;
 use crate::helm::privileges::Privilege;
@@ -53,8 +53,8 @@ pub struct Step {
     pub privileges: Vec<Privilege>,
     /// A diff to print after the list of steps.
     pub diff: Option<Page>,
-    /// Why `--yes` isn't enough, such as "this runs code from the backup". A destructive step sets
-    /// this if "this deletes data" would be the wrong reason.
+    /// Why `--yes` isn't enough even if the step isn't destructive, such as "this runs code from the
+    /// backup".
     pub(crate) needs_release_name: Option<&'static str>,
     /// The rest of the step is skipped once the run has stopped waiting for one of these pods.
     pub(crate) needed_pods: Vec<String>,
@@ -99,13 +99,14 @@ impl Step {
         Self::new(Impact::Modifying, verb, object, detail)
     }
 
-    /// A step that may lose data.
+    /// A step that may lose data or cut off clients.
     pub(crate) fn destroys(
+        danger: Danger,
         verb: Verb,
         object: impl Into<String>,
         detail: impl Into<String>,
     ) -> Self {
-        Self::new(Impact::Destructive, verb, object, detail)
+        Self::new(Impact::Destructive(danger), verb, object, detail)
     }
 
     /// A step that only reads, or waits.
@@ -205,12 +206,9 @@ impl Step {
         self
     }
 
-    /// Says what a destructive step does instead of deleting data, such as "this cuts off clients".
-    pub(crate) fn because(mut self, reason: &'static str) -> Self {
-        if self.impact == Impact::Destructive {
-            self.needs_release_name = Some(reason);
-        }
-        self
+    /// Makes the step destructive. If it already is, it keeps the more serious reason.
+    pub(crate) fn add_danger(&mut self, danger: Danger) {
+        self.impact = self.impact.max(Impact::Destructive(danger));
     }
 
     /// Tells the final data check which losses this step warned the user about.
@@ -261,10 +259,14 @@ pub enum Impact {
     #[strum(serialize = "changes")]
     Modifying,
     #[strum(serialize = "destroys")]
-    Destructive,
+    Destructive(Danger),
 }
 
 impl Impact {
+    pub fn is_destructive(self) -> bool {
+        matches!(self, Self::Destructive(_))
+    }
+
     pub fn word(self) -> &'static str {
         self.into()
     }

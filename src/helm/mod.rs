@@ -5,6 +5,7 @@
 //! confined to this module. Helm 2 has no `list --filter`, and Helm 4 has no `list --all`, so each
 //! state is listed explicitly.
 
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -30,6 +31,7 @@ pub mod record_secrets;
 pub mod removed_apis;
 pub(crate) mod review;
 pub(crate) mod stored_revision;
+pub(crate) mod value_flags;
 
 const ANY_STATE: [&str; 6] =
     ["--deployed", "--failed", "--pending", "--uninstalling", "--uninstalled", "--superseded"];
@@ -142,6 +144,20 @@ pub fn show(part: &str, chart: &ChartSource) -> CommandSpec {
     let mut args = vec!["show", part];
     args.extend(chart.args());
     call_without_cluster(&args).with_timeout(Duration::from_secs(60))
+}
+
+/// Downloads a remote chart and unpacks it into `dir/NAME`.
+pub(crate) fn pull(chart: &ChartSource, dir: &Path) -> CommandSpec {
+    let dir = dir.display().to_string();
+    let mut args = vec!["pull"];
+    args.extend(chart.args());
+    args.extend(["--untar", "--untardir", &dir]);
+    call_without_cluster(&args).with_timeout(Duration::from_secs(60))
+}
+
+/// Lists all versions of the matching charts in Helm's cached repository indexes.
+pub(crate) fn search_versions(reference: &str) -> CommandSpec {
+    call_without_cluster(&["search", "repo", reference, "--versions", "--output", "json"])
 }
 
 /// Reads the release, regardless of its state.
@@ -411,6 +427,11 @@ pub(crate) fn read_optional_manifest(reply: &CommandOutput) -> Result<String> {
     read_manifest(reply)
 }
 
+/// Wraps values as input that `-v` won't print, since they may contain secrets.
+pub(crate) fn hidden_values(values: &Map<String, Value>) -> Vec<StdinPart> {
+    vec![StdinPart::hidden("release values", Value::Object(values.clone()).to_string())]
+}
+
 /// Renders the chart without contacting a cluster.
 pub fn template(target: &Target, chart: &ChartSource, values: Vec<StdinPart>) -> CommandSpec {
     let mut args = vec!["template", &target.release];
@@ -443,6 +464,24 @@ pub fn as_template(mut dry_run: CommandSpec) -> CommandSpec {
 /// Makes a `template` command render for `OpenShift`, where charts don't set user IDs.
 pub fn for_openshift(mut render: CommandSpec) -> CommandSpec {
     render.args.extend(["--api-versions", "security.openshift.io/v1"].map(str::to_owned));
+    render
+}
+
+/// Makes a `template` command include the objects that charts leave out unless the cluster has the
+/// matching add-on.
+pub(crate) fn with_optional_apis(mut render: CommandSpec) -> CommandSpec {
+    const APIS: [&str; 6] = [
+        "cert-manager.io/v1",
+        "gateway.networking.k8s.io/v1",
+        "monitoring.coreos.com/v1",
+        "monitoring.coreos.com/v1/PodMonitor",
+        "monitoring.coreos.com/v1/PrometheusRule",
+        "monitoring.coreos.com/v1/ServiceMonitor",
+    ];
+
+    for api in APIS {
+        render.args.extend(["--api-versions", api].map(str::to_owned));
+    }
     render
 }
 

@@ -102,7 +102,7 @@ pub(super) fn was_never_sent(reply: &CommandOutput) -> bool {
 /// a wrapper script never do, whatever words they contain.
 pub(crate) fn error_lines(stderr: &str) -> impl DoubleEndedIterator<Item = &str> {
     static WARNING: LazyLock<Regex> =
-        LazyLock::new(|| pattern(r"^((?i:warning)\b|[IW]\d{4} |level=WARN)"));
+        LazyLock::new(|| pattern(r"^((?i:warning)\b|[IW]\d{4} |level=WARN|Use --debug flag)"));
     stderr.lines().filter(|line| !line.trim().is_empty() && !WARNING.is_match(line))
 }
 

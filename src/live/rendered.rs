@@ -9,7 +9,7 @@ use crate::kube::objects::container::Container;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::objects::{self, rabbitmq_cluster};
 use crate::profile::Release;
-use crate::rabbitmq::plugins::{self, LinkKind};
+use crate::rabbitmq::plugins;
 use crate::system::secret::Secret;
 use crate::system::yaml;
 
@@ -95,8 +95,8 @@ impl RenderedRelease {
     }
 
     /// Errs on the side of yes if a script or an unreadable variable has a say in the plugins.
-    pub(crate) fn may_start(&self, kind: LinkKind) -> bool {
-        let starts = |name: &str| plugins::starts(name, kind.plugin());
+    pub(crate) fn may_start(&self, plugin: &str) -> bool {
+        let starts = |name: &str| plugins::starts(name, plugin);
         let is_listed = self.plugins().iter().any(|name| name == "ALL" || starts(name));
 
         let mut variables = self.broker().into_iter().flat_map(|broker| &broker.env);

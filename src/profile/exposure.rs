@@ -93,6 +93,32 @@ impl ExposedPort {
         (self.scheme.ends_with('s') && self.scheme != "ws") || self.scheme.ends_with("+tls")
     }
 
+    /// The protocol's section in rabbitmq.conf, such as `web_mqtt`. AMQP has none.
+    fn section(self) -> Option<String> {
+        let plain = Self::ALL.into_iter().find(|plain| self.name.starts_with(plain.name))?;
+        (plain != Self::AMQP).then(|| plain.name.replace('-', "_"))
+    }
+
+    pub(crate) fn plugin(self) -> Option<String> {
+        self.section().map(|section| format!("rabbitmq_{section}"))
+    }
+
+    /// The rabbitmq.conf key that opens the port, split before its last part.
+    pub(crate) fn setting(self) -> (String, &'static str) {
+        let transport = if self.is_encrypted() { "ssl" } else { "tcp" };
+        let is_web = matches!(self.scheme, "http" | "https" | "ws" | "wss");
+        match self.section() {
+            None => (format!("listeners.{transport}"), "default"),
+            Some(section) if is_web => (format!("{section}.{transport}"), "port"),
+            Some(section) => (format!("{section}.listeners.{transport}"), "default"),
+        }
+    }
+
+    /// The port for the same protocol over TLS.
+    pub(crate) fn encrypted(self) -> Option<Self> {
+        Self::ALL.into_iter().find(|port| port.is_encrypted() && port.name.starts_with(self.name))
+    }
+
     /// Returns the connection string without the password. HTTP URLs omit the username too, because
     /// the page prompts for it.
     pub fn url(self, user: &str, address: &str, port: u16) -> String {
@@ -230,9 +256,7 @@ impl Exposure {
     pub(crate) fn plain_port_problem(&self) -> Option<String> {
         let plain =
             self.ports.iter().find(|port| !port.is_encrypted() && port.name != "prometheus")?;
-        let encrypted = ExposedPort::ALL
-            .into_iter()
-            .find(|port| port.is_encrypted() && port.name.starts_with(plain.name))?;
+        let encrypted = plain.encrypted()?;
         Some(format!(
             "`tls.plainListeners` is false; use the port `{}` instead of `{}`",
             encrypted.name, plain.name

@@ -51,4 +51,5 @@ pub mod spec;
 #[cfg(test)]
 mod tests;
 pub mod tls;
+pub(crate) mod unexpanded;
 mod validate;

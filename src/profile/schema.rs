@@ -7,6 +7,7 @@ use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, Schema};
 use serde_json::{Value, json};
 
+use super::validate::MAX_REPLICAS;
 use super::validate::raw::RawProfile;
 use crate::chart::{self, ChartFamily, ChartRef};
 
@@ -117,6 +118,7 @@ fn profile_rules() -> Value {
         "then": {"anyOf": [with_image, {"required": ["version"]}, with_dir]},
         "else": {"properties": {
             "chart": {"properties": {"dialect": false}},
+            "replicas": {"maximum": MAX_REPLICAS},
             "values": without_own_values,
         }},
     })

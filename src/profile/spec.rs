@@ -47,7 +47,7 @@ pub struct Profile {
     pub image: Image,
     /// Whether the image tag comes from `version`.
     pub has_version: bool,
-    /// The number of brokers, 1 to 9. Default: 3.
+    /// The number of brokers. Default: 3.
     pub replicas: u32,
     pub storage: Storage,
     pub credentials: Credentials,

@@ -1,5 +1,7 @@
 //! Reads the `KEY = VALUE` lines of rabbitmq.conf.
 
+use std::collections::BTreeMap;
+
 /// A setting, with its key and value trimmed. The value may be a secret.
 #[derive(Clone, Copy)]
 pub(crate) struct ConfSetting<'a> {
@@ -17,6 +19,36 @@ pub(crate) fn settings(text: &str) -> impl Iterator<Item = ConfSetting<'_>> {
         let (key, value) = text.split_once('=')?;
         let key = key.trim();
         (!key.starts_with('#')).then(|| ConfSetting { line, key, value: value.trim() })
+    })
+}
+
+/// The ports that these files give one kind of listener, such as `mqtt.listeners.tcp`. Returns `None`
+/// if a port isn't a literal number.
+pub(crate) fn listener_ports(
+    files: &[&str],
+    prefix: &str,
+    default: Option<u16>,
+) -> Option<Vec<u16>> {
+    let values: BTreeMap<&str, &str> = files
+        .iter()
+        .flat_map(|file| settings(file))
+        .filter(|it| sets_port(it.key, prefix))
+        .filter_map(|it| Some((it.key, it.value.split([' ', '#']).next()?)))
+        .collect();
+
+    if values.is_empty() {
+        return Some(Vec::from_iter(default));
+    }
+    if values.values().any(|value| *value == "none") {
+        return Some(Vec::new());
+    }
+    values.values().map(|address| address.rsplit(':').next()?.parse().ok()).collect()
+}
+
+/// Most protocols have named listeners. The web plugins have one each, along with other options.
+fn sets_port(key: &str, prefix: &str) -> bool {
+    key.strip_prefix(prefix).is_some_and(|rest| {
+        prefix.contains("listeners") || ["", ".port", ".listener"].contains(&rest)
     })
 }
 

@@ -1,6 +1,5 @@
-//! Reads user-specified files. Only regular files are read, with a size limit and a timeout,
-//! because a pipe, a device or an unresponsive network mount could hang mqctl or exhaust its
-//! memory.
+//! Reads user-specified files. Every read has a size limit and a timeout, because a pipe, a device
+//! or an unresponsive network mount could hang mqctl or exhaust its memory.
 
 use std::io::{Error, ErrorKind, Read as _, Result};
 use std::path::Path;
@@ -42,8 +41,15 @@ impl Kind {
 /// # Errors
 /// `read_start` fails, or the file exceeds the size limit for its kind.
 pub(crate) fn read(path: &Path, kind: Kind) -> Result<Zeroizing<Vec<u8>>> {
+    within_limit(kind, |limit| read_start(path, limit))
+}
+
+fn within_limit(
+    kind: Kind,
+    read_up_to: impl FnOnce(u64) -> Result<Zeroizing<Vec<u8>>>,
+) -> Result<Zeroizing<Vec<u8>>> {
     let largest = kind.limit_in_mib() << 20;
-    let bytes = read_start(path, largest + 1)?;
+    let bytes = read_up_to(largest + 1)?;
     if bytes.len() as u64 > largest {
         let message = format!("larger than {} MiB", kind.limit_in_mib());
         return Err(Error::new(ErrorKind::FileTooLarge, message));
@@ -56,8 +62,15 @@ pub(crate) fn read(path: &Path, kind: Kind) -> Result<Zeroizing<Vec<u8>>> {
 /// # Errors
 /// `read` fails, or the file isn't valid UTF-8.
 pub(crate) fn read_text(path: &Path, kind: Kind) -> Result<Zeroizing<String>> {
-    let mut bytes = read(path, kind)?;
+    into_text(read(path, kind)?)
+}
 
+/// Like `read_text`, for input that is read only once and can therefore come from a pipe.
+pub(crate) fn read_file_or_pipe(path: &Path, kind: Kind) -> Result<Zeroizing<String>> {
+    into_text(within_limit(kind, |limit| read_into(Zeroizing::default(), path, limit))?)
+}
+
+fn into_text(mut bytes: Zeroizing<Vec<u8>>) -> Result<Zeroizing<String>> {
     // Validate first, because a `String::from_utf8` error would drop the bytes without zeroizing
     // them.
     std::str::from_utf8(&bytes)
@@ -91,8 +104,14 @@ pub(crate) fn read_start(path: &Path, limit: u64) -> Result<Zeroizing<Vec<u8>>> 
     // freed memory. Allocate on this thread, because glibc retains freed memory per thread and a
     // large file may be read several times.
     let capacity = usize::try_from(size.min(limit)).unwrap_or(0) + 1;
-    let mut buffer = Zeroizing::new(Vec::with_capacity(capacity));
+    read_into(Zeroizing::new(Vec::with_capacity(capacity)), path, limit)
+}
 
+fn read_into(
+    mut buffer: Zeroizing<Vec<u8>>,
+    path: &Path,
+    limit: u64,
+) -> Result<Zeroizing<Vec<u8>>> {
     let file = path.to_owned();
     with_timeout(move || {
         std::fs::File::open(file)?.take(limit).read_to_end(&mut buffer)?;

@@ -147,7 +147,7 @@ fn parse_file(text: &str) -> Result<SecretStore, String> {
     let Value::Object(map) = &document.value else {
         return Err("expected the keys `erlangCookie` and `password`".to_owned());
     };
-    reject_references(&document)?;
+    reject_references(&document, text)?;
 
     for (key, value) in map {
         let place = position_prefix(document.place(&[key.as_str()]));
@@ -202,18 +202,28 @@ fn parse_users(entries: &Value) -> Option<SecretValues> {
 
 /// Rejects references that another tool should have resolved, because the brokers would use the
 /// reference itself as the secret.
-fn reject_references(document: &yaml::Document) -> Result<(), String> {
+fn reject_references(document: &yaml::Document, text: &str) -> Result<(), String> {
     let mut refused = Vec::new();
     for key in SecretKind::BOTH.map(SecretKind::key) {
-        if let Some(source) = document.value[key].as_str().and_then(source_instead) {
+        if let Some(source) = document.value[key].as_str().and_then(source_instead)
+            && !text.contains(&literal_mark(key))
+        {
             let place = position_prefix(document.place(&[key]));
             refused.push(format!(
                 "{place}`{key}`: mqctl does not expand references or variables here; delete \
-                 the line and add `credentials: {{{key}: {source}}}` to the profile"
+                 the line and add `credentials: {{{key}: {source}}}` to the profile, or end it \
+                 with `{}` if that's the real value",
+                literal_mark(key)
             ));
         }
     }
     if refused.is_empty() { Ok(()) } else { Err(refused.join("\n")) }
+}
+
+/// The comment on a secret that only looks like a variable. It names the key, because SOPS moves
+/// comments to a line of their own.
+fn literal_mark(key: &str) -> String {
+    format!("# literal {key}")
 }
 
 fn position_prefix(place: Option<yaml::Position>) -> String {
@@ -298,7 +308,13 @@ pub fn write_secrets(path: &Path, secrets: &SecretStore, kinds: &[SecretKind]) -
     for &kind in kinds {
         let secret = secrets.get(kind).ok_or_else(|| anyhow!("no {kind} to write"))?;
         // YAML accepts every JSON string, so the secret may contain any character.
-        new.extend([kind.key(), ": ", &secret.to_json(), "\n"]);
+        new.extend([kind.key(), ": ", &secret.to_json()]);
+
+        // New input has been checked by now, so such a secret is one that brokers already use.
+        if source_instead(secret.reveal()).is_some() {
+            new.extend([" ", &literal_mark(kind.key())]);
+        }
+        new.push('\n');
     }
 
     parse_file(&new).map_err(|reason| cannot_change(path, &reason))?;
@@ -378,6 +394,19 @@ mod tests {
                 secrets.get(name).unwrap().fingerprint()
             );
         }
+    }
+
+    #[test]
+    fn keeps_a_password_that_only_looks_like_a_variable() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("q.secrets.yaml");
+        let mut secrets = SecretStore::default();
+        secrets.insert(SecretKind::Password, Secret::new("$ECRET_2020").unwrap());
+
+        write_secrets(&path, &secrets, &[SecretKind::Password]).unwrap();
+        let read = read_file(&path).unwrap();
+        assert_eq!(read.get(SecretKind::Password).unwrap().reveal(), "$ECRET_2020");
+        assert!(parse_file("password: $ECRET_2020\n").is_err());
     }
 
     #[test]

@@ -52,10 +52,14 @@ pub(super) fn target_flags() -> String {
     TARGET_FLAGS.lock().unwrap_or_else(PoisonError::into_inner).clone()
 }
 
-/// This run's command line with `flag` removed, or `None` if the user didn't pass it.
+/// This run's command line with `flag` removed, or `None` if the user didn't pass it or the line
+/// may contain secrets.
 pub(crate) fn typed_without(flag: &str) -> Option<Command> {
     let mut args: Vec<String> =
         std::env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned()).collect();
+    if args.iter().any(|arg| arg.starts_with("--set")) {
+        return None;
+    }
     args.remove(args.iter().position(|arg| arg == flag)?);
 
     // The arguments already include any cluster selection flags.

@@ -36,7 +36,7 @@ const HELM: Flags = Flags {
                --untar --versions",
     before_value: "--api-versions --filter --history-max --kube-context --kube-version \
                    --kubeconfig --namespace --output --revision --set --set-json --show-only \
-                   --timeout --values --version",
+                   --timeout --untardir --values --version",
     joined: "--dry-run --server-side",
 };
 

@@ -158,6 +158,10 @@ fn status(cluster: &Cluster, pod: &str, input: &Value) -> Result<Value, Reply> {
     if status["cookie"] == "COOKIE" {
         status["cookie"] = hex::encode(Sha256::digest(decode("erlang-cookie"))).into();
     }
+    if input["details"] == json!(["applications", "listeners"]) && status["listeners"].is_null() {
+        let open = [5671, 5672, 15672, 15692].map(|port| json!({"port": port}));
+        status["listeners"] = json!({"open": open});
+    }
     if status["login"] == "LOGIN" {
         status["login"] = json!(
             input["password"].as_str().map(|password| password.as_bytes() == decode("password"))

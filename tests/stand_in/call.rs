@@ -10,8 +10,10 @@ use serde_json::Value;
 use crate::cluster::Cluster;
 
 /// Read-only helm, kubectl and git subcommands.
-const READING_VERBS: [&str; 9] =
-    ["list", "status", "history", "get", "logs", "version", "ls-files", "template", "show"];
+const READING_VERBS: [&str; 11] = [
+    "list", "status", "history", "get", "logs", "version", "ls-files", "template", "show", "pull",
+    "search",
+];
 
 /// Read-only broker functions. Any other function counts as a change.
 const READING_FUNCTIONS: &[&str] = &[
@@ -154,6 +156,11 @@ impl Call {
         line.contains("-mqctl-trial")
             || line.contains("mqctl/trial=")
             || self.stdin.contains(r#""mqctl/trial""#)
+    }
+
+    /// Whether the call renders the chart to find values that have no effect.
+    pub fn is_value_trial(&self) -> bool {
+        self.verb() == "template" && self.has("monitoring.coreos.com/v1/PodMonitor")
     }
 
     pub fn is_access_review(&self) -> bool {

@@ -1,5 +1,7 @@
 //! The helm subcommands.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
@@ -30,6 +32,10 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
         }
         ["get", ..] => file_or("manifest", ""),
         ["status", ..] => file_or("status", r#"{"version":2}"#),
+        ["search", ..] => Reply::success("[]\n"),
+        ["pull", ..] => Reply::default(),
+        ["template", "mqctl-values", ..] => parse_values(call),
+        ["template", ..] if call.is_value_trial() => echo_values(cluster, call),
         ["template", release, ..] => {
             let objects = OBJECTS.map(|(kind, suffix)| {
                 format!("---\nkind: {kind}\nmetadata:\n  name: {release}{suffix}\n")
@@ -63,6 +69,39 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
         }
         _ => return None,
     })
+}
+
+/// Stands in for the chart that prints its values. Only understands plain dotted keys in `--set`.
+fn parse_values(call: &Call) -> Reply {
+    let Ok(mut values) = serde_yaml::from_str::<Value>(&call.stdin) else {
+        return Reply::failure(format!("Error: failed to parse -: {}", call.stdin));
+    };
+
+    for pair in call.args.windows(2).filter(|pair| pair[0] == "--set") {
+        let (key, value) = pair[1].split_once('=').unwrap();
+        *key.split('.').fold(&mut values, |section, key| &mut section[key]) = value.into();
+    }
+    Reply::success(format!("values: {}\n", STANDARD.encode(values.to_string())))
+}
+
+/// Stands in for a chart that reads every value, except for those in `unread-values`.
+fn echo_values(cluster: &Cluster, call: &Call) -> Reply {
+    let mut values = call.input();
+    for pointer in cluster.in_world("unread-values").unwrap_or_default().split_whitespace() {
+        remove_value(&mut values, pointer);
+    }
+    Reply::success(format!("{values:#}\n"))
+}
+
+/// Also removes any mappings that are left empty.
+fn remove_value(values: &mut Value, pointer: &str) {
+    let Some((parent, key)) = pointer.rsplit_once('/') else { return };
+    let Some(Value::Object(section)) = values.pointer_mut(parent) else { return };
+
+    section.remove(key);
+    if section.is_empty() {
+        remove_value(values, parent);
+    }
 }
 
 /// Returns the file suffix `-next` if the call is about a migration's new release.

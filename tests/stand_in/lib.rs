@@ -17,6 +17,7 @@
 //! | `cluster/answer.POD`, `probe.POD`, `log.POD`, `previous.POD` | a broker's status, probe output and logs |
 //! | `cluster/helper-status.ORDINAL` | the status that a new helper pod gets |
 //! | `chart/` | what `helm upgrade` puts into the cluster |
+//! | `unread-values` | JSON pointers to the values that the chart ignores |
 //! | `deleted` | each object that kubectl was asked to delete |
 //! | `revisions` | the StatefulSets' pod template history |
 //! | `unforeseen` | calls that the stand-in doesn't recognize |

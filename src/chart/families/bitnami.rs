@@ -6,13 +6,14 @@ use serde_json::{Value, json};
 use super::ProfileField;
 use super::hints::{HintValues, LintFixes};
 use super::table::{
-    DefaultOverride, FamilySpec, ForceBoot, LIVENESS_DELAY, NEEDS_DEFAULT, NO_SECRET, NOTHING,
-    OWN_SECRET, OWN_VOLUMES, OverrideValue, PasswordRule, PluginFormat, RENAMES_NODES,
-    ShortcutValues, VolumePaths, ignored, key, repository, reserved,
+    DefaultOverride, ExistingSecret, FamilySpec, ForceBoot, LIVENESS_DELAY, NEEDS_DEFAULT,
+    NO_SECRET, OWN_SECRET, OWN_VOLUMES, OverrideValue, PasswordRule, PluginFormat, RENAMES_NODES,
+    ShortcutValues, VolumePaths, key, repository, reserved,
 };
 use super::translation::Rows;
 use super::translation::Rule::{Configuration, Line, To};
 use crate::chart::version::{ALL, NONE, VersionRange, before, between, from};
+use crate::system::secret::SecretKind;
 
 /// The versions whose liveness probe fails until the broker has booted. In all others it only
 /// checks that the Erlang VM is running.
@@ -26,14 +27,15 @@ const REPLACEABLE_LOGIN: VersionRange = from(11, 14, 4);
 const PROBE_LOGS_IN: [VersionRange; 3] =
     [before(7, 4, 4), between((10, 1, 14), (10, 2, 1)), from(11, 14, 4)];
 
-/// 9.0.0 renamed the keys whose rows use these two ranges.
+/// 9.0.0 renamed many keys.
 const OLD: VersionRange = before(9, 0, 0);
 const NEW: VersionRange = from(9, 0, 0);
 
 pub(super) const TABLE: FamilySpec = FamilySpec {
     name: "bitnami",
     known: between((7, 0, 0), (17, 0, 0)),
-    newest_checked: "16.0.16",
+    // 16.0.15 and 16.0.16 are in Git, but don't seem to have reached the public registry.
+    newest_checked: "16.0.14",
     older: "use the `stable` keys",
 
     repositories: &[
@@ -90,6 +92,20 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         runs_official_image: false,
     },
 
+    existing_secrets: &[
+        ExistingSecret {
+            kind: SecretKind::Password,
+            name: &["auth", "existingPasswordSecret"],
+            key: &["auth", "existingSecretPasswordKey"],
+            default_key: Some("rabbitmq-password"),
+        },
+        ExistingSecret {
+            kind: SecretKind::ErlangCookie,
+            name: &["auth", "existingErlangSecret"],
+            key: &["auth", "existingSecretErlangKey"],
+            default_key: Some("rabbitmq-erlang-cookie"),
+        },
+    ],
     passwords: &[
         unquoted_password(PROBE_LOGS_IN[0]),
         unquoted_password(PROBE_LOGS_IN[1]),
@@ -143,44 +159,11 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         reserved(from(12, 8, 0), &["auth", "existingSecretErlangKey"], OWN_SECRET),
         reserved(ALL, &["persistence", "existingClaim"], OWN_VOLUMES),
         reserved(from(10, 0, 0), &["image", "digest"], "put it in `image.tag` as TAG@sha256:…"),
-        reserved(from(8, 29, 0), &["persistence", "mountPath"], NEEDS_DEFAULT),
+        reserved(between((8, 29, 0), (12, 14, 0)), &["persistence", "mountPath"], NEEDS_DEFAULT),
         reserved(from(9, 0, 0), &["namespaceOverride"], "use `namespace`"),
         reserved(from(11, 2, 0), &["servicenameOverride"], RENAMES_NODES),
     ],
     defaults,
-    ignored: &[
-        ignored(before(15, 5, 0), &["usePasswordFiles"], NOTHING),
-        ignored(ALL, &["rabbitmq"], "auth"),
-        ignored(ALL, &["replicas"], "replicaCount"),
-        ignored(before(12, 7, 0), &["auth", "existingSecretPasswordKey"], NOTHING),
-        ignored(before(12, 8, 0), &["auth", "existingSecretErlangKey"], NOTHING),
-        ignored(before(10, 0, 0), &["image", "digest"], "image.tag"),
-        ignored(ALL, &["image", "imagePullPolicy"], "image.pullPolicy"),
-        ignored(ALL, &["imagePullSecrets"], "image.pullSecrets"),
-        ignored(ALL, &["forceBoot"], "clustering.forceBoot"),
-        ignored(ALL, &["definitions"], "loadDefinition"),
-        ignored(ALL, &["config"], "extraConfiguration"),
-        ignored(ALL, &["customConfig"], "extraConfiguration"),
-        ignored(ALL, &["customAdvancedConfig"], "advancedConfiguration"),
-        ignored(ALL, &["additionalPlugins"], "extraPlugins"),
-        ignored(ALL, &["env"], "extraEnvVars"),
-        ignored(ALL, &["rbacEnabled"], "rbac.create"),
-        ignored(ALL, &["podDisruptionBudget"], "pdb"),
-        ignored(NEW, &["persistence", "accessMode"], "persistence.accessModes"),
-        ignored(OLD, &["persistence", "accessModes"], "persistence.accessMode"),
-        ignored(NEW, &["updateStrategyType"], "updateStrategy.type"),
-        ignored(OLD, &["updateStrategy"], "updateStrategyType"),
-        ignored(NEW, &["service", "port"], "service.ports.amqp"),
-        ignored(OLD, &["service", "ports"], "service.port"),
-        ignored(NEW, &["service", "nodePort"], "service.nodePorts.amqp"),
-        ignored(OLD, &["service", "nodePorts"], "service.nodePort"),
-        ignored(NEW, &["service", "managerNodePort"], "service.nodePorts.manager"),
-        ignored(before(8, 27, 0), &["service", "epmdPortEnabled"], NOTHING),
-        ignored(before(8, 27, 0), &["service", "distPortEnabled"], NOTHING),
-        ignored(before(8, 2, 0), &["terminationGracePeriodSeconds"], NOTHING),
-        ignored(before(12, 5, 0), &["persistentVolumeClaimRetentionPolicy"], NOTHING),
-        ignored(before(12, 11, 0), &["resourcesPreset"], "resources"),
-    ],
 
     hints: HintValues {
         user: &["containerSecurityContext"],

@@ -7,16 +7,14 @@ use serde_json::{Value, json};
 use super::ProfileField;
 use super::hints::{HintValues, LintFixes};
 use super::table::{
-    DefaultOverride, FamilySpec, ForceBoot, LIVENESS_DELAY, NEEDS_DEFAULT, NO_SECRET, NOTHING,
-    OWN_SECRET, OWN_VOLUMES, OverrideValue, PluginFormat, RENAMES_NODES, ShortcutValues,
-    VolumePaths, ignored, key, repository, reserved,
+    DefaultOverride, ExistingSecret, FamilySpec, ForceBoot, LIVENESS_DELAY, NEEDS_DEFAULT,
+    NO_SECRET, OWN_SECRET, OWN_VOLUMES, OverrideValue, PluginFormat, RENAMES_NODES, ShortcutValues,
+    VolumePaths, key, repository, reserved,
 };
 use super::translation::Rows;
 use super::translation::Rule::{Configuration, Line, To};
-use crate::chart::version::{ALL, NONE, VersionRange, before, between, from};
-
-/// The versions whose keys were verified. Later ones may add support for keys that these ignore.
-const CHECKED: VersionRange = before(0, 22, 0);
+use crate::chart::version::{ALL, NONE, before, between, from};
+use crate::system::secret::SecretKind;
 
 pub(super) const TABLE: FamilySpec = FamilySpec {
     name: "cloudpirates",
@@ -64,6 +62,20 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         runs_official_image: true,
     },
 
+    existing_secrets: &[
+        ExistingSecret {
+            kind: SecretKind::Password,
+            name: &["auth", "existingSecret"],
+            key: &["auth", "existingPasswordKey"],
+            default_key: Some("password"),
+        },
+        ExistingSecret {
+            kind: SecretKind::ErlangCookie,
+            name: &["auth", "existingSecret"],
+            key: &["auth", "existingErlangCookieKey"],
+            default_key: Some("erlang-cookie"),
+        },
+    ],
     passwords: &[],
     force_boot: ForceBoot::Useless("has no force boot setting"),
     publishes_unready: ALL,
@@ -118,39 +130,6 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         reserved(ALL, &["namespaceOverride"], "use `namespace`"),
     ],
     defaults,
-    ignored: &[
-        ignored(ALL, &["rabbitmq"], "auth"),
-        ignored(ALL, &["replicas"], "replicaCount"),
-        ignored(ALL, &["clustering"], "peerDiscoveryK8sPlugin"),
-        ignored(CHECKED, &["forceBoot"], NOTHING),
-        ignored(CHECKED, &["auth", "tls"], NOTHING),
-        ignored(ALL, &["global", "storageClass"], "persistence.storageClass"),
-        ignored(ALL, &["imagePullSecrets"], "image.pullSecrets"),
-        ignored(ALL, &["loadDefinition"], "definitions"),
-        ignored(ALL, &["extraConfiguration"], "config.extraConfiguration"),
-        ignored(ALL, &["customConfig"], "config.extraConfiguration"),
-        ignored(ALL, &["advancedConfiguration"], "config.advancedConfiguration"),
-        ignored(ALL, &["extraPlugins"], "additionalPlugins"),
-        ignored(ALL, &["plugins"], "additionalPlugins"),
-        ignored(from(0, 7, 0), &["env"], "extraEnvVars"),
-        ignored(from(0, 7, 0), &["extraEnv"], "extraEnvVars"),
-        ignored(before(0, 7, 0), &["extraEnvVars"], "extraEnv"),
-        ignored(ALL, &["image", "pullPolicy"], "image.imagePullPolicy"),
-        ignored(ALL, &["persistence", "accessMode"], "persistence.accessModes"),
-        ignored(CHECKED, &["terminationGracePeriodSeconds"], NOTHING),
-        ignored(CHECKED, &["updateStrategy"], NOTHING),
-        ignored(CHECKED, &["updateStrategyType"], NOTHING),
-        ignored(ALL, &["startupProbe"], "livenessProbe"),
-        ignored(CHECKED, &["service", "loadBalancerIP"], NOTHING),
-        ignored(CHECKED, &["service", "loadBalancerSourceRanges"], NOTHING),
-        ignored(CHECKED, &["service", "nodePort"], NOTHING),
-        ignored(CHECKED, &["service", "managerNodePort"], NOTHING),
-        ignored(CHECKED, &["service", "epmdPortEnabled"], NOTHING),
-        ignored(CHECKED, &["service", "distPortEnabled"], NOTHING),
-        ignored(ALL, &["rbacEnabled"], "rbac.create"),
-        ignored(ALL, &["podDisruptionBudget"], "pdb"),
-        ignored(ALL, &["resourcesPreset"], "resources"),
-    ],
 
     hints: HintValues {
         user: &["containerSecurityContext"],

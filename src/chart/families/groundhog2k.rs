@@ -7,13 +7,14 @@ use serde_json::{Value, json};
 use super::ProfileField;
 use super::hints::{HintValues, LintFixes};
 use super::table::{
-    DefaultOverride, FamilySpec, ForceBoot, NEEDS_DEFAULT, NO_SECRET, NOTHING, OWN_VOLUMES,
-    OverrideValue, PluginFormat, RENAMES_NODES, ShortcutValues, VolumePaths, ignored, key,
-    repository, reserved,
+    DefaultOverride, ExistingSecret, FamilySpec, ForceBoot, NEEDS_DEFAULT, NO_SECRET, OWN_VOLUMES,
+    OverrideValue, PluginFormat, RENAMES_NODES, ShortcutValues, VolumePaths, key, repository,
+    reserved,
 };
 use super::translation::Rows;
 use super::translation::Rule::{Configuration, Line, To};
 use crate::chart::version::{ALL, NONE, between};
+use crate::system::secret::SecretKind;
 
 pub(super) const TABLE: FamilySpec = FamilySpec {
     name: "groundhog2k",
@@ -62,6 +63,20 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         runs_official_image: true,
     },
 
+    existing_secrets: &[
+        ExistingSecret {
+            kind: SecretKind::Password,
+            name: &["authentication", "existingSecret"],
+            key: &["authentication", "password", "secretKey"],
+            default_key: None,
+        },
+        ExistingSecret {
+            kind: SecretKind::ErlangCookie,
+            name: &["authentication", "existingSecret"],
+            key: &["authentication", "erlangCookie", "secretKey"],
+            default_key: None,
+        },
+    ],
     passwords: &[],
     force_boot: ForceBoot::Useless(
         "force-boots from a postStart hook, which runs too late and kills the pod if it fails",
@@ -113,35 +128,6 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         reserved(ALL, &["clustering", "useLongName"], RENAMES_NODES),
     ],
     defaults,
-    ignored: &[
-        ignored(ALL, &["rabbitmq"], "authentication"),
-        ignored(ALL, &["auth"], "authentication"),
-        ignored(ALL, &["replicas"], "replicaCount"),
-        ignored(ALL, &["persistence"], "storage"),
-        ignored(ALL, &["global", "storageClass"], "storage.className"),
-        ignored(ALL, &["image", "imagePullPolicy"], "image.pullPolicy"),
-        ignored(ALL, &["image", "pullSecrets"], "imagePullSecrets"),
-        ignored(ALL, &["forceBoot"], "clustering.forceBoot"),
-        ignored(ALL, &["loadDefinition"], "extraSecrets"),
-        ignored(ALL, &["definitions"], "extraSecrets"),
-        ignored(ALL, &["extraConfiguration"], "customConfig"),
-        ignored(ALL, &["config"], "customConfig"),
-        ignored(ALL, &["advancedConfiguration"], "customAdvancedConfig"),
-        ignored(ALL, &["extraPlugins"], "plugins"),
-        ignored(ALL, &["additionalPlugins"], "plugins"),
-        ignored(ALL, &["extraEnvVars"], "env"),
-        ignored(ALL, &["updateStrategy"], "updateStrategyType"),
-        ignored(ALL, &["service", "nodePort"], "service.amqp.nodePort"),
-        ignored(ALL, &["service", "nodePorts"], "service.amqp.nodePort"),
-        ignored(ALL, &["service", "managerNodePort"], "service.mgmt.nodePort"),
-        ignored(ALL, &["service", "epmdPortEnabled"], NOTHING),
-        ignored(ALL, &["service", "distPortEnabled"], NOTHING),
-        ignored(ALL, &["rbacEnabled"], "rbac.create"),
-        ignored(ALL, &["pdb"], "podDisruptionBudget"),
-        ignored(ALL, &["persistentVolumeClaimRetentionPolicy"], NOTHING),
-        ignored(ALL, &["peerDiscoveryK8sPlugin"], "k8sPeerDiscoveryPlugin"),
-        ignored(ALL, &["resourcesPreset"], "resources"),
-    ],
 
     hints: HintValues {
         user: &["securityContext"],

@@ -7,7 +7,7 @@ use strum::VariantArray;
 use super::default_values::{find, set};
 use super::version::Version;
 use crate::system::yaml::sanitize;
-use table::FamilySpec;
+use table::{FamilySpec, NO_SECRET};
 
 pub use profile_field::ProfileField;
 
@@ -110,6 +110,16 @@ impl ChartFamily {
             !is_publisher(&detected) && Self::ALL.iter().any(is_publisher);
 
         (!names_another_publisher).then_some(detected)
+    }
+
+    /// The profile field that takes the place of this value, in whichever family has it.
+    pub(crate) fn field_for_value(path: &[&str]) -> Option<&'static str> {
+        Self::ALL.into_iter().map(Self::table).find_map(|table| {
+            if table.reserved.iter().any(|row| row.path == path && row.why == NO_SECRET) {
+                return Some(ProfileField::Secret.field());
+            }
+            table.mapped.iter().find(|row| row.path == path).map(|row| row.field.field())
+        })
     }
 
     /// The values that select a different image repository, such as `docker.io/library/rabbitmq`.

@@ -1,6 +1,5 @@
 //! Checks the family tables against `tests/charts/dialect-rows`, which was verified with Helm. The
-//! charts must read every key that mqctl sets, reserves or recommends, and mqctl must reject every
-//! key that they ignore.
+//! charts must read every key that mqctl sets, reserves or recommends.
 
 use super::ChartFamily;
 use super::table::{ForceBoot, Path};
@@ -139,45 +138,6 @@ fn all_used_keys_have_an_effect() {
             });
             assert!(is_recorded, "{family:?}: no row shows what {path:?} does");
         }
-    }
-}
-
-#[test]
-fn rejects_all_keys_that_a_chart_ignores() {
-    for row in rows().iter().filter(|row| !row.is_read) {
-        let refused = row.family.table().refused(row.version).any(|(path, _)| row.has_key(path));
-        assert!(refused, "{row:?} was accepted");
-    }
-}
-
-#[test]
-fn rejected_keys_were_recorded_as_ignored() {
-    let rows = rows();
-    for family in ChartFamily::ALL {
-        for ignored in family.table().ignored {
-            let applies =
-                |row: &&Row| row.family == family && ignored.versions.contains(row.version);
-            let seen = |row: &Row| !row.is_read && row.has_key(ignored.path);
-            assert!(
-                rows.iter().filter(applies).any(seen),
-                "{family:?}: no row shows that {:?} is ignored",
-                ignored.path
-            );
-
-            let instead: Vec<&str> = ignored.instead.split('.').collect();
-            let read = |row: &Row| row.is_read && row.has_key(&instead);
-            let advised = ignored.instead.is_empty() || rows.iter().filter(applies).any(read);
-            assert!(advised, "{family:?}: no row shows what {} does", ignored.instead);
-        }
-    }
-}
-
-/// mqctl may reject such a key, but must not say that the chart ignores it.
-#[test]
-fn keys_with_an_effect_are_rejected_only_for_other_reasons() {
-    for row in rows().iter().filter(|row| row.is_read) {
-        let ignored = row.family.table().ignored(row.version).any(|path| row.has_key(path));
-        assert!(!ignored, "{row:?} has an effect, but is rejected as ignored");
     }
 }
 

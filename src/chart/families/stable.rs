@@ -7,13 +7,14 @@ use serde_json::{Value, json};
 use super::ProfileField;
 use super::hints::{HintValues, LintFixes};
 use super::table::{
-    DefaultOverride, FamilySpec, ForceBoot, LIVENESS_DELAY, NEEDS_DEFAULT, NO_SECRET, NOTHING,
-    OWN_VOLUMES, PasswordRule, PluginFormat, ShortcutValues, VolumePaths, ignored, key, repository,
-    reserved,
+    DefaultOverride, ExistingSecret, FamilySpec, ForceBoot, LIVENESS_DELAY, NEEDS_DEFAULT,
+    NO_SECRET, OWN_VOLUMES, PasswordRule, PluginFormat, ShortcutValues, VolumePaths, key,
+    repository, reserved,
 };
 use super::translation::Rows;
 use super::translation::Rule::{Configuration, To};
 use crate::chart::version::{ALL, NONE, before, between};
+use crate::system::secret::SecretKind;
 
 pub(super) const TABLE: FamilySpec = FamilySpec {
     name: "stable",
@@ -63,6 +64,20 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         runs_official_image: false,
     },
 
+    existing_secrets: &[
+        ExistingSecret {
+            kind: SecretKind::Password,
+            name: &["rabbitmq", "existingPasswordSecret"],
+            key: &[],
+            default_key: Some("rabbitmq-password"),
+        },
+        ExistingSecret {
+            kind: SecretKind::ErlangCookie,
+            name: &["rabbitmq", "existingErlangSecret"],
+            key: &[],
+            default_key: Some("rabbitmq-erlang-cookie"),
+        },
+    ],
     passwords: &[PasswordRule {
         versions: ALL,
         fits: is_url_safe,
@@ -94,32 +109,6 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         reserved(ALL, &["persistence", "path"], NEEDS_DEFAULT),
     ],
     defaults,
-    ignored: &[
-        ignored(ALL, &["auth"], "rabbitmq"),
-        ignored(ALL, &["replicaCount"], "replicas"),
-        ignored(ALL, &["clustering"], "rabbitmq.clustering"),
-        ignored(ALL, &["clusterDomain"], "rabbitmq.clustering.k8s_domain"),
-        ignored(ALL, &["rabbitmq", "existingSecretPasswordKey"], NOTHING),
-        ignored(ALL, &["rabbitmq", "existingSecretErlangKey"], NOTHING),
-        ignored(ALL, &["image", "imagePullPolicy"], "image.pullPolicy"),
-        ignored(ALL, &["imagePullSecrets"], "image.pullSecrets"),
-        ignored(ALL, &["loadDefinition"], "rabbitmq.loadDefinition"),
-        ignored(ALL, &["extraConfiguration"], "rabbitmq.extraConfiguration"),
-        ignored(ALL, &["advancedConfiguration"], "rabbitmq.advancedConfiguration"),
-        ignored(ALL, &["extraPlugins"], "rabbitmq.extraPlugins"),
-        ignored(ALL, &["extraEnvVars"], "rabbitmq.env"),
-        ignored(ALL, &["updateStrategyType"], "updateStrategy.type"),
-        ignored(ALL, &["persistence", "accessModes"], "persistence.accessMode"),
-        ignored(ALL, &["service", "nodePorts"], "service.nodePort"),
-        ignored(ALL, &["service", "managerNodePort"], NOTHING),
-        ignored(ALL, &["service", "epmdPortEnabled"], NOTHING),
-        ignored(ALL, &["service", "distPortEnabled"], NOTHING),
-        ignored(ALL, &["rbac"], "rbacEnabled"),
-        ignored(ALL, &["pdb"], "podDisruptionBudget"),
-        ignored(ALL, &["terminationGracePeriodSeconds"], NOTHING),
-        ignored(ALL, &["persistentVolumeClaimRetentionPolicy"], NOTHING),
-        ignored(ALL, &["resourcesPreset"], "resources"),
-    ],
 
     hints: HintValues {
         user: &["securityContext"],

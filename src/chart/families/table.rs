@@ -1,16 +1,12 @@
 //! The table that describes a chart family. Version-specific rows carry a version range.
 
-use std::fmt;
-
 use serde_json::Value;
 
 use super::hints::HintValues;
 use super::translation::Rows;
 use super::{BUILTIN, ChartFamily, ProfileField};
 use crate::chart::version::{Version, VersionRange};
-
-/// Marks an [`IgnoredValue`] that has no replacement.
-pub(crate) const NOTHING: &str = "";
+use crate::system::secret::SecretKind;
 
 /// Why the profile's values must not contain a secret.
 pub(crate) const NO_SECRET: &str = "a profile must not contain secrets; use `credentials`";
@@ -43,8 +39,7 @@ pub(crate) struct FamilySpec {
     pub(crate) name: &'static str,
     /// The versions that the table covers.
     pub(crate) known: VersionRange,
-    /// The version that all unversioned facts were taken from. The family's imitation test chart
-    /// uses the same version.
+    /// The newest published version that the table is known to fit. New profiles use it by default.
     pub(crate) newest_checked: &'static str,
     /// Why older versions are rejected. Completes the sentence "older versions …".
     pub(crate) older: &'static str,
@@ -74,6 +69,7 @@ pub(crate) struct FamilySpec {
     pub(crate) mapped: &'static [ValueMapping],
     pub(crate) shortcuts: ShortcutValues,
 
+    pub(crate) existing_secrets: &'static [ExistingSecret],
     /// Restrictions on the characters in a password, if any.
     pub(crate) passwords: &'static [PasswordRule],
     pub(crate) force_boot: ForceBoot,
@@ -104,7 +100,6 @@ pub(crate) struct FamilySpec {
     /// The non-empty defaults of the mapped and reserved values, used when mqctl hasn't read
     /// values.yaml. Takes the volume's mount path.
     pub(crate) defaults: fn(&str) -> Value,
-    pub(crate) ignored: &'static [IgnoredValue],
 
     pub(crate) hints: HintValues,
     pub(crate) translation: Rows,
@@ -123,19 +118,10 @@ impl FamilySpec {
         matching.unwrap_or(&self.volume_paths[self.volume_paths.len() - 1])
     }
 
-    /// The values that a chart of this version accepts but ignores.
-    pub(crate) fn ignored(&self, version: Version) -> impl Iterator<Item = Path> {
-        self.ignored.iter().filter(move |row| row.versions.contains(version)).map(|row| row.path)
-    }
-
     /// The paths that aren't allowed in the profile's `values:`, and why.
     pub(crate) fn refused(&self, version: Version) -> impl Iterator<Item = (Path, String)> {
         let reserved = self.reserved.iter().filter(move |row| row.versions.contains(version));
-        let ignored = self.ignored.iter().filter(move |row| row.versions.contains(version));
-
-        reserved
-            .map(|row| (row.path, row.why.to_owned()))
-            .chain(ignored.map(|row| (row.path, row.to_string())))
+        reserved.map(|row| (row.path, row.why.to_owned()))
     }
 }
 
@@ -207,6 +193,32 @@ pub(crate) const BUILTIN_SHORTCUTS: ShortcutValues = ShortcutValues {
     runs_official_image: true,
 };
 
+/// The values that point a chart to a credential in the user's own Secret.
+#[derive(Debug)]
+pub(crate) struct ExistingSecret {
+    pub(crate) kind: SecretKind,
+    pub(crate) name: Path,
+    /// Empty if no value selects the key.
+    pub(crate) key: Path,
+    /// The key that the chart falls back to.
+    pub(crate) default_key: Option<&'static str>,
+}
+
+pub(crate) const BUILTIN_SECRETS: &[ExistingSecret] = &[
+    ExistingSecret {
+        kind: SecretKind::Password,
+        name: &["credentials", "existingSecret"],
+        key: &["credentials", "passwordKey"],
+        default_key: None,
+    },
+    ExistingSecret {
+        kind: SecretKind::ErlangCookie,
+        name: &["credentials", "existingSecret"],
+        key: &["credentials", "erlangCookieKey"],
+        default_key: None,
+    },
+];
+
 /// A restriction on passwords, for charts that don't quote them.
 #[derive(Debug)]
 pub(crate) struct PasswordRule {
@@ -264,24 +276,6 @@ pub(crate) struct ReservedValue {
     pub(crate) why: &'static str,
 }
 
-/// A value from another version or family that these versions silently ignore.
-#[derive(Debug)]
-pub(crate) struct IgnoredValue {
-    pub(crate) versions: VersionRange,
-    pub(crate) path: Path,
-    /// The value that they read instead, or [`NOTHING`].
-    pub(crate) instead: &'static str,
-}
-
-impl fmt::Display for IgnoredValue {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.instead {
-            NOTHING => f.write_str("this chart ignores this key and has no equivalent"),
-            key => write!(f, "this chart ignores this key; use `{key}`"),
-        }
-    }
-}
-
 // These constructors keep each table row on one line.
 
 pub(crate) const fn repository(versions: VersionRange, name: &'static str) -> Repository {
@@ -298,12 +292,4 @@ pub(crate) const fn reserved(
     why: &'static str,
 ) -> ReservedValue {
     ReservedValue { versions, path, why }
-}
-
-pub(crate) const fn ignored(
-    versions: VersionRange,
-    path: Path,
-    instead: &'static str,
-) -> IgnoredValue {
-    IgnoredValue { versions, path, instead }
 }

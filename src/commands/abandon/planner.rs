@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::context::operation::OperationKind;
 use crate::engine::lease::WaitForHolderToStop;
-use crate::engine::{Condition, LeaseRequest, Plan, Step, Verb};
+use crate::engine::{Condition, Danger, LeaseRequest, Plan, Step, Verb};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
@@ -46,8 +46,13 @@ pub(super) fn replace_journal(live: &Live, problem: &Problem) -> Plan {
 
     let mut steps = Vec::from_iter(remove_lock(live));
     steps.push(
-        Step::destroys(Verb::REPLACE, "the journal", format!("it {problem}"))
-            .effects(["The history will be lost, and an interrupted operation can't be resumed"]),
+        Step::destroys(
+            Danger::DiscardsJournal,
+            Verb::REPLACE,
+            "the journal",
+            format!("it {problem}"),
+        )
+        .effects(["The history will be lost, and an interrupted operation can't be resumed"]),
     );
 
     let journal = live.stored_journal.with_content(Journal::default());

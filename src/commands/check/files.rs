@@ -7,13 +7,16 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::CheckArgs;
+use super::rendering::RenderingCheck;
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::context::Context;
 use crate::definitions::{CheckedDefinitions, DefinitionsFile};
+use crate::diagnosis::dead_values::{self, DeadValue};
+use crate::diagnosis::lint;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::credentials::{self, SourceCheck};
-use crate::profile::{self, LoadError, Profile, secret_variables};
+use crate::profile::{self, LoadError, Profile, secret_variables, unexpanded};
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::system::yaml::Diagnostic;
 use crate::system::{git, process, secrets_file, sops};
@@ -23,15 +26,30 @@ use crate::ui::output;
 use crate::ui::page::{Page, Table};
 use crate::ui::prompt::Interactivity;
 
-/// Combines all problems in the profile's files into one error.
-pub(super) fn find_errors(path: &Path, args: &CheckArgs, context: &Context) -> Option<Failure> {
-    ProfileCheck::new(path.to_owned(), args, context).failure()
+/// Checks the files of a profile whose chart has been read, and warns about its dead values.
+///
+/// # Errors
+/// Combines all problems in the files.
+pub(super) fn require_valid(profile: &Profile, args: &CheckArgs, context: &Context) -> Result<()> {
+    let check = ProfileCheck::new(profile.path.clone(), args, context);
+    if let Some(failure) = check.failure() {
+        return Err(failure.into());
+    }
+
+    let dead = dead_values::find(&context.tools, profile, &check.secrets?);
+    dead_values::warnings(profile, &dead).into_iter().for_each(output::print_warning);
+    Ok(())
 }
 
 /// `mqctl check --offline`
 pub(super) fn run(args: &CheckArgs, context: &Context) -> Result<ExitCode> {
     let path = context.profile_path(args.name.as_deref())?;
-    let check = ProfileCheck::new(path, args, context);
+    let mut check = ProfileCheck::new(path, args, context);
+    check.dead_values = check.find_dead_values(context);
+    if let Ok(profile) = &check.profile {
+        check.rendering = RenderingCheck::run(context, profile)?;
+    }
+    context.stop_if_interrupted()?;
     let failure = check.failure();
 
     if context.json() {
@@ -41,6 +59,10 @@ pub(super) fn run(args: &CheckArgs, context: &Context) -> Result<ExitCode> {
     }
     for warning in check.warnings() {
         output::print_warning(warning);
+    }
+    for risk in &check.rendering.risks {
+        output::print_warning(format!("{}: {}", risk.code.as_str(), risk.title));
+        output::print_hint(Text::from(&risk.fix));
     }
 
     match failure {
@@ -60,6 +82,8 @@ struct ProfileCheck {
     definitions: Option<(PathBuf, Result<CheckedDefinitions, Failure>)>,
     /// Whether Git tracks the secrets file. `None` without Git or outside a repository.
     is_tracked: Option<bool>,
+    rendering: RenderingCheck,
+    dead_values: Vec<DeadValue>,
 }
 
 /// Something that makes the check fail.
@@ -96,7 +120,36 @@ impl ProfileCheck {
         let is_tracked = git::is_tracked(tools.run(&git::tracked(&secrets_path)))
             .filter(|_| !sops::is_encrypted(&secrets_path));
 
-        Self { path, profile, secrets_path, secrets, sources, definitions, is_tracked }
+        let dead_values = Vec::new();
+        Self {
+            path,
+            profile,
+            secrets_path,
+            secrets,
+            sources,
+            definitions,
+            is_tracked,
+            rendering: RenderingCheck::default(),
+            dead_values,
+        }
+    }
+
+    /// Only this check needs a remote chart's files, so failing to get them is just a warning.
+    fn find_dead_values(&self, context: &Context) -> Vec<DeadValue> {
+        let (Ok(profile), Ok(secrets)) = (&self.profile, &self.secrets) else { return Vec::new() };
+        if dead_values::chart_to_check(profile).is_none() {
+            return Vec::new();
+        }
+
+        let lookup = ChartLookup {
+            tools: &context.tools,
+            interactivity: Interactivity::NonInteractive,
+            policy: LookupPolicy::IfReachable,
+        };
+        match profile::load_with(&self.path, &|request| lookup.metadata(request)) {
+            Ok(profile) => dead_values::find(&context.tools, &profile, secrets),
+            Err(error) => vec![DeadValue::unchecked(&error.to_string())],
+        }
     }
 
     /// All problems in one error.
@@ -130,6 +183,9 @@ impl ProfileCheck {
         }
 
         problems.extend(self.definitions_problem());
+        for Failure { message, hints, .. } in &self.rendering.refusals {
+            problems.push(Problem { message: message.clone(), hint: hints.first().cloned() });
+        }
         for message in self.sources.iter().filter_map(source_error) {
             problems.push(Problem { message, hint: None });
         }
@@ -161,13 +217,19 @@ impl ProfileCheck {
             Err(_) => &[],
         };
 
-        let mut lines: Vec<String> = warnings
-            .iter()
+        let mut lines: Vec<String> = lint::remaining_warnings(warnings, &self.rendering.risks)
             .map(|warning| format!("`{}`: {}", warning.path, warning.text))
             .collect();
+        if let Ok(profile) = &self.profile {
+            lines.extend(dead_values::warnings(profile, &self.dead_values));
+        }
         if let Some((_, definitions)) = self.checked_definitions() {
             lines.extend(definitions.warnings());
         }
+        if let (Ok(profile), Ok(secrets)) = (&self.profile, &self.secrets) {
+            lines.extend(unexpanded::in_secret_values(profile, &secrets.values));
+        }
+        lines.extend(self.rendering.warning());
         lines
     }
 
@@ -205,13 +267,23 @@ impl ProfileCheck {
     }
 
     fn document(&self) -> ProfileCheckDocument<'_> {
+        let closed_port = |refusal: &Failure| ProfileError {
+            position: None,
+            path: "expose.ports",
+            message: refusal.message.clone(),
+        };
         let errors = match &self.profile {
             Err(LoadError::Invalid(error)) => error.errors.iter().map(ProfileError::from).collect(),
             Err(LoadError::ChartLookup(error)) => {
                 vec![ProfileError { position: None, path: "chart.ref", message: error.to_string() }]
             }
-            _ => Vec::new(),
+            _ => self.rendering.refusals.iter().map(closed_port).collect(),
         };
+        let risks = self
+            .rendering
+            .risks
+            .iter()
+            .map(|risk| format!("{}: {}; fix: {}", risk.code.as_str(), risk.title, risk.fix));
         let definitions = self.definitions.as_ref().map(|(path, checked)| DefinitionsFileCheck {
             path,
             contents: checked.as_ref().ok().map(CheckedDefinitions::summary),
@@ -229,7 +301,7 @@ impl ProfileCheck {
             ok: self.failure().is_none(),
             path: &self.path,
             errors,
-            warnings: self.warnings(),
+            warnings: self.warnings().into_iter().chain(risks).collect(),
             definitions,
             sources: sources.collect(),
             secrets_file: SecretsFileCheck {

@@ -23,6 +23,7 @@ use crate::live::preview::profile_objects::{self, ObjectSource};
 use crate::live::references::{self, Planned};
 use crate::live::state::{ClusterState, Existence};
 use crate::operations::deploy::preconditions;
+use crate::operations::expose::closed_ports;
 use crate::profile::{self, Release, draft};
 use crate::text::{Text, mqctl, text};
 use crate::ui::output;
@@ -32,6 +33,7 @@ use page::{CheckOutcome, CheckReport, Checks};
 pub(crate) mod files;
 pub(crate) mod page;
 mod production;
+mod rendering;
 
 /// Check the profile, tools, permissions and storage
 ///
@@ -81,11 +83,15 @@ pub(crate) fn run(args: &CheckArgs, context: &Context) -> Result<ExitCode> {
         context.release(draft::default_profile()?)?
     };
 
-    if has_profile && let Some(failure) = files::find_errors(&release.profile.path, args, context) {
-        return Err(failure.into());
+    if has_profile {
+        files::require_valid(&release.profile, args, context)?;
     }
 
     let (checks, objects) = run_checks(context, &mut release)?;
+    if let Some(closed) = closed_ports::predict(&release, &objects).first() {
+        return Err(closed.refusal(&release.profile).into());
+    }
+
     let report = CheckReport {
         target: &release.target,
         profile: has_profile.then_some(release.profile.name.as_str()),

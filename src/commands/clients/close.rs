@@ -7,7 +7,7 @@ use anyhow::Result;
 use clap::{ArgGroup, Args};
 
 use crate::context::Context;
-use crate::engine::{Plan, Step, Verb};
+use crate::engine::{Danger, Plan, Step, Verb};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::applications::Applications;
@@ -133,14 +133,12 @@ fn plan(
     let mut effects =
         shortened(cut_off.iter().map(|client| text!["Will disconnect ", client]).collect());
     let (losses, redeliveries) = effects_on_messages(traffic, clients);
-    let deletes_nothing = losses.is_empty();
+    let danger = if losses.is_empty() { Danger::DisconnectsClients } else { Danger::DeletesData };
     effects.extend(losses.into_iter().chain(redeliveries));
 
-    let mut step = Step::destroys(Verb::CLOSE, "connections", count(connections, "connection"))
-        .effects(effects);
-    if deletes_nothing {
-        step = step.because("this disconnects clients");
-    }
+    let mut step =
+        Step::destroys(danger, Verb::CLOSE, "connections", count(connections, "connection"))
+            .effects(effects);
 
     let close = connections::close(clients, "closed by `mqctl clients close`");
     for pod in &applications.brokers {

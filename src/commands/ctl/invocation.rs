@@ -1,6 +1,6 @@
 //! Parses the arguments after `--` to decide which tool to run and what confirmation it needs.
 
-use crate::engine::Impact;
+use crate::engine::{Danger, Impact};
 use crate::error::{ErrorKind, Failure};
 use crate::system::secret::detector::contains_secret;
 use crate::text::Command;
@@ -77,10 +77,15 @@ impl<'a> Invocation<'a> {
             // Only exports to stdout count, since a path could overwrite one of the broker's files.
             [] | [_, "--help"] | ["export_definitions", "-", ..] => Impact::ReadOnly,
             // After an unknown option, there's no telling which argument is the command.
-            [option, _, ..] if option.starts_with('-') => Impact::Destructive,
+            [option, _, ..] if option.starts_with('-') => {
+                Impact::Destructive(Danger::UnknownCommand)
+            }
             [command, ..] if matches_any(READS, command) => Impact::ReadOnly,
             [command, ..] if matches_any(HARMLESS_CHANGES, command) => Impact::Modifying,
-            _ => Impact::Destructive,
+            ["change_password" | "clear_password", ..] => {
+                Impact::Destructive(Danger::LocksClientsOut)
+            }
+            _ => Impact::Destructive(Danger::UnknownCommand),
         }
     }
 }

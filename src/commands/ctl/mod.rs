@@ -142,15 +142,11 @@ fn not_running(release: &Release, message: String) -> anyhow::Error {
 fn step(invocation: &Invocation<'_>, pod: &str) -> Step {
     let impact = invocation.impact();
     let mut effects = vec![format!("{pod}: {}", invocation.command())];
-    if impact == Impact::Destructive {
+    if impact.is_destructive() {
         effects.push("This command may lose messages or disconnect clients".into());
     }
 
-    let reason = match invocation.command_name() {
-        Some("change_password" | "clear_password") => "this can lock clients out",
-        _ => "this may lose messages or disconnect clients",
-    };
-    Step::new(impact, Verb::RUN, invocation.tool, "").listed().because(reason).effects(effects)
+    Step::new(impact, Verb::RUN, invocation.tool, "").listed().effects(effects)
 }
 
 fn exec(target: &Target, pod: &str, invocation: &Invocation<'_>, limit: Duration) -> Op {

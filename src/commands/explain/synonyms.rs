@@ -198,7 +198,13 @@ pub(crate) fn suggest_for_flag(error: &clap::Error) -> Option<clap::Error> {
         return Some(clap::Error::raw(ErrorKind::UnknownArgument, message));
     }
 
+    let is_init = command == "init";
     let (advice, topic) = match flag.as_str() {
+        "--set-file" | "--set-json" | "--set-literal" if is_init => {
+            ("put this value in a file for --values, or use --set-string", "init")
+        }
+        "--version" if is_init => ("use --chart-version, or --image-tag for RabbitMQ", "init"),
+        "--repo" if is_init => ("run `helm repo add` first, and use --chart REPO/CHART", "init"),
         "--set" | "--set-string" | "--set-file" | "--set-json" | "--set-literal" | "--values"
         | "-f" | "--reuse-values" | "--reset-values" => {
             ("chart values go under `values:` in profiles/NAME.yaml", "profile")

@@ -4,20 +4,22 @@ use std::path::Path;
 
 use anyhow::Result;
 
-use super::draft_with;
+use super::{InitArgs, draft_with};
+use crate::chart::families::BUILTIN;
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::chart::{
-    self, ChartFamily, ChartLocation, ChartMetadata, ChartRequest, EmbeddedChart, LookupError,
+    self, ChartFamily, ChartLocation, ChartMetadata, ChartRef, ChartRequest, EmbeddedChart,
+    LookupError,
 };
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::profile::draft::{InitAnswers, InitField, ProfileDraft};
-use crate::profile::{Image, relative_to_profile};
+use crate::profile::{Image, Profile, Release, relative_to_profile};
 use crate::rabbitmq::versions::{OLDEST_TESTED, Series};
 use crate::ui::prompt::Interactivity;
 
-/// The stable chart defaults to a RabbitMQ that is too old for mqctl, and only works with 3.x.
-const STABLE_TAG: &str = "3.10.25";
+/// Replaces a default tag that is too old for mqctl. The charts that have one only work with 3.x.
+pub(super) const BITNAMI_TAG: &str = "3.10.25";
 
 /// A chart that the user specified.
 pub(super) struct NamedChart {
@@ -41,45 +43,76 @@ impl NamedChart {
         let from_here = (reference != typed).then(|| ChartLocation::Local(typed.into()));
         Self { reference, from_here }
     }
+
+    /// A release that Helm can render before the profile's directory exists.
+    pub(super) fn release(&self, profile: &Profile, context: &Context) -> Result<Release> {
+        let mut profile = profile.clone();
+        match (&self.from_here, &mut profile.chart, &mut profile.exported) {
+            (Some(location), ChartRef::External(chart), _) => chart.location = location.clone(),
+            (Some(location), _, Some(copy)) => copy.reference = location.name(),
+            _ => {}
+        }
+        context.release(profile)
+    }
 }
 
 /// The chart of a new release.
-#[derive(Default)]
 pub(super) struct NewChart {
+    pub(super) location: NamedChart,
     /// Empty for the embedded charts.
-    metadata: ChartMetadata,
+    pub(super) metadata: ChartMetadata,
 }
 
 impl NewChart {
-    /// Reads the chart, and adds it to the answers together with an image that it can run.
+    /// Reads the chart, and adds it to the answers.
     ///
     /// # Errors
-    /// The chart can't be read or belongs to no known family, or its image is too old.
+    /// The chart can't be read or belongs to no known family.
     pub(super) fn choose(
-        typed: Option<&str>,
-        answers: InitAnswers,
+        args: &InitArgs,
+        mut answers: InitAnswers,
         profile: &Path,
         context: &Context,
     ) -> Result<(Self, InitAnswers)> {
-        let Some(typed) = typed else { return Ok((Self::default(), answers)) };
-        if EmbeddedChart::from_reference(typed).is_some() {
-            return Ok((Self::default(), answers.with(InitField::Chart, typed)));
+        let version = args.chart_version.as_deref();
+        if let Some(version) = version {
+            answers = answers.with(InitField::ChartVersion, version);
         }
 
-        let NamedChart { reference, from_here } = NamedChart::new(typed.to_owned(), profile);
-        let location = from_here.map_or_else(|| ChartLocation::read(&reference), Ok);
-        let location = location.map_err(|reason| invalid(&reason))?;
-        let metadata = read_metadata(&location, context)?;
+        let typed = args.chart.as_deref().unwrap_or(BUILTIN);
+        if EmbeddedChart::from_reference(typed).is_some() {
+            if args.chart.is_some() {
+                answers = answers.with(InitField::Chart, typed);
+            }
+            let location = NamedChart { reference: typed.to_owned(), from_here: None };
+            return Ok((Self { location, metadata: ChartMetadata::default() }, answers));
+        }
 
-        let mut answers = answers.with(InitField::Chart, reference);
-        if location.is_remote() {
+        let location = NamedChart::new(typed.to_owned(), profile);
+        let source = match &location.from_here {
+            Some(source) => source.clone(),
+            None => ChartLocation::read(&location.reference).map_err(|reason| invalid(&reason))?,
+        };
+        let metadata = read_metadata(&source, version, context)?;
+
+        // Helm accepts a range of versions, but a profile pins the one that Helm chose.
+        answers = answers.with(InitField::Chart, &location.reference);
+        if source.is_remote() {
             answers = answers.with(InitField::ChartVersion, &metadata.version);
         }
-        // A copy of the built-in chart runs the default image.
-        if metadata.exported_digest.is_none() {
-            answers = with_image(answers, &metadata)?;
+        Ok((Self { location, metadata }, answers))
+    }
+
+    /// Adds an image that the chart can run.
+    ///
+    /// # Errors
+    /// The chart's default image is too old.
+    pub(super) fn with_image(&self, answers: InitAnswers) -> Result<InitAnswers, Failure> {
+        // The built-in chart and its copies run the default image.
+        if !self.is_external() || self.metadata.exported_digest.is_some() {
+            return Ok(answers);
         }
-        Ok((Self { metadata }, answers))
+        with_image(answers, &self.metadata)
     }
 
     pub(super) fn is_external(&self) -> bool {
@@ -91,20 +124,29 @@ impl NewChart {
     }
 }
 
-fn read_metadata(location: &ChartLocation, context: &Context) -> Result<ChartMetadata> {
+fn read_metadata(
+    location: &ChartLocation,
+    version: Option<&str>,
+    context: &Context,
+) -> Result<ChartMetadata> {
     let helm = ChartLookup {
         tools: &context.tools,
         interactivity: Interactivity::NonInteractive,
         policy: LookupPolicy::Always,
     };
+    let may_be_too_old = version.is_some() && location.tested_version().is_some();
+
     // The latest version of a public chart may be one that mqctl doesn't know yet.
-    let version = location.tested_version().map(str::to_owned);
+    let version = version.or_else(|| location.tested_version()).map(str::to_owned);
     let request =
         ChartRequest { location: location.clone(), version, declared: None, inferred: None };
 
     helm.metadata(&request).map_err(|error| match error {
         LookupError::Failed(error) => error,
         LookupError::InvalidReference(reason) => invalid(&reason).into(),
+        LookupError::UnknownFamily(reason) if may_be_too_old => invalid(&reason)
+            .hint("this version may be too old; leave out --chart-version to get a supported one")
+            .into(),
         LookupError::UnknownFamily(reason) => invalid(&reason)
             .hint("for a modified copy of a known chart, write a profile with `chart.dialect`")
             .into(),
@@ -118,7 +160,7 @@ fn with_image(answers: InitAnswers, metadata: &ChartMetadata) -> Result<InitAnsw
     let tag = match answers.get(InitField::Tag) {
         Some(tag) => tag.to_owned(),
         None if Series::parse(&usual.tag) >= Some(OLDEST_TESTED) => usual.tag,
-        None if metadata.dialect == Some(ChartFamily::Stable) => STABLE_TAG.to_owned(),
+        None if metadata.dialect == Some(ChartFamily::Stable) => BITNAMI_TAG.to_owned(),
         None => {
             let reason = format!(
                 "its default image tag is `{}`, but mqctl needs RabbitMQ {OLDEST_TESTED} or later",

@@ -58,8 +58,9 @@ pub(super) fn take_over(
     if args.describes_new_release() {
         context.set_target_flags(None);
         let message = format!("{exists}, but the flags describe a new release");
+        let chart = args.chart.iter().flat_map(|chart| ["--chart", chart]);
         return Err(Failure::before_changes(ErrorKind::Usage, message)
-            .hint(mqctl!["init", release, "-n", namespace].comment("to take it over"))
+            .hint(mqctl!["init", release, "-n", namespace].args(chart).comment("to take it over"))
             .hint("for a new release, choose a different name or --namespace")
             .into());
     }

@@ -10,27 +10,31 @@ use crate::chart::lookup::lookup_offline;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
-use crate::kube::target::Target;
+use crate::helm::value_flags::ValueFlags;
 use crate::live::install_options::{self, InstallOptions};
 use crate::live::observe::StateQuery;
 use crate::live::observe::permissions::{INIT_PERMISSIONS, INSTALL_PERMISSIONS};
 use crate::live::state::ClusterState;
 use crate::live::{Live, credentials};
-use crate::operations::deploy::preconditions::is_named_like_keyword;
-use crate::operations::profile_file::create::{self, InitInput, read_files};
 use crate::profile::default_queue_type::DefaultQueueType;
 use crate::profile::draft::{InitAnswers, InitField, ProfileDraft};
 use crate::profile::existing::{self, ExistingFile};
-use crate::profile::{self, ChartLookupFn, InvalidProfile, Release};
+use crate::profile::{ChartLookupFn, InvalidProfile, Release};
 use crate::system::units::ReleaseName;
 use crate::system::yaml;
 use crate::text::mqctl;
 use chart::NewChart;
+use new_release::NewRelease;
 
 mod chart;
+mod convert;
 mod existing_release;
+mod from_command;
+mod new_release;
+mod next_command;
+mod original_command;
 mod questions;
-pub mod take_over;
+mod take_over;
 
 /// Create a profile for a new or existing release
 ///
@@ -41,6 +45,10 @@ pub mod take_over;
 /// To bring your own password and Erlang cookie, export `RABBITMQ_PASSWORD` and `RABBITMQ_COOKIE`.
 /// Otherwise they're generated. Existing secrets are never replaced.
 ///
+/// To replace a `helm install` command, pass its chart with --chart, and its --values and --set
+/// flags as they are. mqctl moves the secrets to the secrets file, and shows how the profile differs
+/// from the command. The defaults are then Helm's and the chart's, and no cluster is needed.
+///
 /// If a release called NAME already exists, mqctl takes it over without restarting any pods. It
 /// imports the release's settings and credentials, and shows what the first upgrade would change.
 #[derive(Debug, Args)]
@@ -49,7 +57,8 @@ Examples:
   mqctl init prodmq                               answer a few questions
   mqctl init prodmq --dry-run                     only show the plan
   mqctl init prodmq -n shop --size 20Gi --yes     skip the questions
-  mqctl init prodmq --from-release rabbit         take over a Helm release")]
+  mqctl init prodmq --from-release rabbit         take over a Helm release
+  mqctl init prodmq --chart bitnami/rabbitmq -f values.yaml --set replicaCount=3")]
 pub struct InitArgs {
     /// Profile name (writes profiles/NAME.yaml)
     #[arg(value_name = "NAME")]
@@ -93,6 +102,9 @@ pub struct InitArgs {
             "image_repository",
             "image_tag",
             "files_only",
+            "values",
+            "set",
+            "set_string",
         ]
     )]
     pub from_release: Option<String>,
@@ -102,6 +114,19 @@ pub struct InitArgs {
     /// finds the public charts on its own.
     #[arg(long, value_name = "CHART", help_heading = "Release")]
     pub chart: Option<String>,
+    /// Use this chart version (default: the newest that mqctl was tested with)
+    #[arg(long, value_name = "VERSION", requires = "chart", help_heading = "Helm command")]
+    pub chart_version: Option<String>,
+    /// Read chart values from this file, or - for stdin (repeatable)
+    #[arg(short = 'f', long, value_name = "FILE", value_delimiter = ',')]
+    #[arg(help_heading = "Helm command")]
+    pub values: Vec<PathBuf>,
+    /// Set chart values, overriding the files (repeatable)
+    #[arg(long, value_name = "KEY=VALUE", help_heading = "Helm command")]
+    pub set: Vec<String>,
+    /// Like --set, but every value is a string (repeatable)
+    #[arg(long, value_name = "KEY=VALUE", help_heading = "Helm command")]
+    pub set_string: Vec<String>,
     /// Write the files, but don't create the namespace
     #[arg(long)]
     pub files_only: bool,
@@ -117,7 +142,18 @@ impl InitArgs {
     /// Whether any flag is set that a takeover couldn't honor.
     fn describes_new_release(&self) -> bool {
         let texts = [&self.storage_class, &self.size, &self.image_repository, &self.image_tag];
-        self.files_only || self.replicas.is_some() || texts.into_iter().any(Option::is_some)
+        self.files_only
+            || self.replicas.is_some()
+            || texts.into_iter().any(Option::is_some)
+            || self.has_values()
+    }
+
+    fn value_flags(&self) -> ValueFlags<'_> {
+        ValueFlags { files: &self.values, set: &self.set, set_string: &self.set_string }
+    }
+
+    fn has_values(&self) -> bool {
+        !self.value_flags().is_empty()
     }
 }
 
@@ -127,14 +163,15 @@ pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
     let path = profile_path(args, context)?;
     let given = answers_from_flags(args, context, &path)?;
     if let Some(release) = &args.from_release {
-        let given = questions::ask_namespace(with_context_namespace(given, context), context)?;
+        let given =
+            questions::ask_namespace(with_context_namespace(given, args, context), context)?;
         return take_over::run(args, release, given, &path, context);
     }
 
     // Ask for the kube context first, because later questions offer that cluster's namespaces and
     // StorageClasses.
-    let given = with_context_namespace(questions::ask_context(given, context)?, context);
-    let from_flags = draft(&given, &path)?;
+    let given = with_context_namespace(questions::ask_context(given, context)?, args, context);
+    let from_flags = draft_for_target(&given, &path)?;
     let target = context.target(&from_flags.profile)?;
     let mut options = install_options::fetch(&context.tools, &target);
 
@@ -147,18 +184,23 @@ pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
     }
     context.stop_if_interrupted()?;
 
-    let mut answers = given.clone();
-    if let Some(repository) = &args.image_repository {
-        answers = answers.with(InitField::Repository, repository);
-    }
-    let (chart, mut answers) = NewChart::choose(args.chart.as_deref(), answers, &path, context)?;
-    if context.can_prompt() {
-        answers = questions::ask_settings(answers, &chart, &mut options, context)?;
-    }
-    let first_draft = chart.draft(&answers, &path)?;
-    let target = Target { namespace: first_draft.profile.namespace.to_string(), ..target };
-    let release = Release::new(first_draft.profile.clone(), target);
-    let mut state = fetch_state_if_possible(context, &release, &mut options)?;
+    let (chart, mut answers) = NewChart::choose(args, given.clone(), &path, context)?;
+    let (mut draft, converted) = if args.has_values() {
+        let flags = args.value_flags();
+        let (draft, converted) =
+            from_command::convert(&flags, &chart, answers.clone(), &path, context)?;
+        (draft, Some(converted))
+    } else {
+        answers = chart.with_image(answers)?;
+        if context.can_prompt() {
+            // Report invalid flags before asking any more questions.
+            chart.draft(&answers, &path)?;
+            answers = questions::ask_settings(answers, &chart, &mut options, context)?;
+        }
+        (chart.draft(&answers, &path)?, None)
+    };
+    let release = context.release(draft.profile.clone())?;
+    let state = fetch_state_if_possible(context, &release, &mut options)?;
 
     // The search above misses deleted releases, and namespaces that the user can't list.
     let has_record = state.secret_annotations.profile.as_ref().is_some_and(|it| !it.is_empty());
@@ -166,44 +208,18 @@ pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
         return existing_release::take_over(args, &release.target, given, &path, context);
     }
 
-    if is_named_like_keyword(&release) {
-        let name = release.name();
-        let message = format!("`{name}` is not a valid profile name: it's a YAML keyword");
-        let hint = format!("choose another name, such as mq-{name}");
-        return Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).into());
-    }
-
     // An existing release's clients rely on its current default queue type. Omitting the field
     // preserves that too, so don't overwrite an existing file just to add it.
     let has_queue_type = answers.get(InitField::QueueType).is_some();
-    let draft = if has_queue_type || existing::compare(&first_draft)? == ExistingFile::Same {
-        first_draft
-    } else {
+    if !has_queue_type && converted.is_none() && existing::compare(&draft)? != ExistingFile::Same {
         let queue_type = state.initial_queue_type().and_then(|kind| kind.parse().ok());
-        chart.draft(
-            &answers.with_queue_type(queue_type.unwrap_or(DefaultQueueType::Classic)),
-            &path,
-        )?
-    };
-    let release = Release::new(draft.profile.clone(), release.target);
-    let profile = &release.profile;
-
-    let local = credentials::for_init(context, profile)?;
-    let mut credentials = credentials::check_against_cluster(local, profile, &mut state)?;
-    if !state.has_existing_data() {
-        credentials::require_usable_variable(&credentials, profile)?;
+        let answers = answers.with_queue_type(queue_type.unwrap_or(DefaultQueueType::Classic));
+        draft = chart.draft(&answers, &path)?;
     }
 
-    let plan = create::init(&InitInput {
-        files: read_files(&draft, may_replace(args, context))?,
-        release: &release,
-        credentials: &credentials,
-        options: &options,
-        state: &state,
-        files_only: args.files_only,
-        name_clash: profile::name_clash(&profile.name, &profile.path, &context.search_path()),
-    })?;
-    context.run_plan_with_secrets(&plan, &mut credentials.secrets)
+    let target = release.target;
+    let new = NewRelease { draft, chart: &chart, target, converted, options: &options, state };
+    new_release::run(new, args, context)
 }
 
 pub(crate) fn may_replace(args: &InitArgs, context: &Context) -> bool {
@@ -238,14 +254,12 @@ fn profile_path(args: &InitArgs, context: &Context) -> Result<PathBuf> {
 
 fn answers_from_flags(args: &InitArgs, context: &Context, path: &Path) -> Result<InitAnswers> {
     let replicas = args.replicas.map(|count| count.to_string());
-    // Until the chart has been read, the answers are checked against the built-in one.
-    let repository = args.image_repository.clone().filter(|_| args.chart.is_none());
 
     let mut answers = InitAnswers::default();
     for (field, value) in [
         (InitField::Namespace, &context.globals.namespace),
         (InitField::Context, &context.globals.context),
-        (InitField::Repository, &repository),
+        (InitField::Repository, &args.image_repository),
         (InitField::Tag, &args.image_tag),
         (InitField::Replicas, &replicas),
         (InitField::Class, &args.storage_class),
@@ -257,26 +271,38 @@ fn answers_from_flags(args: &InitArgs, context: &Context, path: &Path) -> Result
         }
     }
 
-    // Report invalid flags before asking any questions.
-    draft(&answers, path)?;
+    // Report invalid flags right away, unless that depends on a chart that has yet to be read.
+    if args.chart.is_none() && args.describes_new_release() {
+        draft_with(&answers, path, &lookup_offline)?;
+    }
     Ok(answers)
 }
 
 /// Defaults to the kube context's namespace, which may be the only one that the user can access.
-/// Many tools set it to `default`, so that isn't taken as a choice.
-fn with_context_namespace(answers: InitAnswers, context: &Context) -> InitAnswers {
+/// Many tools set it to `default`, so that only counts for a Helm command, which would install there.
+fn with_context_namespace(answers: InitAnswers, args: &InitArgs, context: &Context) -> InitAnswers {
     let kubeconfig = context.kubeconfig();
     let current = kubeconfig.current_context().unwrap_or_default();
     let namespace = kubeconfig.namespace(answers.get(InitField::Context).unwrap_or(&current));
 
-    if answers.get(InitField::Namespace).is_some() || ["", "default"].contains(&namespace) {
-        return answers;
+    match namespace {
+        "" | "default" if args.has_values() => {
+            answers.with_default(InitField::Namespace, "default")
+        }
+        "" | "default" => answers,
+        _ => answers.with_default(InitField::Namespace, namespace),
     }
-    answers.with(InitField::Namespace, namespace)
 }
 
-pub(crate) fn draft(answers: &InitAnswers, path: &Path) -> Result<ProfileDraft> {
-    draft_with(answers, path, &lookup_offline)
+/// A draft with only the answers that say where the release is. The others depend on the chart.
+fn draft_for_target(answers: &InitAnswers, path: &Path) -> Result<ProfileDraft> {
+    let mut place = InitAnswers::default();
+    for field in [InitField::Namespace, InitField::Context] {
+        if let Some(text) = answers.get(field) {
+            place = place.with(field, text);
+        }
+    }
+    draft_with(&place, path, &lookup_offline)
 }
 
 fn draft_with(
@@ -300,8 +326,11 @@ fn invalid_options(error: &InvalidProfile) -> Failure {
         [line] => line.clone(),
         _ => format!("these options are invalid\n  {}", lines.join("\n  ")),
     };
-    Failure::before_changes(ErrorKind::Usage, message)
-        .hint(mqctl!["init", "--help"].offline().comment("describes each option"))
+    let failure = Failure::before_changes(ErrorKind::Usage, message);
+    if error.errors.iter().any(|mistake| mistake.path.starts_with("chart.")) {
+        return failure.hint("choose another --chart, or leave out --chart-version");
+    }
+    failure.hint(mqctl!["init", "--help"].offline().comment("describes each option"))
 }
 
 /// Fetches the release's state and checks the permissions needed to install it. Falls back to an

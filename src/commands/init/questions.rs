@@ -126,7 +126,7 @@ pub(super) fn ask_namespace(answers: InitAnswers, context: &Context) -> Result<I
 
 /// Asks where the release's chart is, in the form that `--chart` accepts.
 pub(super) fn ask_chart(snapshot: &ReleaseSnapshot) -> Result<String> {
-    let chart = &snapshot.revision.chart;
+    let chart = &snapshot.installation.chart;
     let prompt = format!("Location of chart {chart} (directory, .tgz or REPO/CHART)");
 
     prompt::input(&prompt, "", |text| {

@@ -11,7 +11,7 @@ use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::engine::execution::Execution;
 use crate::engine::report::{ReportSection, Section, TaskOutput};
-use crate::engine::{Loss, Plan, Step, Task, Verb, lease};
+use crate::engine::{Danger, Loss, Plan, Step, Task, Verb, lease};
 use crate::error::exit_code::ExitCode;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -61,7 +61,7 @@ fn plan(release: &Release, state: &ClusterState, queue: &LiveQueue) -> Plan {
         effects.push(format!("{} will be kept", count(depth.unacked, "unacknowledged message")));
     }
 
-    let step = Step::destroys(Verb::PURGE, "the queue", "")
+    let step = Step::destroys(Danger::DeletesData, Verb::PURGE, "the queue", "")
         .effects(effects)
         .loses([Loss::MessagesOf(name.clone())])
         .action(Purge { call: messages::purge(name), pod: pod.clone() });

@@ -5,7 +5,6 @@ use anyhow::Result;
 use super::print_verdict;
 use crate::context::Context;
 use crate::diagnosis::health::queue_faults;
-use crate::engine::Impact;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::live::credentials;
@@ -45,7 +44,7 @@ pub(crate) fn run(context: &Context, mut outage: Outage, may_empty: bool) -> Res
     else {
         return Ok(print_verdict(context, &outage));
     };
-    if plan.impact() == Impact::Destructive {
+    if plan.impact().is_destructive() {
         plan.warnings.extend(offer::restore_instead(release, state));
     }
 

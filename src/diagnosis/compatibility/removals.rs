@@ -201,36 +201,16 @@ impl Offer {
 /// Includes the listeners of disabled plugins, which is harmless because they have no clients.
 /// Returns `None` if a port isn't a literal number.
 fn listeners<'a>(files: impl Iterator<Item = &'a str>) -> Option<BTreeSet<(u16, bool)>> {
-    let settings: BTreeMap<&str, &str> = files
-        .flat_map(conf::settings)
-        .filter_map(|it| Some((it.key, it.value.split([' ', '#']).next()?)))
-        .collect();
+    let files: Vec<&str> = files.collect();
 
     let mut listeners = BTreeSet::new();
     for (plain, default_port, tls, _) in LISTENERS {
-        for (prefix, has_tls) in [(plain, false), (tls, true)] {
-            let lines = settings.iter().filter(|(key, _)| sets_port(key, prefix));
-            let values: Vec<&str> = lines.map(|(_, value)| *value).collect();
-            if values.contains(&"none") {
-                continue;
-            }
-
-            if values.is_empty() && !has_tls {
-                listeners.insert((default_port, false));
-            }
-            for address in values {
-                listeners.insert((address.rsplit(':').next()?.parse().ok()?, has_tls));
-            }
+        for (prefix, default, has_tls) in [(plain, Some(default_port), false), (tls, None, true)] {
+            let ports = conf::listener_ports(&files, prefix, default)?;
+            listeners.extend(ports.into_iter().map(|port| (port, has_tls)));
         }
     }
     Some(listeners)
-}
-
-/// Most protocols have named listeners. The web plugins have one each, along with other options.
-fn sets_port(key: &str, prefix: &str) -> bool {
-    key.strip_prefix(prefix).is_some_and(|rest| {
-        prefix.contains("listeners") || ["", ".port", ".listener"].contains(&rest)
-    })
 }
 
 fn service_ports(revision: &RenderedRelease, broker: &Container) -> BTreeMap<u64, u16> {

@@ -4,12 +4,13 @@
 use serde_json::{Value, json};
 
 use super::action::Impact;
-use super::{Change, Fix, configuration, merge, objects, replace_pods};
+use super::{Change, Fix, configuration, objects, replace_pods};
 use crate::chart::settings::{self, Place, Setting};
 use crate::chart::{self, ChartFamily, split_title};
 use crate::diagnosis::snapshot::Snapshot;
 use crate::live::state::chart_source::ChartSource;
 use crate::system::yaml;
+use crate::system::yaml::merge;
 use crate::text::{Command, shell};
 
 /// A placeholder for the chart reference. Helm doesn't record where a chart came from.

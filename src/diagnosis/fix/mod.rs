@@ -416,15 +416,3 @@ fn replace_pods(snapshot: &Snapshot, has_rollout: bool) -> Option<Fix> {
     let restart = || Fix::rollout(mqctl!["restart", snapshot.profile.name]);
     delete_stuck_pods(snapshot).or_else(|| (!has_rollout).then(restart))
 }
-
-/// Merges mappings key by key. Any other value replaces the old one.
-fn merge(base: &mut Value, addition: Value) {
-    match (base, addition) {
-        (Value::Object(base), Value::Object(addition)) => {
-            for (key, value) in addition {
-                merge(base.entry(key).or_insert(Value::Null), value);
-            }
-        }
-        (base, addition) => *base = addition,
-    }
-}

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Change, Fix, configuration, merge, replace_pods};
+use super::{Change, Fix, configuration, replace_pods};
 use crate::chart::settings::{Place, Setting};
 use crate::chart::{self, POLICY};
 use crate::diagnosis::lint::{ChartSetting, INTERNAL_PORTS};
@@ -11,6 +11,7 @@ use crate::kube::operator;
 use crate::profile::discovered::ConfText;
 use crate::system::secret::detector::contains_secret;
 use crate::system::yaml;
+use crate::system::yaml::merge;
 use crate::text::Command;
 
 /// The RabbitmqCluster field for extra configuration.

@@ -21,12 +21,15 @@ pub(crate) use probe::needs_booted_broker;
 pub(crate) use rules::{
     INTERNAL_PORTS, MIN_MEMORY, blank_member_risk, publishing, survived, tolerant_probe,
 };
+pub(crate) use startup::{first_forward_reference, forces_boot, forward_reference};
 
 mod credentials;
 mod fixes;
+pub(crate) mod images;
 mod manifests;
 mod probe;
 mod rules;
+mod startup;
 
 /// Runs all rules. Finds nothing if the objects don't include a pod template. Commands in the fixes
 /// address `target`.
@@ -91,6 +94,35 @@ pub(crate) fn of_release(
         }
     }
     warnings
+}
+
+/// Runs the rules on the live StatefulSet, for a plan that renders no chart.
+pub(crate) fn of_live(release: &Release, state: &ClusterState) -> Vec<Finding> {
+    let profile = &release.profile;
+    let mut risks = of_release(release, &Vec::from_iter(state.manifest()), state.uses_khepri());
+
+    // mqctl itself changes the StatefulSet for a while in these operations.
+    let is_temporary = state.is_rollout_paused() || state.journal.recovery.is_some();
+    risks.retain(|risk| match risk.code {
+        ErrorCode::Img => true,
+        // The budgets weren't read, and pods use the chart's Secret until mqctl first deploys.
+        ErrorCode::PdbDrain | ErrorCode::CredMismatch => false,
+        ErrorCode::StaleStart | ErrorCode::ForcebootOn if state.uses_khepri().is_none() => false,
+        _ => !is_temporary,
+    });
+
+    for risk in &mut risks {
+        if profile.discovered.is_some() {
+            let remark = match risk.code {
+                ErrorCode::Img => "shows how to switch to the copy in `bitnamilegacy/`",
+                _ => "has the fixes for a release without a profile",
+            };
+            risk.fix = Fix::inspect(mqctl!["doctor", profile.name]).note(remark);
+        } else if risk.code == ErrorCode::Img {
+            risk.fix = risk.fix.clone().then(Fix::rollout(mqctl!["upgrade", profile.name]));
+        }
+    }
+    for_live_cluster(risks, state, release)
 }
 
 /// Adapts the warnings to the existing cluster.

@@ -6,6 +6,7 @@ use serde_json::Value;
 use super::fixes::ChartSetting;
 use super::manifests::LintedWorkload;
 use super::probe::needs_booted_broker;
+use super::{images, startup};
 use crate::chart;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::fix::Fix;
@@ -23,7 +24,7 @@ use crate::ui::output;
 type Rule = fn(&LintedWorkload<'_>) -> Option<Finding>;
 
 /// All rules. Message loss comes first, then availability.
-pub(super) const RULES: [Rule; 18] = [
+pub(super) const RULES: [Rule; 22] = [
     other_secret,
     ephemeral,
     changing_node_name,
@@ -31,6 +32,10 @@ pub(super) const RULES: [Rule; 18] = [
     deleted_on_scale_down,
     harmed_by_blank_member,
     stale_start,
+    startup::forced_boot,
+    images::withdrawn,
+    startup::misordered_variables,
+    startup::unknown_probe_port,
     exposed_internal_ports,
     no_peer_discovery,
     deadlock,
@@ -490,7 +495,12 @@ fn generated_certificate(workload: &LintedWorkload<'_>) -> Option<Finding> {
     Some(warning(ErrorCode::Generated, secret, message, workload.fix(ChartSetting::Certificate)))
 }
 
-fn warning(code: ErrorCode, object: &Value, message: impl Into<String>, fix: Fix) -> Finding {
+pub(super) fn warning(
+    code: ErrorCode,
+    object: &Value,
+    message: impl Into<String>,
+    fix: Fix,
+) -> Finding {
     let kind = object["kind"].as_str().unwrap_or_default();
     let name = object["metadata"]["name"].as_str().unwrap_or_default();
     Finding::forecast(code, message).subjects([format!("{kind}/{name}")]).fix(fix)
@@ -498,7 +508,7 @@ fn warning(code: ErrorCode, object: &Value, message: impl Into<String>, fix: Fix
 
 impl LintedWorkload<'_> {
     /// For a setting without a number.
-    fn fix(&self, setting: ChartSetting) -> Fix {
+    pub(super) fn fix(&self, setting: ChartSetting) -> Fix {
         (self.render)(setting, 0)
     }
 

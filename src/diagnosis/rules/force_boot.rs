@@ -6,11 +6,9 @@ use crate::diagnosis::catalog::Name;
 use crate::diagnosis::evidence::broker_reading::{BrokerReading, MetadataStore};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::fix::{self, Change, Fix};
-use crate::diagnosis::lint::ChartSetting;
+use crate::diagnosis::lint::{ChartSetting, forces_boot};
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
-use crate::kube::objects::container::Container;
-use crate::live::state::pod::FORCE_BOOT_MARKER;
 use crate::rabbitmq::log::stamp::Stamp;
 use crate::text::mqctl;
 
@@ -73,21 +71,6 @@ fn is_forced_by_script(log: &str) -> bool {
     log.lines().any(|line| {
         Name::ForcedBoot.pattern().is_match(line) && Stamp::find(line.as_bytes()).is_none()
     })
-}
-
-/// Whether the container forces a boot. If the variable is set, it takes precedence, because the
-/// image or chart command reads it.
-fn forces_boot(container: &Container, pod: &str, is_conditional: bool) -> bool {
-    let command = container.command();
-    let is_ours = command.contains(FORCE_BOOT_MARKER);
-    if is_ours && command.contains(&format!("= {pod} ]")) {
-        return true;
-    }
-
-    match container.variable("RABBITMQ_FORCE_BOOT") {
-        Some(value) => matches!(value, "yes" | "true"),
-        None => !is_ours && !is_conditional && command.contains("rabbitmqctl force_boot"),
-    }
 }
 
 fn still_enabled(brokers: &[&BrokerSnapshot]) -> Finding {

@@ -1,29 +1,17 @@
 //! Rules for images that can't be pulled or have been withdrawn.
 
-use std::sync::LazyLock;
-
-use regex::Regex;
-
 use crate::chart::settings::Place;
 use crate::diagnosis::catalog::{self, ComputedFix, Origin};
 use crate::diagnosis::finding::{Finding, pods_do};
 use crate::diagnosis::fix::{self, Change, Fix};
+use crate::diagnosis::lint::images::{archived, is_withdrawn, was_moved};
 use crate::diagnosis::remedy;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
 use crate::live::state::PodState;
 use crate::live::state::pod::image_parts;
-use crate::system::pattern::pattern;
 use crate::text::mqctl;
 
-/// Versioned images with these names moved to a separate, frozen organization in 2025. No registry
-/// has them under the old name.
-static WITHDRAWN: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(
-        "(^|/)bitnami/\
-         (rabbitmq|rabbitmq-cluster-operator|rmq-|os-shell|bitnami-shell|rabbitmq-exporter)",
-    )
-});
 const WITHDRAWN_IN: &str = "this image's versioned tags were withdrawn in 2025";
 
 /// Symptom: pods are in `ErrImagePull` or `ImagePullBackOff`.
@@ -65,7 +53,7 @@ fn no_image(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Finding {
         let finding = finding.evidence(format!("init container `{container}` uses this image"));
         let what = format!("give init container `{container}` an image that the nodes can pull");
         let replace = fix::by_hand(snapshot, &what, None);
-        if WITHDRAWN.is_match(image) {
+        if was_moved(image) {
             return finding.evidence(WITHDRAWN_IN).fix(replace);
         }
 
@@ -76,7 +64,7 @@ fn no_image(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Finding {
         finding
             .possible_causes(causes)
             .fix(known.map_or(replace, |found| remedy::fix(&found, snapshot, first)))
-    } else if WITHDRAWN.is_match(image) {
+    } else if was_moved(image) {
         finding.evidence(WITHDRAWN_IN).fix(replace_withdrawn_image(snapshot, image))
     } else if let Some(remedy) = remedy::find(Origin::Registry, &messages, snapshot, first) {
         finding.possible_causes(remedy.possible_causes).fix(remedy.fix)
@@ -93,28 +81,42 @@ fn no_image(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Finding {
 /// Source: bitnami/charts issues 35164, 35256.
 pub(super) fn withdrawn(snapshot: &Snapshot) -> Option<Finding> {
     let brokers = snapshot
-        .brokers_where(|broker| broker.pod.is_running() && WITHDRAWN.is_match(image(broker)));
+        .brokers_where(|broker| broker.pod.is_running() && withdrawn_image(broker).is_some());
+    let withdrawn = withdrawn_image(brokers.first()?)?;
 
-    let title =
-        format!("image {} is no longer available from any registry", image(brokers.first()?));
+    let fix = if withdrawn == image(brokers[0]) {
+        replace_withdrawn_image(snapshot, withdrawn)
+    } else {
+        fix::by_hand(snapshot, &format!("replace it with {}", archived(withdrawn)), None)
+    };
+
+    let title = format!("image {withdrawn} is no longer available from any registry");
     let finding = Finding::warning(ErrorCode::Img, title)
         .subjects(names(&brokers))
         .evidence(format!("the nodes still have it cached; {WITHDRAWN_IN}"))
-        .fix(replace_withdrawn_image(snapshot, image(brokers[0])));
+        .fix(fix);
     Some(finding)
+}
+
+/// Prefers the broker's own image to those of the other containers.
+fn withdrawn_image(broker: &BrokerSnapshot) -> Option<&str> {
+    let others = broker.pod.object.spec.all_containers().filter_map(|it| it.image.as_deref());
+    [image(broker)].into_iter().chain(others).find(|image| is_withdrawn(image))
 }
 
 /// Running brokers can migrate to the built-in chart, which uses the official image. Otherwise they
 /// need the archived copy first.
 fn replace_withdrawn_image(snapshot: &Snapshot, image: &str) -> Fix {
-    if snapshot.brokers.iter().any(|broker| broker.pod.is_running()) {
-        return Fix::operation(mqctl!["migrate", snapshot.profile.name, "--chart", "builtin"]);
-    }
-
     let (repository, _) = image_parts(image).unwrap_or((image, ""));
-    let archived = repository.replace("bitnami/", "bitnamilegacy/");
-    let fix = fix::apply(snapshot, &[Change::field(Place::Image, &[], archived)]);
-    fix.note("this archive gets no updates, so migrate afterward")
+    let use_archive =
+        fix::apply(snapshot, &[Change::field(Place::Image, &[], archived(repository))])
+            .note("this archive gets no updates, so migrate afterward");
+
+    if snapshot.brokers.iter().any(|broker| broker.pod.is_running()) {
+        let migrate = mqctl!["migrate", snapshot.profile.name, "--chart", "builtin"];
+        return Fix::operation(migrate).or(use_archive);
+    }
+    use_archive
 }
 
 /// Whether all running brokers are still on an earlier image, so that reverting won't downgrade

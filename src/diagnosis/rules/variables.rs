@@ -4,6 +4,7 @@ use serde_json::json;
 
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::fix::{self, Change};
+use crate::diagnosis::lint::{first_forward_reference, forward_reference};
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
 use crate::kube::objects::container::EnvVar;
@@ -16,14 +17,10 @@ pub(super) fn unexpanded(snapshot: &Snapshot) -> Option<Finding> {
     let failed = snapshot.brokers_where(has_failed);
     let container = snapshot.template_container().filter(|_| !failed.is_empty())?;
 
-    let mut order: Vec<&EnvVar> = container.env.iter().collect();
-    let (user, needed) = first_forward_reference(&order)?;
-    let title = format!(
-        "{} contains a literal `$({})`, because that variable is defined after it",
-        order[user].name, order[needed].name
-    );
+    let title = forward_reference(container)?;
 
     // Circular references have no valid order, hence the limit.
+    let mut order: Vec<&EnvVar> = container.env.iter().collect();
     for _ in 0..order.len().pow(2) {
         let Some((user, needed)) = first_forward_reference(&order) else { break };
         order[user..=needed].rotate_right(1);
@@ -41,14 +38,4 @@ pub(super) fn unexpanded(snapshot: &Snapshot) -> Option<Finding> {
         .subjects(failed.iter().map(|broker| broker.name()))
         .fix(fix);
     Some(finding)
-}
-
-/// Returns the positions of a variable and of a later one that it refers to.
-fn first_forward_reference(variables: &[&EnvVar]) -> Option<(usize, usize)> {
-    variables.iter().enumerate().find_map(|(user, variable)| {
-        let value = variable.value()?;
-        let is_needed = |other: &&EnvVar| value.contains(&format!("$({})", other.name));
-        let later = variables[user + 1..].iter().position(is_needed)?;
-        Some((user, user + 1 + later))
-    })
 }

@@ -8,8 +8,8 @@ use std::ops::ControlFlow::{Break, Continue};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
+use super::Plan;
 use super::report::ExecutionReport;
-use super::{Impact, Plan};
 use crate::context::Context;
 use crate::live::journal::baselines::{SavedData, ShutdownStage};
 use crate::rabbitmq::contents::{self, BrokerActivity, DurableQueue};
@@ -65,7 +65,7 @@ impl<'a> DataBaseline<'a> {
         // Non-destructive plans without a Lease only touch local files or mqctl's own objects.
         let changes_release = plan.ops().next().is_some()
             && !plan.only_reads_data
-            && (plan.lease_request().is_some() || plan.impact() == Impact::Destructive);
+            && (plan.lease_request().is_some() || plan.impact().is_destructive());
         let announced = Announced(plan.steps.iter().flat_map(|step| &step.losses).collect());
         if !(changes_release || saved.is_some()) || announced.has(&Loss::Everything) {
             return None;

@@ -10,7 +10,10 @@ use anyhow::Result;
 use super::references::{self, PlanEffects};
 use super::{Deploy, rendering};
 use crate::context::Context;
-use crate::engine::{Action, Impact, Loss, Plan, Step, chart_review};
+use crate::diagnosis::finding::Finding;
+use crate::diagnosis::lint;
+use crate::engine::{Action, Danger, Loss, Plan, Step, chart_review};
+use crate::error::code::ErrorCode;
 use crate::helm::hooks::Operation;
 use crate::helm::manifest_diff::object_name;
 use crate::helm::review::Review;
@@ -45,7 +48,7 @@ pub(crate) fn check_all(context: &Context, plan: &mut Plan, secrets: &SecretStor
                 gate.uninstalled.push(release.clone());
             }
             if let Action::Deploy(deploy) = &mut action {
-                let review = gate.check(deploy, step)?;
+                let review = gate.check(deploy, step, &mut plan.notes.forecast)?;
                 chart_review::show(review, step, &mut shown);
                 deploy.has_passed_gate = true;
             }
@@ -65,7 +68,12 @@ struct Gate<'a> {
 
 impl Gate<'_> {
     /// Returns the chart's hooks and privileges, or `None` if Helm can't render it.
-    fn check(&self, deploy: &Deploy, step: &mut Step) -> Result<Option<Review>> {
+    fn check(
+        &self,
+        deploy: &Deploy,
+        step: &mut Step,
+        forecast: &mut Vec<Finding>,
+    ) -> Result<Option<Review>> {
         let context = self.context;
         let Deploy { release, data, .. } = deploy;
         require_helm_permissions(&deploy.denied, &[], &release.target)?;
@@ -90,6 +98,13 @@ impl Gate<'_> {
             return Ok(None);
         };
         let deployed = RenderedRelease::parse(&manifest);
+
+        // A restore or a recovery has no forecast of its own, but its pods need their images too.
+        let is_about_image = |risk: &Finding| risk.code == ErrorCode::Img;
+        if !forecast.iter().any(is_about_image) {
+            let risks = lint::of_profile(release, next.release.objects());
+            forecast.extend(risks.into_iter().find(is_about_image));
+        }
 
         if !starts_fresh && let Some(separation) = data.check(release, &deployed, &next.release)? {
             declare_separation(step, &separation);
@@ -138,15 +153,12 @@ fn declare_unchecked(step: &mut Step) {
     let warning = "Helm couldn't render the chart in advance, so mqctl didn't check that the brokers \
          will find their data";
     step.warnings.push(warning.into());
-    if step.impact < Impact::Destructive {
-        step.needs_release_name = Some("mqctl couldn't check this change");
-    }
+    step.needs_release_name = Some("mqctl couldn't check this change");
 }
 
 fn declare_separation(step: &mut Step, separation: &Separation) {
     let effect = format!("The brokers will leave their current messages behind: {separation}");
     step.effects.push(effect.into());
-    step.impact = Impact::Destructive;
-    step.needs_release_name = Some("this switches the brokers to other data");
+    step.add_danger(Danger::SwitchesData);
     step.losses.push(Loss::Everything);
 }

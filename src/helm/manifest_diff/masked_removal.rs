@@ -35,7 +35,25 @@ pub(super) fn in_changed_object(before: &Value, after: &Value) -> Vec<String> {
         search(&mut paths, "", old, new);
     }
 
+    paths.retain(|path| holds_content(kind(before), path));
     paths.iter().map(|path| format!("{} {path}", object_name(before))).collect()
+}
+
+/// Whether removing this field could lose anything. mqctl's own overrides replace probes and
+/// resources, and its Secret replaces the chart's in the service account. None of those fields store
+/// anything, and their paths say enough even if the values are masked.
+pub(super) fn holds_content(kind: &str, path: &str) -> bool {
+    static CONTAINER_TUNING: LazyLock<Regex> = LazyLock::new(|| {
+        pattern(
+            r"^spec\.template\.spec\.(containers|initContainers)\[[^\]]+\]\.(\w+Probe|resources)\b",
+        )
+    });
+
+    match kind {
+        "StatefulSet" => !CONTAINER_TUNING.is_match(path),
+        "ServiceAccount" => !path.starts_with("secrets"),
+        _ => true,
+    }
 }
 
 /// Returns the keys of a live Secret that hold something that neither Helm revision has a copy of,

@@ -343,13 +343,16 @@ pub(crate) fn object_name(object: &Value) -> String {
 }
 
 impl ObjectChange {
-    /// Returns the fields that are removed, or that lose more lines than they gain.
+    /// Returns the fields whose content is removed, or that lose more lines than they gain.
     fn shrinking_paths(&self) -> Vec<&str> {
         let shrinks = |path: &&str| {
             let fields = self.fields.iter().filter(|field| field.path == *path);
             let removed = fields.clone().filter(|field| field.from.is_some()).count();
             let added = fields.filter(|field| field.to.is_some()).count();
-            removed > added
+
+            // A variable that now comes from a Secret still has a value.
+            let is_moved = self.fields.iter().any(|it| it.path.strip_suffix("From") == Some(*path));
+            removed > added && !is_moved && masked_removal::holds_content(&self.kind, path)
         };
         self.fields.iter().map(|field| field.path.as_str()).filter(shrinks).collect()
     }

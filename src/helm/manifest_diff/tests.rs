@@ -89,3 +89,47 @@ fn ignores_values_that_the_chart_generates() {
     assert_eq!(paths, ["spec.replicas", "spec.template.metadata.annotations.a"]);
     assert!(changed.restarts_pods);
 }
+
+fn with_container(container: &Value) -> Value {
+    let template = json!({"spec": {"containers": [container]}});
+    json!({"kind": "StatefulSet", "metadata": {"name": "q"}, "spec": {"template": template}})
+}
+
+#[test]
+fn a_replaced_probe_is_no_loss_and_is_shown_unless_it_has_a_password() {
+    let probing = |command: &str| {
+        let probe = json!({"exec": {"command": ["sh", "-c", command]}});
+        vec![with_container(&json!({"name": "mq", "livenessProbe": probe}))]
+    };
+
+    for (password, is_shown) in [
+        ("$(< $PASSWORD_FILE)", true),
+        ("$(cat /login/pw)", true),
+        ("CANARY", false),
+        ("$(< $PASSWORD_FILE)CANARY", false),
+    ] {
+        let old = probing(&format!("curl --user me:{password} localhost"));
+        let diff = ManifestDiff::between_objects(old, probing("ping"));
+        assert_eq!(diff.masked_removals, [""; 0]);
+        assert_eq!(format!("{diff:?}").contains(password), is_shown, "{diff:?}");
+    }
+}
+
+#[test]
+fn a_password_that_is_a_common_word_does_not_turn_overrides_into_removals() {
+    let account = |secret: &str| json!({"kind": "ServiceAccount", "metadata": {"name": "q"}, "secrets": [{"name": secret}]});
+    let old = with_container(&json!({
+        "name": "mq",
+        "resources": {"limits": {"cpu": 1}},
+        "env": [{"name": "LOGIN", "value": "rabbitmq"}, {"name": "GONE", "value": "a"}],
+    }));
+    let new = with_container(&json!({
+        "name": "mq",
+        "env": [{"name": "LOGIN", "valueFrom": {"secretKeyRef": {"name": "own", "key": "a"}}}],
+    }));
+
+    let mut diff =
+        ManifestDiff::between_objects(vec![old, account("q-rabbitmq")], vec![new, account("own")]);
+    diff.redact(&|text| text.contains("rabbitmq"));
+    assert_eq!(diff.masked_removals, ["StatefulSet/q spec.template.spec.containers[mq].env[GONE]"]);
+}

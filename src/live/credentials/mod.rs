@@ -22,11 +22,11 @@ use crate::ui::output;
 use advice::AdviceInput;
 use broker_check::BrokerAnswer;
 use outdated::Outdated;
-use source::{absent_sources, resolve, source_of};
+use source::{absent_sources, resolve};
 
 pub use rotation::UnfinishedRotation;
 pub(crate) use rotation::{postpone_password_rotation, require_no_rotation};
-pub(crate) use source::{SourceCheck, try_sources};
+pub(crate) use source::{SourceCheck, source_of, try_sources};
 
 mod advice;
 pub(crate) mod approval;
@@ -62,6 +62,8 @@ pub enum CredentialOrigin {
     Backup,
     /// A variable that was passed to `init`.
     Variable(&'static str),
+    /// A chart value that was passed to `init`.
+    Values,
     /// The secret was not found. mqctl generates it when it executes the plan.
     Generated,
 }
@@ -89,6 +91,11 @@ impl ResolvedCredentials {
     pub(crate) fn insert(&mut self, kind: SecretKind, secret: Secret, origin: CredentialOrigin) {
         self.secrets.insert(kind, secret);
         self.origins.push((kind, origin));
+    }
+
+    fn forget(&mut self, kind: SecretKind) {
+        self.secrets.remove(kind);
+        self.origins.retain(|(known, _)| *known != kind);
     }
 
     fn add_missing(&mut self, mut secrets: SecretStore, origin: &CredentialOrigin) {
@@ -145,6 +152,7 @@ impl ResolvedCredentials {
             CredentialOrigin::File
             | CredentialOrigin::Cluster
             | CredentialOrigin::Variable(_)
+            | CredentialOrigin::Values
             | CredentialOrigin::Generated => &self.file_title,
         }
     }
@@ -172,31 +180,82 @@ pub(crate) fn without_fallback(
     local(context, profile)
 }
 
-/// Like `local`, and adds the secrets in [`VARIABLES`].
-pub(crate) fn for_init(context: &Context, profile: &Profile) -> Result<ResolvedCredentials> {
-    let mut credentials = local(context, profile)?;
-    refuse_empty_variables(context, &credentials)?;
+/// Combines the secrets file, the secrets `from_values` and those in [`VARIABLES`]. The profile's
+/// sources aren't read, because that may need a cluster.
+///
+/// # Errors
+/// Two of them disagree.
+pub(crate) fn for_init(
+    context: &Context,
+    profile: &Profile,
+    mut from_values: SecretStore,
+) -> Result<ResolvedCredentials> {
+    let path = secrets_file::secrets_file_path(&profile.path, &profile.name);
+    let file = secrets_file::real_path(&path)?;
+    let mut credentials =
+        resolve_all(context, profile, file, secrets_file::read_file(&path)?, &[])?;
 
     for (kind, name) in VARIABLES {
-        if context.variable(name).is_none() {
+        if let Some(source) = source_of(profile, kind) {
+            credentials.forget(kind);
+            credentials.origins.push((kind, CredentialOrigin::Profile(source.to_string())));
             continue;
         }
-        let given = resolve(context, profile, kind, &SecretSource::Env(name.to_owned()))?;
 
-        // The file may have the only copy of a secret that some volumes need.
-        match credentials.secrets.get(kind) {
-            None => credentials.insert(kind, given, CredentialOrigin::Variable(name)),
-            Some(stored) if stored.fingerprint() == given.fingerprint() => {}
-            Some(_) => {
-                let message =
-                    format!("`${name}` differs from the {kind} in `{}`", credentials.file_title);
-                return Err(Failure::before_changes(ErrorKind::Mismatch, message)
-                    .hint("unset the variable, or move the file aside")
-                    .into());
-            }
+        if let Some(secret) = from_values.remove(kind) {
+            add_given(&mut credentials, kind, secret, CredentialOrigin::Values)?;
+        }
+        if context.variable(name).is_some() {
+            let secret = resolve(context, profile, kind, &SecretSource::Env(name.to_owned()))?;
+            add_given(&mut credentials, kind, secret, CredentialOrigin::Variable(name))?;
         }
     }
+
+    refuse_empty_variables(context, &credentials)?;
     Ok(credentials)
+}
+
+/// Never replaces a secret, since the file may have the only copy of one that some volumes need.
+fn add_given(
+    credentials: &mut ResolvedCredentials,
+    kind: SecretKind,
+    given: Secret,
+    origin: CredentialOrigin,
+) -> Result<(), Failure> {
+    let Some(known) = credentials.secrets.get(kind) else {
+        credentials.insert(kind, given, origin);
+        return Ok(());
+    };
+    if known.fingerprint() == given.fingerprint() {
+        return Ok(());
+    }
+
+    let (subject, omit) = describe_given(kind, &origin);
+    let (place, hint) = if *credentials.origin(kind) == CredentialOrigin::Values {
+        ("the values".to_owned(), omit.to_owned())
+    } else {
+        (format!("`{}`", credentials.file_title), format!("{omit}, or move the file aside"))
+    };
+    let message = format!("{subject} differs from the {kind} in {place}");
+    Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint))
+}
+
+/// What to call a secret that `init` was given, and how to run the command without it.
+fn describe_given(kind: SecretKind, origin: &CredentialOrigin) -> (String, &'static str) {
+    match origin {
+        CredentialOrigin::Variable(name) => (format!("`${name}`"), "unset the variable"),
+        _ => (format!("the {kind} in the values"), "leave it out"),
+    }
+}
+
+/// What [`local`] will return once `init` has written these secrets to the file.
+pub(crate) fn once_saved(
+    context: &Context,
+    profile: &Profile,
+    secrets: &SecretStore,
+) -> Result<ResolvedCredentials> {
+    let file = secrets_file::secrets_file_path(&profile.path, &profile.name);
+    resolve_all(context, profile, file, secrets.duplicate(), &SecretKind::BOTH)
 }
 
 /// Refuses to generate a secret whose variable is empty. That's what a failed `$(…)` or an
@@ -217,16 +276,18 @@ fn refuse_empty_variables(
 }
 
 /// Refuses a password that `init` was given if the chart would mangle it, before it gets saved.
-pub(crate) fn require_usable_variable(
+pub(crate) fn require_usable_password(
     credentials: &ResolvedCredentials,
     profile: &Profile,
 ) -> Result<(), Failure> {
-    if let CredentialOrigin::Variable(name) = credentials.origin(SecretKind::Password)
+    let origin = credentials.origin(SecretKind::Password);
+    if matches!(origin, CredentialOrigin::Variable(_) | CredentialOrigin::Values)
         && let Some(password) = credentials.secrets.get(SecretKind::Password)
         && let Some(problem) = profile.password_problem(password)
     {
-        return Err(Failure::before_changes(ErrorKind::Usage, format!("`${name}`: {problem}"))
-            .hint("choose another password, or unset the variable to generate one"));
+        let (subject, omit) = describe_given(SecretKind::Password, origin);
+        return Err(Failure::before_changes(ErrorKind::Usage, format!("{subject}: {problem}"))
+            .hint(format!("choose another password, or {omit} to generate one")));
     }
     Ok(())
 }
@@ -279,7 +340,7 @@ pub(crate) fn fill_from_variables(
         };
 
         // Treating it as one of the profile's sources keeps it out of the pipeline's checkout.
-        credentials.origins.retain(|(known, _)| *known != kind);
+        credentials.forget(kind);
         credentials.insert(kind, secret, CredentialOrigin::Profile(source.to_string()));
     }
     Ok(())

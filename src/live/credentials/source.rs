@@ -10,6 +10,7 @@ use crate::context::Context;
 use crate::error::{self, ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::objects::{self, SecretObject};
+use crate::live::observe::secret_in_cluster;
 use crate::profile::{Profile, SecretSource};
 use crate::system::process::{CommandSpec, Program};
 use crate::system::secret::{self, Secret, SecretKind, placeholder};
@@ -31,7 +32,7 @@ pub(crate) struct SourceCheck {
 pub(crate) fn try_sources(
     context: &Context,
     profile: &Profile,
-    may_be_absent: bool,
+    is_online: bool,
 ) -> Vec<SourceCheck> {
     let is_approved = commands::are_approved(context, profile);
     let absent = absent_sources(context, profile);
@@ -44,17 +45,18 @@ pub(crate) fn try_sources(
             SecretSource::Command(_) if !is_approved => {
                 Err("not run (use --allow-commands to run it)")
             }
-            _ if may_be_absent && absent.iter().any(|(other, _)| *other == kind) => {
+            _ if is_online && absent.iter().any(|(other, _)| *other == kind) => {
                 Err("not checked (not on this machine)")
             }
-            _ => Ok(resolve(context, profile, kind, source).map(drop)),
+            _ if is_online => Ok(resolve(context, profile, kind, source).map(drop)),
+            _ => Ok(resolve_with(context, profile, kind, source, &|_| false).map(drop)),
         };
         checks.push(SourceCheck { name: kind, source: source.to_string(), usable });
     }
     checks
 }
 
-pub(super) fn source_of(profile: &Profile, kind: SecretKind) -> Option<&SecretSource> {
+pub(crate) fn source_of(profile: &Profile, kind: SecretKind) -> Option<&SecretSource> {
     match kind {
         SecretKind::ErlangCookie | SecretKind::NextErlangCookie => {
             profile.credentials.erlang_cookie.as_ref()
@@ -94,7 +96,37 @@ pub(super) fn resolve(
     kind: SecretKind,
     source: &SecretSource,
 ) -> Result<Secret, Failure> {
-    read_usable(context, profile, kind, source).map_err(|error| {
+    // If the cluster can't be read, the secret counts as new.
+    let is_in_use =
+        |secret: &Secret| may_be_in_use(context, profile, kind, secret).unwrap_or(false);
+    resolve_with(context, profile, kind, source, &is_in_use)
+}
+
+/// Whether a release already uses this secret, which makes it a fact, whatever it looks like.
+fn may_be_in_use(
+    context: &Context,
+    profile: &Profile,
+    kind: SecretKind,
+    secret: &Secret,
+) -> Result<bool> {
+    let target = context.target(profile)?;
+    if let Some(stored) = secret_in_cluster(&context.tools, &target, &profile.names().secret)? {
+        return Ok(stored.get(kind).map(Secret::fingerprint) == Some(secret.fingerprint()));
+    }
+
+    // Before a takeover, only the brokers know. The secret is compared with theirs later.
+    let get = kubectl::get(&target, &[format!("statefulset/{}", target.stateful_set)]);
+    Ok(!context.tools.read(&get).require()?.is_empty())
+}
+
+fn resolve_with(
+    context: &Context,
+    profile: &Profile,
+    kind: SecretKind,
+    source: &SecretSource,
+    is_in_use: &dyn Fn(&Secret) -> bool,
+) -> Result<Secret, Failure> {
+    read_usable(context, profile, kind, source, is_in_use).map_err(|error| {
         let error_kind = match error::kind_of(&error) {
             ErrorKind::Failed => ErrorKind::InvalidProfile,
             other => other,
@@ -109,6 +141,7 @@ fn read_usable(
     profile: &Profile,
     kind: SecretKind,
     source: &SecretSource,
+    is_in_use: &dyn Fn(&Secret) -> bool,
 ) -> Result<Secret> {
     let secret = match source {
         SecretSource::Env(name) => {
@@ -123,7 +156,7 @@ fn read_usable(
     if let Some(problem) = secret.validation_error(kind) {
         bail!("{source} contains no usable value: {problem}");
     }
-    if placeholder::source_instead(secret.reveal()).is_some() {
+    if placeholder::source_instead(secret.reveal()).is_some() && !is_in_use(&secret) {
         let problem = "it is an unresolved reference or variable";
         bail!("{source} contains no usable value: {problem}");
     }

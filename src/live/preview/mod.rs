@@ -198,6 +198,13 @@ fn lists_for_dry_run(
         return (all.clone(), all);
     };
 
+    // Without its first claim template, the new StatefulSet would mount a volume that doesn't exist.
+    // The planner refuses that change anyway, and can say why.
+    let changes_claims = immutable.iter().any(|field| field == "spec.volumeClaimTemplates");
+    if changes_claims && live.spec.volume_claim_templates.is_empty() {
+        objects.retain(|object| !is_stateful_set(object));
+    }
+
     let sets = objects.iter_mut().filter(|object| is_stateful_set(object));
     for spec in sets.filter_map(|set| set["spec"].as_object_mut()) {
         for field in immutable.iter().filter_map(|field| field.strip_prefix("spec.")) {

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::context::Context;
 use crate::diagnosis::data_in_pods::DataInPods;
-use crate::engine::{Guard, Impact, Loss, Step};
+use crate::engine::{Danger, Guard, Loss, Step};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::kube::objects::stateful_set::StatefulSetSpec;
@@ -75,9 +75,7 @@ pub(crate) fn announce_lost_data(live: &Live, mut step: Step) -> Step {
     if !step.effects.contains(&effect) {
         step.effects.push(effect);
     }
-    step.impact = Impact::Destructive;
-    // Data loss outranks any other reason that the step gave.
-    step.needs_release_name = None;
+    step.add_danger(Danger::DeletesData);
     step.loses([Loss::Everything])
 }
 

@@ -5,7 +5,7 @@ use super::kubectl::{self, Grace};
 use super::shutdown::{self, Shutdown};
 use super::volumes::{BrokerVolume, SetAside};
 use super::{old_mounts, statefulset};
-use crate::engine::{Action, Loss, Step, Verb};
+use crate::engine::{Action, Danger, Loss, Step, Verb};
 use crate::error::Failure;
 use crate::helm;
 use crate::kube::annotations::BOOTED_TAG;
@@ -168,9 +168,13 @@ fn delete_brokers(live: &Live) -> Option<Step> {
     let others: Vec<String> = existing.filter(|pod| !pods.contains(pod)).cloned().collect();
     pods.extend(others);
 
-    let step =
-        Step::destroys(Verb::DELETE, "all brokers", "disconnects all clients at the same time")
-            .loses([Loss::Everything]);
+    let step = Step::destroys(
+        Danger::MayLoseData,
+        Verb::DELETE,
+        "all brokers",
+        "disconnects all clients at the same time",
+    )
+    .loses([Loss::Everything]);
     let helpers: Vec<_> = names.volume_readers.iter().map(|pod| Kind::Pod.named(pod)).collect();
     let delete = kubectl::delete_pods(target, &pods, Grace::Short).affecting(target, &helpers);
     let mut step = statefulset::remove(live, step);
@@ -203,6 +207,7 @@ fn delete_volumes(live: &Live, claims: &[VolumeClaim]) -> Option<Step> {
 
     let object = format!("{} ({})", count(claims.len(), "volume"), total_size(claims));
     let step = Step::destroys(
+        Danger::DeletesData,
         Verb::DELETE,
         object,
         "including all messages, queues, users and definitions",

@@ -26,6 +26,7 @@ pub(crate) fn write_secrets_file(
                 "copied from the Secret in the cluster".to_owned()
             }
             CredentialOrigin::Variable(name) => format!("from ${name}"),
+            CredentialOrigin::Values => "from your values".to_owned(),
         });
         write.push(kind);
     }

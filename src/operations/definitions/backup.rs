@@ -10,7 +10,7 @@ use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::definitions::DefinitionsDocument;
 use crate::engine::execution::Execution;
-use crate::engine::{Impact, Step, Task, Verb};
+use crate::engine::{Step, Task, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -90,7 +90,7 @@ impl Task for SaveDefinitions {
 
 /// Helm can roll back a revision, even one that needed the release name.
 fn is_reversible(step: &Step) -> bool {
-    step.losses.is_empty() && (step.impact < Impact::Destructive || step.deploys())
+    step.losses.is_empty() && (!step.impact.is_destructive() || step.deploys())
 }
 
 /// Atomically writes the exported definitions to `file`.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use super::backup;
 use super::tasks::{CompareDefinitions, ImportDefinitions};
 use crate::definitions::{CheckedDefinitions, DefinitionsDiff, DefinitionsFile, Import};
-use crate::engine::{Action, Impact, Loss, Plan, Step, Verb};
+use crate::engine::{Action, Danger, Impact, Loss, Plan, Step, Verb};
 use crate::error::Failure;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -36,7 +36,10 @@ impl Import {
     pub(crate) fn step(&self, target: &Target, pod: &str, prunes: bool) -> Step {
         let file = self.definitions.file.file_name().unwrap_or_default().to_string_lossy();
         let (impact, remark) = match (self.harm, &self.diff) {
-            (Some(harm), _) => (Impact::Destructive, format!("; {harm}")),
+            (Some(harm @ Self::LOST_ACCESS), _) => {
+                (Impact::Destructive(Danger::LocksClientsOut), format!("; {harm}"))
+            }
+            (Some(harm), _) => (Impact::Destructive(Danger::MayLoseData), format!("; {harm}")),
             (None, None) => (Impact::Modifying, ", after the first boot".to_owned()),
             (None, Some(_)) if prunes => (Impact::Modifying, String::new()),
             (None, Some(_)) => (Impact::Modifying, "; nothing will be deleted".to_owned()),
@@ -44,11 +47,8 @@ impl Import {
         let differences = self.diff.iter().flat_map(DefinitionsDiff::lines);
 
         let detail = format!("{file}: {}{remark}", self.summary);
-        let mut step = Step::new(impact, Verb::IMPORT, "definitions", detail);
-        if self.harm == Some(Self::LOST_ACCESS) {
-            step = step.because("this can lock clients out");
-        }
-        step.notes(differences.chain(self.left_out.notes()))
+        Step::new(impact, Verb::IMPORT, "definitions", detail)
+            .notes(differences.chain(self.left_out.notes()))
             .effects(self.access.clone())
             .loses(self.diff.iter().any(DefinitionsDiff::adds_limits).then_some(Loss::AnyQueue))
             .action(action(target, pod, &self.definitions))

@@ -7,7 +7,7 @@ use super::backup;
 use super::tasks::VerifyDeleted;
 use crate::definitions::changes::Change;
 use crate::definitions::content::summarize;
-use crate::engine::{Impact, Loss, Step, Verb};
+use crate::engine::{Danger, Impact, Loss, Step, Verb};
 use crate::kube::target::Target;
 use crate::rabbitmq::connections::Connections;
 use crate::rabbitmq::definitions::{self, Identity};
@@ -130,7 +130,8 @@ fn deletion(target: &Target, pod: &str, surplus: &Surplus) -> Step {
         detail.push(format!("{others} may be in use"));
     }
 
-    let impact = if in_use.is_empty() { Impact::Modifying } else { Impact::Destructive };
+    let danger = if queues.is_empty() { Danger::DeletesDefinitions } else { Danger::DeletesData };
+    let impact = if in_use.is_empty() { Impact::Modifying } else { Impact::Destructive(danger) };
     let step = Step::new(impact, Verb::DELETE, "definitions", detail.join("; "))
         .loses(entries.iter().filter_map(announced_loss))
         .run(definitions::delete(entries, &in_use).op(target, pod))

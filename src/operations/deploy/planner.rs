@@ -20,7 +20,7 @@ use crate::chart::ChartRef;
 use crate::diagnosis::compatibility::Compatibility;
 use crate::diagnosis::drift::{self, Difference};
 use crate::engine::report::ready_line;
-use crate::engine::{Condition, ExpectedHealth, Impact, Plan, Step, Verb, kept_secrets};
+use crate::engine::{Condition, Danger, ExpectedHealth, Impact, Plan, Step, Verb, kept_secrets};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
@@ -436,10 +436,11 @@ fn run_helm(change: &ReleaseChange<'_>) -> Result<Step, Failure> {
         Some(preview) => object_changes::count(&preview.changes),
         None => count_objects(profile),
     };
-    let impact =
-        if masked_removal(change).is_some() { Impact::Destructive } else { Impact::Modifying };
 
-    let mut step = Step::new(impact, verb, "the Helm release", detail);
+    let mut step = Step::changes(verb, "the Helm release", detail);
+    if masked_removal(change).is_some() {
+        step.add_danger(Danger::RemovesMaskedContent);
+    }
     add_helm_notes(&mut step, change);
     if let Some(preview) = change.preview() {
         default_queue_type::declare_effects(&mut step, &preview.changes);

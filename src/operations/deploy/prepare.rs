@@ -23,9 +23,9 @@ use crate::context::operation::OperationKind;
 use crate::definitions::{Definitions, DefinitionsFile};
 use crate::diagnosis::drift::{Difference, DriftInput, exposure};
 use crate::diagnosis::finding::Finding;
-use crate::diagnosis::lint;
+use crate::diagnosis::{dead_values, lint};
 use crate::engine::deploy::gate;
-use crate::engine::{Impact, Plan, lease};
+use crate::engine::{Plan, lease};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::stateful_set::StatefulSet;
@@ -42,9 +42,10 @@ use crate::operations::backup::{move_volumes, schedule};
 use crate::operations::credentials::bindings::Bindings;
 use crate::operations::credentials::certificate;
 use crate::operations::definitions::export_first::{self, Export};
-use crate::operations::expose::open_users;
+use crate::operations::expose::{closed_ports, open_users};
 use crate::operations::pending_release;
-use crate::profile::{Profile, Release};
+use crate::profile::exposure::ExposedPort;
+use crate::profile::{Profile, Release, unexpanded};
 use crate::rabbitmq::tls_login::{self, TlsLogin};
 use crate::system::secret::MIN_SECRET_LENGTH;
 use crate::system::timestamp::Timestamp;
@@ -325,11 +326,15 @@ pub(crate) fn plan_change(
     if phases.helm.is_none() {
         outline.warnings.extend(references::check(context, &change)?);
     }
+    outline.warnings.extend(check_exposed_ports(context, &change, &preview.objects)?);
     outline.warnings.extend(network_warnings(context, &change, &preview.objects)?);
     outline.warnings.extend(release.rehearsal_warning());
 
+    let dead = dead_values::find(&context.tools, profile, &credentials.secrets);
+    outline.warnings.extend(dead_values::warnings(profile, &dead).into_iter().map(Text::from));
+
     // Only the complete plan shows whether it needs a backup, and which permissions.
-    if phases.impact() == Impact::Destructive && phases.backup.is_none() {
+    if phases.impact().is_destructive() && phases.backup.is_none() {
         match export_first::unless_down(context, release, state, mqctl!["doctor", profile.name])? {
             Export::Planned(step) => phases.backup = Some(*step),
             Export::Impossible(warning) => outline.warnings.push(warning),
@@ -377,6 +382,9 @@ pub(crate) fn read_local_credentials(
     let local = credentials::local(context, profile)?;
 
     warn_if_tracked(context, &local.file);
+    for warning in unexpanded::in_secret_values(profile, &local.secrets.values) {
+        output::print_warning(warning);
+    }
     for name in local.short() {
         output::print_warning(format!(
             "the {name} is shorter than {MIN_SECRET_LENGTH} characters, so it could be \
@@ -539,6 +547,37 @@ fn plan_additions<'a>(
 
     additions.schedule.extend(schedule::apply(release, state, objects));
     Ok(additions)
+}
+
+/// A closed port that is already exposed only gets a warning, so that it can't block a repair.
+///
+/// # Errors
+/// The change would expose a port that nothing listens on.
+fn check_exposed_ports(
+    context: &Context,
+    change: &ReleaseChange<'_>,
+    objects: &[Value],
+) -> Result<Vec<Text>> {
+    let ReleaseChange { release, state, .. } = *change;
+    let profile = &release.profile;
+    let is_new = |port: &ExposedPort| {
+        let mut exposed = state.external.iter().flat_map(|service| &service.spec.ports);
+        exposed.all(|other| other.port != port.number())
+    };
+
+    // Helm hasn't rendered anything if only `expose` changed.
+    let adds_port = profile.expose.iter().flat_map(|exposure| &exposure.ports).any(is_new);
+    let has_default_chart = profile.uses_embedded_chart() && profile.values.is_empty();
+    let closed = if objects.is_empty() && adds_port && !has_default_chart {
+        closed_ports::predict(release, &super::change_preview::render_offline(context, change)?)
+    } else {
+        closed_ports::predict(release, objects)
+    };
+
+    if let Some(new) = closed.iter().find(|closed| is_new(&closed.port)) {
+        return Err(new.refusal(profile).into());
+    }
+    Ok(closed.iter().map(|closed| closed.refusal(profile).message.into()).collect())
 }
 
 /// Warns if the change may let more clients reach the brokers.

@@ -9,8 +9,8 @@ use super::release_change::ReleaseChange;
 use crate::context::Context;
 use crate::diagnosis::compatibility::removals::{self, Removals};
 use crate::diagnosis::compatibility::restrictions::Restrictions;
+use crate::engine::Step;
 use crate::engine::regression::Intended;
-use crate::engine::{Impact, Step};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::helm::{self, HelmRelease};
@@ -173,7 +173,7 @@ impl Fallout {
     /// Adds the effects to the Helm step. The user has to confirm any breakage with the release name.
     pub(super) fn declare(&self, mut step: Step) -> Step {
         step.effects.extend(self.breakage.iter().chain(&self.announcements).map(Text::from));
-        if !self.breakage.is_empty() && step.impact < Impact::Destructive {
+        if !self.breakage.is_empty() {
             step.needs_release_name = Some("this can break applications");
         }
         step

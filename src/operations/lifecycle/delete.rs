@@ -7,7 +7,7 @@ use anyhow::Result;
 
 use crate::chart::profile_hint;
 use crate::context::Context;
-use crate::engine::{Condition, Plan, Step, Verb, lease};
+use crate::engine::{Condition, Danger, Plan, Step, Verb, lease};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::kube::kubectl;
@@ -133,7 +133,8 @@ fn delete_certificate(release: &Release, state: &ClusterState) -> Option<Step> {
 }
 
 fn destroy(target: &Target, object: &str, detail: &str, objects: &[ObjectName]) -> Step {
-    Step::destroys(Verb::DELETE, object, detail).run(kubectl::delete(target, objects))
+    Step::destroys(Danger::DeletesSecret, Verb::DELETE, object, detail)
+        .run(kubectl::delete(target, objects))
 }
 
 fn after_delete(release: &Release, state: &ClusterState, and_service: &str) -> Vec<Text> {
@@ -192,7 +193,7 @@ fn delete_kept_secrets(context: &Context, live: &Live) -> Result<Vec<Step>> {
 
     let steps = chart_secrets::names(&secrets).into_iter().map(|name| {
         let detail = "created by the chart; applications may still read it";
-        Step::destroys(Verb::DELETE, format!("Secret {name}"), detail)
+        Step::destroys(Danger::DeletesSecret, Verb::DELETE, format!("Secret {name}"), detail)
             .run(kubectl::delete(target, &[Kind::Secret.named(&name)]).or_of_chart())
     });
     Ok(steps.collect())

@@ -22,6 +22,10 @@ use crate::ui::page::Page;
 
 pub struct InitInput<'a> {
     pub files: ProfileFiles<'a>,
+    /// Shows how the profile differs from the Helm command that it replaces.
+    pub comparison: Option<Step>,
+    /// Writes that command's secret values to the secrets file.
+    pub save_values: Option<Step>,
     pub release: &'a Release,
     pub credentials: &'a ResolvedCredentials,
     pub options: &'a InstallOptions,
@@ -51,9 +55,13 @@ pub fn init(input: &InitInput<'_>) -> Result<Plan> {
     let profile = &input.release.profile;
 
     let mut steps = Vec::new();
-    steps.extend(write_profile(&input.files)?);
+    if let Some(write) = write_profile(&input.files)? {
+        steps.extend(input.comparison.clone());
+        steps.push(write);
+    }
     steps.extend(write_rule(&input.files));
     steps.extend(write_secrets_file(input.credentials, input.credentials.to_generate()));
+    steps.extend(input.save_values.clone());
     steps.extend(create_namespace(input));
 
     Ok(Plan {
@@ -70,7 +78,11 @@ pub fn init(input: &InitInput<'_>) -> Result<Plan> {
 
 /// The line to print once the profile is written. `next_command` is the command that applies it.
 pub(crate) fn written_line(profile: &Profile, next_command: &str) -> Text {
-    text!["Next: ", mqctl![next_command].args(profile_args(profile))]
+    text!["Next: ", command_for(profile, next_command)]
+}
+
+pub(crate) fn command_for(profile: &Profile, verb: &str) -> Command {
+    mqctl![verb].args(profile_args(profile))
 }
 
 /// The arguments that select this profile in other commands.

@@ -1,6 +1,6 @@
 //! Creates and edits profile files.
 
-use crate::profile::Profile;
+use crate::profile::{Profile, Storage};
 use crate::system::units;
 
 pub mod create;
@@ -10,12 +10,17 @@ pub(crate) mod recorded;
 
 /// `builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi standard`
 pub(crate) fn about(profile: &Profile) -> String {
+    let Storage { size, class } = &profile.storage;
+    let volumes = if profile.disables_persistence() {
+        "no volumes".to_owned()
+    } else {
+        format!("{size} {}", class.as_deref().unwrap_or("each"))
+    };
+
     format!(
-        "{chart} · RabbitMQ {tag} · {brokers} · {size} {class}",
+        "{chart} · RabbitMQ {tag} · {brokers} · {volumes}",
         chart = profile.chart_title(),
         tag = profile.image.tag,
         brokers = units::count(profile.replicas, "broker"),
-        size = profile.storage.size,
-        class = profile.storage.class.as_deref().unwrap_or("each"),
     )
 }

@@ -4,7 +4,7 @@
 use super::{Recovery, RecoveryInput};
 use crate::diagnosis::evidence::BrokerEvidence;
 use crate::diagnosis::strategy::{Request, Strategy, evaluate};
-use crate::engine::{Action, Impact, Plan, Step, Verb};
+use crate::engine::{Action, Danger, Plan, Step, Verb};
 use crate::error::Failure;
 use crate::live::state::PodState;
 use crate::text::{Text, mqctl, text};
@@ -41,10 +41,10 @@ pub fn abandon(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
     steps.push(recovery.delete_progress());
 
     let mut warnings = Vec::from_iter(recovery.image_tag_warning());
-    if let Some(warning) = loss {
+    if let Some((danger, warning)) = loss {
         warnings.push(warning);
         for step in &mut steps {
-            step.impact = Impact::Destructive;
+            step.add_danger(danger);
         }
     }
 
@@ -102,7 +102,7 @@ fn next_steps(input: &RecoveryInput<'_>) -> Vec<Text> {
 }
 
 /// Returns a warning if data may be lost because brokers that were held back start with the others.
-fn loss_warning(input: &RecoveryInput<'_>) -> Option<Text> {
+fn loss_warning(input: &RecoveryInput<'_>) -> Option<(Danger, Text)> {
     let starts_brokers = input.in_progress.is_some() && !input.evidence.healthy();
     if !starts_brokers {
         return None;
@@ -111,8 +111,9 @@ fn loss_warning(input: &RecoveryInput<'_>) -> Option<Text> {
     if input.strategy == Strategy::Replace {
         let warning = "a broker that the cluster has forgotten cannot start with its old data; if that \
              happens, use the `replace` strategy";
-        return Some(warning.into());
+        return Some((Danger::StrandsBroker, warning.into()));
     }
     let why = evaluate(Strategy::Together, input.evidence, Request::Any).details.err()?;
-    Some(format!("all brokers will start together, which can lose data: {why}").into())
+    let warning = format!("all brokers will start together, which can lose data: {why}");
+    Some((Danger::MayLoseData, warning.into()))
 }

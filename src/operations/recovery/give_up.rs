@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::{Recovery, RecoveryInput, publish};
 use crate::diagnosis::evidence::absence::Absence;
-use crate::engine::{Condition, Loss, Plan, Step, Verb};
+use crate::engine::{Condition, Danger, Loss, Plan, Step, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::{Effect, Op};
 use crate::kube::recovery;
@@ -104,7 +104,12 @@ impl Recovery<'_> {
         };
 
         let detail = "may lose the newest queues and users";
-        let step = Step::destroys(Verb::FORCE_BOOT, self.details.first.join(", "), detail);
+        let step = Step::destroys(
+            Danger::MayLoseData,
+            Verb::FORCE_BOOT,
+            self.details.first.join(", "),
+            detail,
+        );
         let step = pass_gate(step, first)
             .repeat(membership::boot_survivors(&survivors, &lost).op(self.target, first));
         others.iter().map(String::as_str).fold(step, pass_gate)
@@ -120,14 +125,17 @@ impl Recovery<'_> {
             result += &format!("; now empty: {}", named(&emptied));
         }
 
-        Step::destroys(Verb::FORGET, pods.join(", "), "moves all queues to the survivors")
-            .done(result)
-            .effects(consequences(self.input.queues, pods))
-            .loses(pods.iter().cloned().map(Loss::Broker))
-            .loses([Loss::ReplicatedMessages])
-            .repeat(
-                membership::take_over_queues(&survivors, &lost).op(self.target, self.first_pod()),
-            )
+        Step::destroys(
+            Danger::MayLoseData,
+            Verb::FORGET,
+            pods.join(", "),
+            "moves all queues to the survivors",
+        )
+        .done(result)
+        .effects(consequences(self.input.queues, pods))
+        .loses(pods.iter().cloned().map(Loss::Broker))
+        .loses([Loss::ReplicatedMessages])
+        .repeat(membership::take_over_queues(&survivors, &lost).op(self.target, self.first_pod()))
     }
 
     /// The brokers' names, such as `rabbit@q-0.q-headless`.

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{Recovery, RecoveryInput};
 use crate::chart::ChartRef;
 use crate::diagnosis::strategy::{self, Request, Strategy};
-use crate::engine::{Condition, Impact, Loss, Step, Verb};
+use crate::engine::{Condition, Danger, Loss, Step, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::Kind;
 use crate::kube::op::Op;
@@ -186,7 +186,7 @@ impl Recovery<'_> {
                 && let Some(ordinal) = self.ordinal(pod)
             {
                 let claim = &self.names.claims[ordinal];
-                step.impact = Impact::Destructive;
+                step.add_danger(Danger::DeletesData);
                 step.effects.push(
                     format!(
                         "PVC {claim} will be deleted, along with everything {pod} received \

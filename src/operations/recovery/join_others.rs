@@ -8,7 +8,7 @@ use super::start_first::ForceBootMethod;
 use crate::chart::ResourceNames;
 use crate::diagnosis::strategy::{self, Strategy};
 use crate::engine::execution::Execution;
-use crate::engine::{Condition, Loss, Step, Task, Verb};
+use crate::engine::{Condition, Danger, Loss, Step, Task, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::recovery;
@@ -128,10 +128,15 @@ impl Recovery<'_> {
     fn forget(&self, pod: &str) -> Step {
         let through = self.serving_pod();
         let broker = self.evidence.name_of(pod);
-        Step::destroys(Verb::FORGET, pod, "deletes its classic queues and lets it rejoin")
-            .loses([Loss::Broker(pod.to_owned())])
-            .try_run(membership::forget(&broker).op(self.target, through))
-            .repeat(membership::require_forgotten(&broker).op(self.target, through))
+        Step::destroys(
+            Danger::DeletesData,
+            Verb::FORGET,
+            pod,
+            "deletes its classic queues and lets it rejoin",
+        )
+        .loses([Loss::Broker(pod.to_owned())])
+        .try_run(membership::forget(&broker).op(self.target, through))
+        .repeat(membership::require_forgotten(&broker).op(self.target, through))
     }
 
     /// Whether at least half of the brokers are lost. If so, quorum queues and streams have no

@@ -5,7 +5,7 @@ use super::Recovery;
 use super::backup_data::COPY_SECONDS;
 use crate::diagnosis::catalog::FileKind;
 use crate::diagnosis::evidence::damage::repair_loss;
-use crate::engine::{Loss, Step, Verb};
+use crate::engine::{Danger, Loss, Step, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::recovery;
 use crate::operations::brokers::roll;
@@ -54,9 +54,14 @@ impl Recovery<'_> {
             let loss = repair_loss(file, self.evidence.has_intact_majority());
             let (step, script) = match loss {
                 Some(loss) => (
-                    Step::destroys(Verb::REPAIR, object, "backs up the data directory first")
-                        .effects(vec![format!("The repair will lose {loss}")])
-                        .loses([Loss::Broker(pod.to_owned())]),
+                    Step::destroys(
+                        Danger::DeletesData,
+                        Verb::REPAIR,
+                        object,
+                        "backs up the data directory first",
+                    )
+                    .effects(vec![format!("The repair will lose {loss}")])
+                    .loses([Loss::Broker(pod.to_owned())]),
                     recovery::copy_dir(base, &broker) + &repair,
                 ),
                 None if file == FileKind::FeatureFlags && self.names.pods.len() == 1 => (

@@ -14,7 +14,7 @@ use crate::diagnosis::evidence::absence::Absence;
 use crate::diagnosis::evidence::read_brokers::all_pods;
 use crate::diagnosis::strategy::Strategy;
 use crate::engine::execution::Execution;
-use crate::engine::{Condition, Impact, Loss, Plan, Step, Task, Verb};
+use crate::engine::{Condition, Danger, Loss, Plan, Step, Task, Verb};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::Kind;
@@ -92,8 +92,9 @@ fn replace_given_up(recovery: Recovery<'_>) -> Result<Plan, Failure> {
     let mut steps = Vec::from_iter(recovery.restore_secrets()?);
     steps.push(recovery.save_progress());
 
-    let stop = Step::destroys(Verb::REPLACE, &pods, "loses whatever only they had")
-        .effects(["The other brokers keep serving clients"]);
+    let stop =
+        Step::destroys(Danger::DeletesData, Verb::REPLACE, &pods, "loses whatever only they had")
+            .effects(["The other brokers keep serving clients"]);
     let stop = statefulset::remove(state, stop).done(format!("Deleted the pods of {pods}"));
     steps.push(lost.iter().fold(stop, |step, pod| recovery.delete_lost_pod(step, pod)));
     steps.extend(
@@ -285,10 +286,15 @@ impl Replacement<'_> {
         };
 
         let broker = recovery.evidence.name_of(pod);
-        Step::destroys(Verb::FORGET, pod, format!("loses {}", count(lost.len(), "queue")))
-            .effects(vec![effect])
-            .loses([Loss::Broker(pod.to_owned())])
-            .repeat(membership::forget(&broker).op(recovery.target, recovery.earliest_pod()))
+        Step::destroys(
+            Danger::DeletesData,
+            Verb::FORGET,
+            pod,
+            format!("loses {}", count(lost.len(), "queue")),
+        )
+        .effects(vec![effect])
+        .loses([Loss::Broker(pod.to_owned())])
+        .repeat(membership::forget(&broker).op(recovery.target, recovery.earliest_pod()))
     }
 
     fn empty_volume(&self) -> Step {
@@ -316,7 +322,7 @@ impl Replacement<'_> {
         let name = &names.claims[self.recovery.ordinal(self.pod).unwrap_or_default()];
         let claim = state.claims.iter().find(|claim| claim.metadata.name == *name);
 
-        let mut step = Step::new(Impact::Destructive, Verb::DELETE, format!("PVC {name}"), "")
+        let mut step = Step::destroys(Danger::DeletesData, Verb::DELETE, format!("PVC {name}"), "")
             .loses([Loss::Claim(name.clone())]);
         if let Some(claim) = claim.filter(|claim| !claim.spec.volume_name.is_empty()) {
             let volume = &claim.spec.volume_name;

@@ -49,7 +49,7 @@ pub(crate) fn run_recovery(
     plan.warnings.extend(chart_warning);
     plan.begin_with(volume_reader::delete_leftovers(&plan.target, &outage.state));
     require_permissions_for(plan.ops(), &outage.state, &outage.release.target)?;
-    if plan.impact() == Impact::Destructive {
+    if plan.impact().is_destructive() {
         let serving = outage.readings.evidence.nodes.iter().filter(|node| node.runs);
         let pods: Vec<&str> = serving.map(|node| node.pod.as_str()).collect();
         export_first::if_possible(context, &outage.release.target, &pods)?.begin(&mut plan);

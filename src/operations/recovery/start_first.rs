@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::Recovery;
 use crate::diagnosis::strategy::Strategy;
-use crate::engine::{Condition, Impact, Step, Verb};
+use crate::engine::{Condition, Danger, Impact, Step, Verb};
 use crate::error::Failure;
 use crate::helm;
 use crate::kube::{kubectl, recovery};
@@ -49,7 +49,9 @@ impl Recovery<'_> {
             Strategy::Forget if self.is_on_khepri() => return Ok(vec![self.first_ready()]),
             Strategy::KhepriStandalone | Strategy::GiveUp => self.boot_survivors(),
             Strategy::ForceBoot => match self.input.force_boot_method {
-                ForceBootMethod::Live => self.release_waiting_broker(Impact::Destructive),
+                ForceBootMethod::Live => {
+                    self.release_waiting_broker(Impact::Destructive(Danger::MayLoseData))
+                }
                 ForceBootMethod::File => self.force_by_file(),
                 ForceBootMethod::StatefulSet => self.force_by_statefulset()?,
                 ForceBootMethod::Chart => self.force_by_chart_value(),
@@ -90,7 +92,7 @@ impl Recovery<'_> {
         let broker = self.evidence.name_of(pod);
 
         let detail = "writes a one-time force_load file and restarts the container";
-        Step::destroys(Verb::FORCE_BOOT, pod, detail)
+        Step::destroys(Danger::MayLoseData, Verb::FORCE_BOOT, pod, detail)
             .wait(Condition::WaitingForPeers(vec![pod.to_owned()]))
             .repeat(recovery::create_force_load_file(
                 self.target,
@@ -107,7 +109,7 @@ impl Recovery<'_> {
         let set = &self.names.stateful_set;
 
         let detail = format!("changes StatefulSet {set} to write a one-time force_load file");
-        let mut step = Step::destroys(Verb::FORCE_BOOT, pod, detail);
+        let mut step = Step::destroys(Danger::MayLoseData, Verb::FORCE_BOOT, pod, detail);
         if self.desired.pointer("/spec/updateStrategy/rollingUpdate").is_some() {
             step = step.run(recovery::update_on_delete(self.target, set));
         }
@@ -149,8 +151,9 @@ impl Recovery<'_> {
         let start = self.ordinal(pod).unwrap_or(0);
 
         let detail = format!("runs helm upgrade to force-boot {pod}");
-        let step = Step::destroys(Verb::ENABLE, "force boot in the chart", detail)
-            .run(recovery::own_ordinals_field(self.target, &self.names.stateful_set, start));
+        let step =
+            Step::destroys(Danger::MayLoseData, Verb::ENABLE, "force boot in the chart", detail)
+                .run(recovery::own_ordinals_field(self.target, &self.names.stateful_set, start));
         let step = self.add_revision(step, Some(self.details.first.len()));
         roll::delete_stuck_pods(self.state, step, &[pod.to_owned()])
             .done(format!("{pod} is starting with the chart's force boot enabled"))

@@ -226,7 +226,7 @@ pub(crate) fn starting_links(
     let shows_plugins = release.profile.uses_embedded_chart();
     let links = backup.manifest.newest().links.iter();
     let names: Vec<String> = links
-        .filter(|link| !shows_plugins || rendered.may_start(link.plugin))
+        .filter(|link| !shows_plugins || rendered.may_start(link.plugin.plugin()))
         .map(|link| format!("{} `{}`", link.plugin, link.name))
         .collect();
     if names.is_empty() {

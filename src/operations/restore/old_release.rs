@@ -7,7 +7,7 @@ use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::engine::execution::Execution;
 use crate::engine::report::TaskOutput as _;
-use crate::engine::{Step, Task, Verb};
+use crate::engine::{Danger, Step, Task, Verb};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
@@ -214,8 +214,13 @@ impl OldRelease {
         }
 
         let volumes = count(self.obsolete.len(), "old volume");
-        let step = Step::destroys(Verb::DELETE, volumes, "only if no messages are missing")
-            .action(DeleteOldVolumes(self.obsolete.clone()));
+        let step = Step::destroys(
+            Danger::DeletesData,
+            Verb::DELETE,
+            volumes,
+            "only if no messages are missing",
+        )
+        .action(DeleteOldVolumes(self.obsolete.clone()));
         Some(step)
     }
 }

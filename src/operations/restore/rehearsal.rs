@@ -71,7 +71,7 @@ pub(super) fn require_isolated(
     for link in links {
         let is_under_control =
             original.profile.uses_embedded_chart() || original.lists_plugin_for(link.plugin);
-        if !is_under_control || rendered.may_start(link.plugin) {
+        if !is_under_control || rendered.may_start(link.plugin.plugin()) {
             leaks.push(format!("{} `{}`", link.plugin, link.name));
         }
     }

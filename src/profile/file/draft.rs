@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 use similar::TextDiff;
 use strum::VariantArray;
 
@@ -12,6 +12,7 @@ use crate::profile::default_queue_type::{self, DefaultQueueType};
 use crate::profile::{
     ChartLookupFn, Credentials, Image, InvalidProfile, Profile, Storage, name_of, read, read_with,
 };
+use crate::system::secret::SecretKind;
 use crate::system::yaml;
 
 /// Fields are padded to this width, which leaves 41 of 80 columns for the comment.
@@ -99,7 +100,8 @@ impl InitField {
         match self {
             Self::Namespace => Some("--namespace"),
             Self::Context => Some("--context"),
-            Self::Chart | Self::ChartVersion => Some("--chart"),
+            Self::Chart => Some("--chart"),
+            Self::ChartVersion => Some("--chart-version"),
             Self::Repository => Some("--image-repository"),
             Self::Tag => Some("--image-tag"),
             Self::Replicas => Some("--replicas"),
@@ -153,7 +155,16 @@ pub struct ProfileDraft {
 pub struct InitAnswers {
     fields: BTreeMap<InitField, String>,
     imported: Option<ImportedRelease>,
+    links: Vec<SecretLink>,
     last_lines: String,
+}
+
+/// A credential that stays in the user's own Secret.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct SecretLink {
+    pub(crate) kind: SecretKind,
+    pub(crate) name: String,
+    pub(crate) key: String,
 }
 
 /// The part of a profile that doesn't come from answers. It describes an existing Helm release or
@@ -179,6 +190,18 @@ impl InitAnswers {
     pub fn with(mut self, field: InitField, text: impl Into<String>) -> Self {
         self.fields.insert(field, text.into());
         self
+    }
+
+    /// Sets the field unless it has been answered.
+    #[must_use]
+    pub(crate) fn with_default(mut self, field: InitField, text: impl Into<String>) -> Self {
+        self.fields.entry(field).or_insert_with(|| text.into());
+        self
+    }
+
+    #[must_use]
+    pub(crate) fn with_links(self, links: Vec<SecretLink>) -> Self {
+        Self { links, ..self }
     }
 
     #[must_use]
@@ -279,6 +302,11 @@ impl InitAnswers {
                 (None, Some(default)) => template.replace_value(field.path(), default),
                 (None, None) => {}
             }
+        }
+
+        for SecretLink { kind, name, key } in &self.links {
+            let source = json!({"secret": {"name": name, "key": key}});
+            template.set(&format!("credentials.{}", kind.key()), &yaml::flow(&source));
         }
 
         let Some(imported) = &self.imported else { return };

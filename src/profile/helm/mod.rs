@@ -19,8 +19,10 @@ pub(crate) use builtin::expected_digest;
 
 mod builtin;
 pub mod chart_change;
+pub(super) mod image_name;
 mod names;
 pub(crate) mod overrides;
+pub(crate) mod templates;
 mod values;
 
 /// The chart and its capabilities.

@@ -3,11 +3,17 @@
 use serde_json::{Value, json};
 
 use super::builtin;
-use crate::chart::{CONTAINER, ChartRef, ExternalChart, RenderedNames, ResourceNames};
+use crate::chart::version::{VersionRange, from};
+use crate::chart::{
+    CONTAINER, ChartFamily, ChartRef, ExternalChart, RenderedNames, ResourceNames, find_in,
+};
 use crate::profile::Profile;
 
 /// The official image's user ID. Helper pods use it if the StatefulSet doesn't set a user.
 const OFFICIAL_USER: u32 = 999;
+
+/// The versions of Bitnami's chart that are known to keep the data wherever the volume is mounted.
+const MOVABLE_MOUNT: VersionRange = from(12, 14, 0);
 
 impl Profile {
     pub fn names(&self) -> ResourceNames {
@@ -44,6 +50,14 @@ impl Profile {
             names.claims = vec![claim.clone()];
         }
         names
+    }
+
+    /// Whether the values make the chart keep the data in the pods.
+    pub(crate) fn disables_persistence(&self) -> bool {
+        const SWITCH: [&str; 2] = ["persistence", "enabled"];
+
+        let has_switch = self.chart.family().is_some_and(|it| it != ChartFamily::Groundhog2k);
+        has_switch && find_in(&self.values, &SWITCH) == Some(&Value::Bool(false))
     }
 
     /// The labels that uniquely identify the release's broker pods.
@@ -97,14 +111,15 @@ impl Profile {
 
         let name = full_name(self, chart);
         let paths = table.paths(chart.parsed_version());
+        let mount = mount_path(self, chart);
         RenderedNames {
             headless_service: format!("{name}{}", table.headless),
             client_service: name.clone(),
             stateful_set: name,
             claim_template: table.claim.to_owned(),
             container: CONTAINER.to_owned(),
-            volume: paths.volume.to_owned(),
-            data_dir: paths.data_dir.to_owned(),
+            volume: mount.unwrap_or(paths.volume).to_owned(),
+            data_dir: mount.unwrap_or(paths.data_dir).to_owned(),
             release_label: table.release_label.to_owned(),
             pod_labels: json!({
                 table.name_label: short_name(self, chart),
@@ -113,6 +128,16 @@ impl Profile {
             ..RenderedNames::default()
         }
     }
+}
+
+/// `None` if the volume and the data are in the chart's default place.
+fn mount_path<'a>(profile: &'a Profile, chart: &ExternalChart) -> Option<&'a str> {
+    if chart.family != ChartFamily::Bitnami || !MOVABLE_MOUNT.contains(chart.parsed_version()) {
+        return None;
+    }
+
+    let path = find_in(&profile.values, &["persistence", "mountPath"])?.as_str()?;
+    path.starts_with('/').then(|| path.trim_end_matches('/'))
 }
 
 /// The `nameOverride` value, falling back to the chart name.

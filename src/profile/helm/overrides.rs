@@ -166,12 +166,14 @@ impl Profile {
     }
 }
 
-/// Whether the profile sets this key, or a parent key, to something other than the chart default.
+/// Whether the profile sets this key, or a parent key. Repeating the chart's default counts, unless
+/// that's an empty placeholder such as `resources: {}`.
 fn is_set_by_profile(profile: &Profile, chart: &ExternalChart, path: Path) -> bool {
     (1..=path.len()).any(|depth| {
         let Some(value) = chart::find_in(&profile.values, &path[..depth]) else { return false };
         // Helm merges a parent mapping with the defaults, but any other value replaces them.
         let covers_key = depth == path.len() || !value.is_object();
-        covers_key && !chart.contents.has(&path[..depth], value)
+        let is_placeholder = chart::is_empty(value) && chart.contents.has(&path[..depth], value);
+        covers_key && !is_placeholder
     })
 }

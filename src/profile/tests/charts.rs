@@ -401,7 +401,7 @@ fn rejects_settings_that_the_chart_does_not_support() {
     );
     assert_eq!(
         stable(&format!(
-            "{CHART}values: {{replicas: 3, rabbitmq: {{username: a}}, persistence: {{size: \
+            "{CHART}values: {{replicas: 1, rabbitmq: {{username: a}}, persistence: {{size: \
              1Gi}}}}\n"
         )),
         [
@@ -412,43 +412,6 @@ fn rejects_settings_that_the_chart_does_not_support() {
     );
     let without_lookup = errors(&format!("{GOOD}{CHART}"));
     assert_eq!(without_lookup, ["3:14 chart.ref: `profiles/charts/rabbitmq`: not inspected"]);
-}
-
-#[test]
-fn rejects_values_that_the_chart_ignores() {
-    let refused = |dialect, version, key: &str| {
-        let text = format!("{CHART}values: {{{key}: 1}}\n");
-        let text = key
-            .split_once('.')
-            .map_or(text, |(a, b)| format!("{CHART}values: {{{a}: {{{b}: 1}}}}\n"));
-        errors_with(&text, Some(dialect), version)
-            .first()
-            .and_then(|diagnostic| diagnostic.split_once(": ").map(|(_, why)| why.to_owned()))
-    };
-    let use_ = |key: &str| Some(format!("this chart ignores this key; use `{key}`"));
-    let none = || Some("this chart ignores this key and has no equivalent".to_owned());
-    assert_eq!(
-        refused(ChartFamily::Bitnami, "9.0.0", "updateStrategyType"),
-        use_("updateStrategy.type")
-    );
-    assert_eq!(refused(ChartFamily::Bitnami, "8.32.2", "updateStrategyType"), None);
-    assert_eq!(
-        refused(ChartFamily::Bitnami, "8.32.2", "persistence.accessModes"),
-        use_("persistence.accessMode")
-    );
-    assert_eq!(refused(ChartFamily::Bitnami, "8.1.1", "terminationGracePeriodSeconds"), none());
-    assert_eq!(refused(ChartFamily::Bitnami, "8.2.0", "terminationGracePeriodSeconds"), None);
-    assert_eq!(
-        refused(ChartFamily::Bitnami, "16.0.16", "forceBoot.enabled"),
-        use_("clustering.forceBoot")
-    );
-    assert_eq!(refused(ChartFamily::Stable, "6.18.2", "replicaCount"), use_("replicas"));
-    assert_eq!(
-        refused(ChartFamily::CloudPirates, "0.21.18", "terminationGracePeriodSeconds"),
-        none()
-    );
-    assert_eq!(refused(ChartFamily::CloudPirates, "0.6.1", "extraEnvVars"), use_("extraEnv"));
-    assert_eq!(refused(ChartFamily::Groundhog2k, "2.3.6", "persistence.size"), use_("storage"));
 }
 
 #[test]

@@ -7,7 +7,7 @@ use strum::VariantArray as _;
 
 use super::*;
 use crate::profile::draft::{InitAnswers, InitField, ProfileDraft, difference};
-use crate::system::secret::placeholder::source_instead;
+use crate::system::secret::placeholder::source_instead_of_setting;
 
 /// Returns a profile field's value, formatted as an answer.
 fn answer_in(profile: &Profile, field: InitField) -> Option<String> {
@@ -43,7 +43,7 @@ fn valid(field: InitField) -> BoxedStrategy<String> {
             "no|on|y|012|0x1f|1e3|null|[a-z0-9]([-a-z0-9]{0,20}[a-z0-9])?".boxed()
         }
         InitField::Context => "no|~|[!-~]([ -~]{0,20}[!-~])?|\u{e9}[a-z]{1,9}"
-            .prop_filter("a placeholder", |name| source_instead(name).is_none())
+            .prop_filter("a placeholder", |name| source_instead_of_setting(name).is_none())
             .boxed(),
         InitField::Chart => "builtin|operator".boxed(),
         InitField::Repository => {
@@ -58,7 +58,9 @@ fn valid(field: InitField) -> BoxedStrategy<String> {
         InitField::Class => "no|012|[a-z0-9]{1,9}(\\.[a-z0-9]{1,9})?".boxed(),
         InitField::Size => "[1-9][0-9]{0,3}(Gi|Ti|G|T)".boxed(),
         InitField::Username => "no|0x1f|[a-zA-Z0-9][a-zA-Z0-9._-]{0,20}"
-            .prop_filter("refused", |name| name != "guest" && source_instead(name).is_none())
+            .prop_filter("refused", |name| {
+                name != "guest" && source_instead_of_setting(name).is_none()
+            })
             .boxed(),
     }
 }

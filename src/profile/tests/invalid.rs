@@ -179,11 +179,11 @@ fn rejects_impossible_values() {
         ),
         (
             "image: {repository: a, tag: b}\nchart: {ref: acme/mq, version: ^1.0.0}",
-            "4:32 chart.version: expected an exact version such as 16.0.16, found `^1.0.0`",
+            "4:32 chart.version: expected an exact version such as 16.0.14, found `^1.0.0`",
         ),
         (
             "image: {repository: a, tag: b}\nchart: {ref: 'oci://hub.example/mq', version: 1.x}",
-            "4:47 chart.version: expected an exact version such as 16.0.16, found `1.x`",
+            "4:47 chart.version: expected an exact version such as 16.0.14, found `1.x`",
         ),
         (
             "image: {repository: a, tag: b}\nchart: {ref: acme/mq, version: 1.0.0, dialect: ha}",

@@ -11,6 +11,7 @@ mod any_text;
 mod charts;
 mod described;
 mod drafts;
+mod explicit_values;
 mod invalid;
 mod values;
 

@@ -40,14 +40,13 @@ fn warns_about_a_log_size_that_the_version_reads_under_another_key() {
 }
 
 #[test]
-fn accepts_unchanged_chart_defaults() {
+fn accepts_values_that_agree_with_the_fields() {
     let whole = "{image: {registry: docker.io, repository: bitnamilegacy/rabbitmq, \
                  tag: 3.13.7-debian-12-r2, digest: ''}, \
-                 auth: {username: user, password: '', existingPasswordSecret: '', \
+                 auth: {username: shop, password: '', existingPasswordSecret: '', \
                  existingErlangSecret: '', erlangCookie: ''}, \
-                 replicaCount: 1, podManagementPolicy: OrderedReady, namespaceOverride: '', \
-                 persistence: {enabled: true, existingClaim: '', storageClass: '', size: 8Gi, \
-                 mountPath: /opt/bitnami/rabbitmq/.rabbitmq/mnesia}}";
+                 replicaCount: 3, podManagementPolicy: OrderedReady, namespaceOverride: '', \
+                 persistence: {enabled: true, existingClaim: '', storageClass: '', size: 8Gi}}";
     assert_eq!(bitnami(whole), [""; 0]);
     let profile = read(&format!("{GOOD}{BITNAMI}values: {whole}\n"), Path::new(PATH)).unwrap();
     let kept = json!({"podManagementPolicy": "OrderedReady", "persistence": {"enabled": true}});
@@ -55,11 +54,11 @@ fn accepts_unchanged_chart_defaults() {
     for (chart, values) in [
         (
             "cloudpirates, version: 0.21.18",
-            "{auth: {enabled: true, existingPasswordKey: password, username: admin}}",
+            "{auth: {enabled: true, existingPasswordKey: password, username: user}}",
         ),
         (
             "groundhog2k, version: 2.3.6",
-            "{storage: {volumeName: rabbitmq-volume, className: null}, replicaCount: 1}",
+            "{storage: {volumeName: rabbitmq-volume, className: null}, replicaCount: 3}",
         ),
         (
             "stable/rabbitmq, version: 6.18.2",

@@ -40,7 +40,7 @@ pub(super) struct RawChart<'a> {
     pub(super) reference: Option<&'a str>,
 
     /// Exact chart version. Required for a chart from a repository or registry.
-    #[schemars(pattern(NOT_BLANK), extend("examples" = ["16.0.16"]))]
+    #[schemars(pattern(NOT_BLANK), extend("examples" = ["16.0.14"]))]
     version: Option<&'a str>,
 
     /// Chart family. Only needed if mqctl doesn't recognize the chart.
@@ -146,7 +146,7 @@ fn require_exact_version(file: &RawProfile, errors: &mut Diagnostics) -> Option<
         Some(version) if reference::is_exact(version) => return Some(()),
         Some(range) => {
             let text =
-                format!("expected an exact version such as 16.0.16, found `{}`", sanitize(range));
+                format!("expected an exact version such as 16.0.14, found `{}`", sanitize(range));
             errors.at_value(&VERSION, text);
         }
         None if errors.has(&VERSION) => {}

@@ -4,8 +4,9 @@ use std::ops::RangeInclusive;
 
 use serde_json::{Map, Value};
 
-use super::settings::Refused;
+use super::settings::{Refused, Severity};
 use crate::profile::Warning;
+use crate::system::secret::references::is_reference;
 use crate::system::units::{is_dns_name, is_label_key, is_label_value, parse_thousandths};
 use crate::system::yaml::{sanitize, walk};
 
@@ -26,13 +27,28 @@ const NAME_KEYS: [&str; 10] = [
     "storageClassName",
 ];
 
+/// The top-level keys that charts pass straight to the pods or the Service. Any other may belong to
+/// a disabled feature, or mean something else.
+const ALWAYS_RENDERED: [&str; 8] = [
+    "containerPorts",
+    "image",
+    "nodeSelector",
+    "podAnnotations",
+    "podLabels",
+    "priorityClassName",
+    "resources",
+    "service",
+];
+
 /// Returns the values that any API server would reject, along with what it expects.
 pub(super) fn refused(values: &Map<String, Value>) -> Vec<Refused> {
     let mut refused = Vec::new();
     for (path, value) in walk(values) {
         if let Some(expected) = expected(&path, value) {
             let text = format!("Kubernetes expects {expected}");
-            refused.push(Refused { path, line: None, text });
+            let is_rendered = ALWAYS_RENDERED.contains(&path[0].as_str());
+            let severity = if is_rendered { Severity::Fatal } else { Severity::Doubtful };
+            refused.push(Refused { path, line: None, text, severity });
         }
     }
     refused
@@ -43,7 +59,7 @@ pub(super) fn refused(values: &Map<String, Value>) -> Vec<Refused> {
 pub(super) fn warnings(values: &Map<String, Value>) -> Vec<Warning> {
     let mut warnings = Vec::new();
     for (path, value) in walk(values) {
-        if let Some(port) = port_number(value)
+        if let Some(port @ 1..) = port_number(value)
             && is_node_port(&path)
             && !NODE_PORTS.contains(&port)
         {
@@ -79,6 +95,7 @@ fn is_node_port(path: &[String]) -> bool {
 fn expected(path: &[String], value: &Value) -> Option<String> {
     let text = match value {
         Value::String(text) if text.is_empty() || text.contains("{{") => return None,
+        Value::String(text) if is_reference(text) => return None,
         Value::String(text) => text.clone(),
         Value::Number(number) => number.to_string(),
         _ => return None,
@@ -91,6 +108,8 @@ fn expected(path: &[String], value: &Value) -> Option<String> {
 
     let (is_valid, expected) = if is_port {
         let is_valid = match port_number(value) {
+            // This lets Kubernetes choose a node port.
+            Some(0) => is_node_port(path),
             Some(port) => (1..=65535).contains(&port),
             // Other ports can be referenced by name.
             None => !is_node_port(path),
@@ -98,6 +117,9 @@ fn expected(path: &[String], value: &Value) -> Option<String> {
         (is_valid, "a port from 1 to 65535")
     } else if matches!(parent, "requests" | "limits") && grandparent == "resources" {
         (parse_thousandths(&text).is_some(), "a quantity such as 500m, 512Mi or 2Gi")
+    } else if path.iter().any(|key| key == "rules") {
+        // An alert's labels and annotations follow Prometheus's syntax.
+        return None;
     } else if is_labels(parent) {
         (
             is_label_key(key) && is_label_value(&text),

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use super::errors::Diagnostics;
+use super::helm::templates;
 use super::shortcuts::dropped_plugins;
 use super::tls::CertificateOptions;
 use super::{
@@ -28,6 +29,7 @@ pub(super) mod known_names;
 mod kubernetes;
 pub(crate) mod placeholders;
 pub(crate) mod raw;
+mod reserved;
 mod secrets;
 mod section;
 mod settings;
@@ -37,7 +39,10 @@ mod users;
 pub(crate) mod values;
 
 const DEFAULT_REPLICAS: i64 = 3;
-const MAX_REPLICAS: i64 = 9;
+pub(super) const MAX_REPLICAS: i64 = 9;
+
+/// An external chart's release may already have more brokers than mqctl recommends.
+const MAX_EXTERNAL_REPLICAS: i64 = 64;
 
 /// The minimum volume size in bytes. On anything smaller, the default `disk_free_limit` of 50 MB
 /// would block publishers permanently.
@@ -59,10 +64,11 @@ pub(super) fn check(
     }
     let context = file.context.and_then(|text| check_context(text, errors));
     let image = image::check(file, errors);
-    let replicas = check_replicas(file.replicas.unwrap_or(DEFAULT_REPLICAS), errors);
-    let storage = check_storage(&file.storage, errors);
     let has_external_chart =
         file.chart.reference.is_some_and(|chart| EmbeddedChart::from_reference(chart).is_none());
+    let replicas = file.replicas.unwrap_or(DEFAULT_REPLICAS);
+    let replicas = check_replicas(replicas, has_external_chart, errors);
+    let storage = check_storage(&file.storage, has_external_chart, errors);
     let credentials = file.credentials.check(has_external_chart, errors);
 
     // Resolve the chart after these fields, so that Helm isn't run for an invalid profile.
@@ -71,7 +77,7 @@ pub(super) fn check(
     shortcuts::check_version(file, &chart, errors);
 
     let release_name = release.as_ref().map_or("", ReleaseName::as_str);
-    let mut values = values::without_reserved_keys(file, &chart, errors);
+    let mut values = reserved::check(file, &image, &chart, errors);
     let shortcuts = shortcuts::apply(file, release_name, &chart, &mut values, errors);
     shortcuts::check_queue_type(file, &chart, &values, errors);
 
@@ -83,8 +89,9 @@ pub(super) fn check(
         shortcuts: &shortcuts,
     };
     let contents = exported.as_ref().map_or_else(|| chart.contents(), |copy| &copy.contents);
-    values::check(&values, &contents.schema, &settings, errors);
+    let doubts = values::check(&values, &contents.schema, &settings, errors);
     known_names::check_configuration(file.configuration.unwrap_or_default(), &image.tag, errors);
+    templates::supply_credentials(&mut values, &chart);
 
     let mut profile = Profile {
         name: name_of(path),
@@ -120,6 +127,7 @@ pub(super) fn check(
         restored: RestoredObjects::default(),
     };
     profile.warnings = warnings(file, &profile);
+    profile.warnings.extend(doubts);
     Some(profile)
 }
 
@@ -176,20 +184,25 @@ fn check_context(context: &str, errors: &mut Diagnostics) -> Option<String> {
     Some(context.to_owned())
 }
 
-fn check_replicas(count: i64, errors: &mut Diagnostics) -> Option<u32> {
-    if !(1..=MAX_REPLICAS).contains(&count) {
-        let text = format!("expected 1 to {MAX_REPLICAS} brokers, found `{count}`");
+fn check_replicas(count: i64, has_external_chart: bool, errors: &mut Diagnostics) -> Option<u32> {
+    let max = if has_external_chart { MAX_EXTERNAL_REPLICAS } else { MAX_REPLICAS };
+    if !(1..=max).contains(&count) {
+        let text = format!("expected 1 to {max} brokers, found `{count}`");
         errors.at_value(&["replicas"], text);
         return None;
     }
     u32::try_from(count).ok()
 }
 
-fn check_storage(storage: &RawStorage, errors: &mut Diagnostics) -> Option<Storage> {
+fn check_storage(
+    storage: &RawStorage,
+    has_external_chart: bool,
+    errors: &mut Diagnostics,
+) -> Option<Storage> {
     const SIZE: [&str; 2] = ["storage", "size"];
 
     let size: Quantity = errors.parsed(&SIZE, storage.size.unwrap_or(Storage::SIZE), str::parse)?;
-    if size.bytes() < MIN_VOLUME {
+    if size.bytes() < MIN_VOLUME && !has_external_chart {
         let text =
             format!("expected at least 64Mi, found `{size}`; brokers need more free disk space");
         errors.at_value(&SIZE, text);
@@ -208,16 +221,35 @@ fn warnings(file: &RawProfile, profile: &Profile) -> Vec<Warning> {
     if let Some(text) = even_replicas_warning(profile.replicas) {
         warnings.push(Warning::new("replicas", text));
     }
+    if i64::from(profile.replicas) > MAX_REPLICAS {
+        let text = format!("more than {MAX_REPLICAS} brokers slow down every metadata change");
+        warnings.push(Warning::new("replicas", text));
+    }
+    warnings.extend(storage_warning(&file.storage, profile));
     warnings.extend(expose::warnings(profile));
     warnings.extend(values::missing_switch_warnings(profile));
     warnings.extend(image_layout::warning(profile));
     warnings.extend(values::warnings(profile));
+    warnings.extend(super::unexpanded::warnings(profile));
     warnings.extend(dropped_plugins(profile));
     warnings.extend(default_queue_type::mqtt_warning(profile));
     warnings.extend(listeners::warnings(profile));
     warnings.extend(known_names::warnings(file, &profile.image));
     warnings.extend(known_names::moved_key_warnings(profile));
     warnings
+}
+
+fn storage_warning(written: &RawStorage, profile: &Profile) -> Option<Warning> {
+    if profile.disables_persistence() {
+        let is_set = written.class.is_some() || written.size.is_some();
+        let text = "has no effect, because the chart creates no volumes with these values";
+        return is_set.then(|| Warning::new("storage", text));
+    }
+
+    // Some provisioners ignore the size or round it up.
+    let is_small = profile.chart.external().is_some() && profile.storage.size.bytes() < MIN_VOLUME;
+    let text = "on a volume smaller than 64Mi, the disk alarm blocks all publishers";
+    is_small.then(|| Warning::new("storage.size", text))
 }
 
 pub(crate) fn even_replicas_warning(replicas: u32) -> Option<String> {

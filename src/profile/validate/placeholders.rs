@@ -3,12 +3,12 @@
 
 use super::credentials::is_variable;
 use crate::profile::errors::Diagnostics;
-use crate::system::secret::placeholder::source_instead;
+use crate::system::secret::placeholder::{Syntax, source_instead_of_setting, variables_in};
 use crate::system::yaml::{Document, walk};
 
 /// Reports each placeholder, replacing any other errors on the same field. Arguments to a source's
 /// command may contain references, because that command resolves them. `values` and `configuration`
-/// are checked separately.
+/// only get [warnings](crate::profile::unexpanded).
 pub(crate) fn refuse(document: &Document, errors: &mut Diagnostics) {
     let Some(fields) = document.value.as_object() else { return };
 
@@ -19,7 +19,7 @@ pub(crate) fn refuse(document: &Document, errors: &mut Diagnostics) {
         }
 
         if let Some(text) = value.as_str()
-            && let Some(source) = source_instead(text)
+            && let Some(source) = source_instead_of_setting(text)
             && !is_allowed(&path, text)
         {
             let fix = fix(&path, source);
@@ -33,7 +33,7 @@ pub(crate) fn refuse(document: &Document, errors: &mut Diagnostics) {
 /// is a regular expression.
 fn is_allowed(path: &[&str], text: &str) -> bool {
     if matches!(path, ["users", _, "permissions", _, "configure" | "write" | "read"]) {
-        return !text.contains("${") && !text.contains("{{");
+        return variables_in(text).iter().all(|variable| variable.syntax == Syntax::Parentheses);
     }
     path == ["chart", "ref"] || (path.last() == Some(&"env") && is_variable(text))
 }

@@ -17,7 +17,7 @@ use super::image::RawImage;
 use super::section::{Expected, Section};
 use super::tls::RawTls;
 use super::users::RawUser;
-use super::{DEFAULT_REPLICAS, MAX_REPLICAS, expose, shortcuts, users};
+use super::{DEFAULT_REPLICAS, MAX_EXTERNAL_REPLICAS, expose, shortcuts, users};
 use crate::profile::backup::BackupSettings;
 use crate::profile::default_queue_type::{self, DefaultQueueType};
 use crate::profile::errors::Diagnostics;
@@ -79,8 +79,9 @@ pub(crate) struct RawProfile<'a> {
     #[schemars(extend("examples" = ["4.3.8"]))]
     pub(super) version_tag: Option<String>,
 
-    /// Number of brokers. Use an odd number: 4 brokers tolerate no more failures than 3.
-    #[schemars(range(min = 1, max = MAX_REPLICAS))]
+    /// Number of brokers, at most 9 with mqctl's own charts. Use an odd number: 4 brokers tolerate
+    /// no more failures than 3.
+    #[schemars(range(min = 1, max = MAX_EXTERNAL_REPLICAS))]
     #[schemars(extend("default" = DEFAULT_REPLICAS, "examples" = [3, 5]))]
     pub(super) replicas: Option<i64>,
 

@@ -4,7 +4,7 @@
 use serde_json::{Map, Value};
 
 use super::settings::Refused;
-use crate::chart::ChartRef;
+use crate::chart::{ChartFamily, ChartRef};
 use crate::system::secret::in_values::{Spot, at, spots};
 use crate::system::secret::placeholder;
 use crate::system::yaml::walk;
@@ -30,7 +30,7 @@ pub(super) fn secrets(
 
         if !is_name && !is_reported {
             let text = format!("a profile must not contain secrets; {}", fix(&tree, &spot, chart));
-            refused.push(Refused { path: spot.path, line: spot.line, text });
+            refused.push(Refused::fatal(spot.path, spot.line, text));
         }
     }
 
@@ -49,7 +49,7 @@ fn references(values: &Map<String, Value>) -> Vec<Refused> {
         for (index, line) in text.lines().enumerate() {
             if placeholder::has_reference(line) {
                 let line = has_lines.then_some(index);
-                refused.push(Refused { path: path.clone(), line, text: MESSAGE.to_owned() });
+                refused.push(Refused::fatal(path.clone(), line, MESSAGE.to_owned()));
             }
         }
     }
@@ -60,6 +60,12 @@ fn references(values: &Map<String, Value>) -> Vec<Refused> {
 /// rabbitmq.conf from the environment.
 fn fix(values: &Value, spot: &Spot, chart: &ChartRef) -> String {
     const FROM: &str = "valueFrom: {secretKeyRef: {name: SECRET, key: KEY}}";
+
+    // This may be another chart's key for the password or the cookie.
+    let path: Vec<&str> = spot.path.iter().map(String::as_str).collect();
+    if let Some(field) = ChartFamily::field_for_value(&path) {
+        return format!("use `{field}`");
+    }
 
     let variables = chart.variables_key();
     if spot.path.last().is_some_and(|last| last == "value") && variables.is_some() {

@@ -21,9 +21,20 @@ const LOOPBACK: &str =
 const WELL_KNOWN: &str =
     "this is a well-known password; use `$(NAME)` and set that variable from a Secret";
 const DISCOVERY: &str = "the chart configures peer discovery; remove this setting";
+const REPEATED: &str = "this variable is listed twice; remove one of them";
 const OWN_VARIABLE: &str = "the chart sets this variable itself; remove it";
 const ERLANG_ARGUMENTS: &str =
     "the chart sets this variable itself; put Erlang arguments in `values.erlangArguments`";
+
+/// The problems that a working release can have without losing its data or credentials.
+const SURVIVABLE: [&str; 4] = [DISCOVERY, LOOPBACK, REPEATED, WELL_KNOWN];
+
+/// The keys under which external charts configure containers other than the broker's.
+const OTHER_CONTAINERS: [&str; 5] =
+    ["containers", "extraContainers", "extraInitContainers", "initContainers", "sidecars"];
+
+/// The top-level keys for objects that may be meant for an application instead of the broker.
+const OTHER_OBJECTS: [&str; 4] = ["extraDeploy", "extraObjects", "extraSecrets", "metrics"];
 
 /// Prefixes of the `cluster_formation` settings that merely tune peer discovery.
 const DISCOVERY_TUNING: [&str; 7] = [
@@ -53,6 +64,22 @@ pub(super) struct Refused {
     /// The 0-based line index within a multiline string.
     pub(super) line: Option<usize>,
     pub(super) text: String,
+    pub(super) severity: Severity,
+}
+
+impl Refused {
+    pub(super) fn fatal(path: Vec<String>, line: Option<usize>, text: String) -> Self {
+        Self { path, line, text, severity: Severity::Fatal }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Severity {
+    /// The release couldn't work, or its data or credentials would be at risk.
+    Fatal,
+    /// An error with the built-in chart, whose behavior mqctl knows. With any other chart it's a
+    /// warning, because a release may already be running this way.
+    Doubtful,
 }
 
 /// Returns all settings that contradict the profile, in traversal order.
@@ -110,9 +137,17 @@ impl Search<'_> {
     }
 
     fn check_child(&mut self, key: &str, value: &Value, name: &str) {
+        if self.is_external() && OTHER_CONTAINERS.contains(&key) {
+            return;
+        }
+
         self.path.push(key.to_owned());
         self.check(value, name);
         self.path.pop();
+    }
+
+    fn is_external(&self) -> bool {
+        self.profile.chart.external().is_some()
     }
 
     /// A mapping with a `name` may be an environment variable.
@@ -148,14 +183,13 @@ impl Search<'_> {
         self.check_arguments(&words.join(" "), name);
     }
 
-    /// The API server rejects duplicate environment variables.
+    /// Server-side apply rejects duplicate environment variables.
     fn check_repeated_variables(&mut self, list: &[Value]) {
         for (index, variable) in list.iter().enumerate() {
             let name = variable["name"].as_str().unwrap_or_default();
             if !name.is_empty() && list[..index].iter().any(|other| other["name"] == name) {
-                let problem = "this variable is listed twice; remove one of them";
                 self.path.push(index.to_string());
-                self.refuse(None, name, Some(problem));
+                self.refuse(None, name, Some(REPEATED));
                 self.path.pop();
             }
         }
@@ -198,7 +232,7 @@ impl Search<'_> {
         if sets_cookie {
             self.refuse(None, "-setcookie", Some(COOKIE));
         }
-        if words.contains(&"-mnesia") {
+        if words.contains(&"-mnesia") && words.contains(&"dir") {
             self.refuse(None, "-mnesia", Some(DATA));
         }
         if words.contains(&"-rabbit") {
@@ -223,8 +257,15 @@ impl Search<'_> {
     fn refuse(&mut self, line: Option<usize>, setting: &str, problem: Option<&str>) {
         let Some(problem) = problem else { return };
 
+        // The broker may get these objects' variables through `envFrom`, which no later check reads.
+        let moves_data = [DATA, NODE_NAME].contains(&problem);
+        let is_elsewhere =
+            self.path.first().is_some_and(|key| OTHER_OBJECTS.contains(&key.as_str()));
+        let is_doubtful = SURVIVABLE.contains(&problem) || (is_elsewhere && !moves_data);
+        let severity = if is_doubtful { Severity::Doubtful } else { Severity::Fatal };
+
         let text = format!("`{setting}`: {problem}");
-        let refused = Refused { path: self.path.clone(), line, text };
+        let refused = Refused { path: self.path.clone(), line, text, severity };
         if !self.refused.contains(&refused) {
             self.refused.push(refused);
         }
@@ -263,8 +304,13 @@ impl Search<'_> {
     }
 
     fn user_problem(&self, name: &str) -> Option<&'static str> {
-        (name != self.profile.username)
+        (name != self.profile.username && !self.is_filled_in(name))
             .then_some("this differs from the profile's user; set `credentials.username` instead")
+    }
+
+    /// Whether mqctl or the chart replaces this text before the broker sees it.
+    fn is_filled_in(&self, text: &str) -> bool {
+        is_reference(text) || (self.is_external() && text.starts_with("{{"))
     }
 
     /// Whether a `cluster_formation` setting conflicts with the chart's peer discovery.
@@ -304,7 +350,7 @@ impl Search<'_> {
             | "RABBITMQ_PASSWORD"
             | "RABBITMQ_ERLANG_COOKIE"
             | "RABBITMQ_ERL_COOKIE"
-                if is_reference(value) =>
+                if self.is_filled_in(value) =>
             {
                 None
             }

@@ -110,12 +110,12 @@ pub(super) fn apply(
         };
 
         let existing = chart::find_in(values, path);
-        if existing.is_some_and(|value| !chart.contents().is_default(path, value)) {
+        if existing.is_some_and(|value| !chart::is_empty(value)) {
             refuse_both(field, &[&["values"], path].concat(), errors);
             continue;
         }
 
-        chart::set(values.entry(path[0]).or_insert(Value::Null), &path[1..], content);
+        chart::set_in(values, path, content);
         applied.push(Shortcut { field, value: path });
     }
     applied

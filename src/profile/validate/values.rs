@@ -1,20 +1,17 @@
-//! Validates a profile's `values:`. Rejects keys that mqctl sets, keys that the chart disallows or
-//! ignores, values that are invalid in Kubernetes, settings that contradict the profile, and
-//! secrets.
+//! Validates a profile's `values:`. Rejects keys that the chart disallows, values that are invalid
+//! in Kubernetes, settings that contradict the profile, and secrets.
 
 use serde_json::{Map, Value};
 
 use super::kubernetes;
-use super::raw::RawProfile;
 use super::secrets::secrets;
-use super::settings::{ProfileSettings, Refused, contradictions, wants_proxy_protocol};
+use super::settings::{ProfileSettings, Refused, Severity, contradictions, wants_proxy_protocol};
 use super::shortcuts::line_for_guess;
 use crate::chart::{self, ChartRef, Violation};
 use crate::profile::errors::{Diagnostics, nearest};
 use crate::profile::shortcuts::{Shortcut, path_in_profile};
 use crate::profile::{Profile, Warning};
 use crate::system::secret::in_values::at;
-use crate::system::secret::references::reference;
 use crate::system::yaml::{self, sanitize};
 
 /// Keys from other charts, and their equivalents in the built-in chart.
@@ -49,18 +46,37 @@ const DEFINITION_KEYS: [&str; 10] = [
 ];
 
 /// Validates the values, including expanded shortcuts. `schema` is the chart's values.schema.json.
+/// Returns warnings for the problems that don't invalidate the profile.
 pub(super) fn check(
     values: &Map<String, Value>,
     schema: &Value,
     profile: &ProfileSettings<'_>,
     errors: &mut Diagnostics,
-) {
+) -> Vec<Warning> {
     refuse_by_schema(values, schema, profile, errors);
 
-    let mut refused = contradictions(values, profile);
+    let is_error = |problem: &Refused| {
+        problem.severity == Severity::Fatal || *profile.chart == ChartRef::Builtin
+    };
+    let (mut refused, mut doubts): (Vec<_>, Vec<_>) =
+        contradictions(values, profile).into_iter().partition(is_error);
     refused.extend(secrets(values, profile.chart, &refused));
     report(refused, values, profile.shortcuts, errors);
-    report(kubernetes::refused(values), values, profile.shortcuts, errors);
+
+    let (refused, more_doubts): (Vec<_>, Vec<_>) =
+        kubernetes::refused(values).into_iter().partition(is_error);
+    report(refused, values, profile.shortcuts, errors);
+    doubts.extend(more_doubts);
+
+    let mut warnings = Vec::new();
+    for Refused { path, text, .. } in doubts {
+        // A value with an error may be a secret, which the warning could quote.
+        let path = path_in_profile(profile.shortcuts, &path);
+        if !errors.has(&path) {
+            warnings.push(Warning::new(path.join("."), text));
+        }
+    }
+    warnings
 }
 
 /// Warns about values that only some clusters accept, and about listeners that accept only
@@ -75,83 +91,6 @@ pub(super) fn warnings(profile: &Profile) -> Vec<Warning> {
         }
     }
     warnings
-}
-
-/// Returns the contents of `values:`, rejecting keys that mqctl sets itself, that must keep the
-/// chart default, or that the chart ignores. Such a key is silently dropped if it merely repeats
-/// the chart default or a profile field.
-pub(super) fn without_reserved_keys(
-    file: &RawProfile,
-    chart: &ChartRef,
-    errors: &mut Diagnostics,
-) -> Map<String, Value> {
-    let mut values = file.values.cloned().unwrap_or_default();
-    for ReservedKey { path, field, reason } in reserved_keys(chart) {
-        let Some(value) = chart::find_in(&values, &path) else { continue };
-
-        // Templates in other values may need the password, although the pods read it from mqctl's
-        // Secret.
-        let refers_to_secret = chart
-            .credential_values()
-            .iter()
-            .any(|(other, secret)| *other == path && *value == reference(secret.key()));
-        if refers_to_secret {
-            continue;
-        }
-
-        let is_redundant = chart.contents().is_default(&path, value)
-            || field.is_some_and(|field| repeats_field(file, field, value));
-        if is_redundant {
-            remove(&mut values, &path);
-        } else {
-            errors.at_key(&[&["values"], &path[..]].concat(), reason);
-        }
-    }
-    values
-}
-
-/// A chart value that `values:` must not change.
-struct ReservedKey<'a> {
-    path: Vec<&'a str>,
-    /// The profile field that mqctl sets the value from, if any.
-    field: Option<&'static str>,
-    reason: String,
-}
-
-fn reserved_keys(chart: &ChartRef) -> Vec<ReservedKey<'_>> {
-    let mut reserved = Vec::new();
-    for (path, field) in chart.own_values() {
-        let reason = format!("mqctl sets this key itself; use `{field}`");
-        reserved.push(ReservedKey { path, field: Some(field), reason });
-    }
-    if let ChartRef::External(chart) = chart {
-        for (path, reason) in chart.reserved_values() {
-            reserved.push(ReservedKey { path, field: None, reason });
-        }
-    }
-    reserved
-}
-
-/// Whether a chart value merely repeats this profile field.
-fn repeats_field(file: &RawProfile, field: &str, value: &Value) -> bool {
-    if field == "replicas" {
-        return file.replicas.is_some() && value.as_i64() == file.replicas;
-    }
-
-    let Some(text) = value.as_str() else { return false };
-    match field {
-        // Some charts take the registry separately, so a partial match is enough.
-        "image.repository" => file.image.repository.is_some_and(|whole| {
-            whole == text
-                || whole.ends_with(&format!("/{text}"))
-                || whole.starts_with(&format!("{text}/"))
-        }),
-        "image.tag" => file.image.tag == Some(text),
-        "storage.class" => file.storage.class == Some(text),
-        "storage.size" => file.storage.size == Some(text),
-        "credentials.username" => file.credentials.username == Some(text),
-        _ => false,
-    }
 }
 
 /// Removes a value, along with any mappings left empty.
@@ -178,7 +117,7 @@ fn report(
 ) {
     refused.retain(|refused| !errors.has(&path_in_profile(shortcuts, &refused.path)));
 
-    for Refused { path, line, text } in refused {
+    for Refused { path, line, text, .. } in refused {
         let value = path.split_first().and_then(|(key, rest)| at(values.get(key)?, rest)?.as_str());
         let path = path_in_profile(shortcuts, &path);
         match line.and_then(|line| value?.lines().nth(line)) {

@@ -10,6 +10,30 @@ use crate::system::conf::{self, ConfSetting};
 /// The settings and variables that set the initial user's password.
 const FIRST_PASSWORD: [&str; 3] = ["default_pass", "RABBITMQ_DEFAULT_PASS", "RABBITMQ_PASSWORD"];
 
+/// The values that mqctl has to read to find the release's objects and data.
+const OBJECT_NAMES: [&str; 5] =
+    ["fullnameOverride", "mountPath", "nameOverride", "namespaceOverride", "subPath"];
+
+/// The credential that a secret value would override in the broker, going by its name.
+pub(crate) fn credential_set_by(name: &str) -> Option<SecretKind> {
+    const FOR_OTHERS: [&str; 6] = [
+        "extraContainers",
+        "extraDeploy",
+        "extraObjects",
+        "extraSecrets",
+        "initContainers",
+        "sidecars",
+    ];
+
+    if FOR_OTHERS.iter().any(|key| name.starts_with(key)) {
+        return None;
+    }
+    match name.rsplit('.').next()? {
+        "RABBITMQ_ERLANG_COOKIE" | "RABBITMQ_ERL_COOKIE" => Some(SecretKind::ErlangCookie),
+        setting => FIRST_PASSWORD.contains(&setting).then_some(SecretKind::Password),
+    }
+}
+
 /// Replaces every value that looks like a secret, or contains a `known` one, with a reference. In a
 /// block of settings, only the secret values are replaced. `user` is the release's initial user.
 pub(crate) fn move_secrets(
@@ -23,6 +47,10 @@ pub(crate) fn move_secrets(
 
     let mut tree = original.clone();
     for spot in spots_with_known(&original, known) {
+        // With a password such as `rabbitmq`, a name can match by coincidence. It's public anyway.
+        if spot.path.last().is_some_and(|key| OBJECT_NAMES.contains(&key.as_str())) {
+            continue;
+        }
         if let Some(value) = at_mut(&mut tree, &spot.path) {
             extraction.replace(value, &spot);
         }
@@ -147,6 +175,12 @@ mod tests {
         let filled =
             serde_json::from_str(&secrets.fill_json(&profile.to_string()).unwrap()).unwrap();
         (profile, filled)
+    }
+
+    #[test]
+    fn keeps_an_object_name_that_equals_the_password() {
+        let values = json!({"fullnameOverride": "canary-first"});
+        assert_eq!(moved(&values, "canary-first").0, values);
     }
 
     #[test]

@@ -104,7 +104,7 @@ pub(crate) fn at<'v>(value: &'v Value, path: &[String]) -> Option<&'v Value> {
     })
 }
 
-pub(super) fn at_mut<'v>(value: &'v mut Value, path: &[String]) -> Option<&'v mut Value> {
+pub(crate) fn at_mut<'v>(value: &'v mut Value, path: &[String]) -> Option<&'v mut Value> {
     path.iter().try_fold(value, |value, step| match value {
         Value::Array(list) => list.get_mut(step.parse::<usize>().ok()?),
         value => value.get_mut(step),

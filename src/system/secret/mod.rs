@@ -129,9 +129,9 @@ impl Secret {
 
     /// Explains why the secret wouldn't reach a broker intact, if that's the case.
     ///
-    /// An Erlang cookie is limited to 255 printable ASCII characters, with no spaces. It also
-    /// passes through shells and image entrypoints, so it can't contain characters that they
-    /// interpret. A password can contain anything except control characters.
+    /// An Erlang cookie is limited to 255 printable ASCII characters, with no spaces. Some charts
+    /// write it with `echo`, which interprets backslashes.
+    /// A password can contain anything except control characters.
     pub(crate) fn validation_error(&self, kind: SecretKind) -> Option<&'static str> {
         if self.0.contains(char::is_control) {
             return Some("it contains a line break or another control character");
@@ -144,11 +144,8 @@ impl Secret {
             Some("it is longer than the 255 characters that Erlang accepts")
         } else if self.0.contains(|c: char| !c.is_ascii_graphic()) {
             Some("it contains a space or a non-ASCII character, which Erlang does not accept")
-        } else if self.0.contains(['\'', '"', '`', '\\', '$']) {
-            Some(
-                "it contains a quote, a backslash, a backtick or a `$`, which a shell would \
-                 interpret",
-            )
+        } else if self.0.contains('\\') {
+            Some("it contains a backslash, which a shell would interpret")
         } else {
             None
         }
@@ -213,6 +210,12 @@ impl SecretStore {
 
     pub(crate) fn remove(&mut self, kind: SecretKind) -> Option<Secret> {
         self.by_kind.remove(&kind)
+    }
+
+    /// Takes the place of `Clone`, so that secrets are never copied by accident.
+    pub(crate) fn duplicate(&self) -> Self {
+        let by_kind = self.by_kind.iter().map(|(kind, secret)| (*kind, Secret(secret.0.clone())));
+        Self { by_kind: by_kind.collect(), values: self.values.clone(), users: self.users.clone() }
     }
 
     /// Promotes a rotation's new secret, if any, to be the current one.
@@ -306,7 +309,7 @@ mod tests {
         let problem = |text: &str, kind| {
             Secret::new(text).unwrap().validation_error(kind).unwrap_or_default()
         };
-        for good in ["A", "a-b_c.d+e/f=@%:,", &"x".repeat(255)] {
+        for good in ["A", "a-b_c.d+e/f=@%:,", "a$b'c\"d`", &"x".repeat(255)] {
             assert_eq!(problem(good, SecretKind::ErlangCookie), "");
         }
         for (bad, why) in [
@@ -314,8 +317,6 @@ mod tests {
             ("é", "non-ASCII"),
             ("a\tb", "control character"),
             ("a\nb", "a line break"),
-            ("a$b", "a `$`"),
-            ("a'b", "a quote"),
             ("a\\b", "a backslash"),
             (&"x".repeat(256), "longer than the 255"),
         ] {

@@ -1,7 +1,8 @@
-//! Recognizes references such as `ref+vault://…` that another tool is supposed to resolve before
-//! Helm reads the file. mqctl doesn't resolve them, so the reference itself would end up as the
-//! name or secret.
+//! Recognizes variables such as `${NAME}`, and references such as `ref+vault://…`, that another tool
+//! was supposed to resolve. mqctl doesn't resolve them, so they would end up as the name, setting or
+//! secret. Every kind of input goes through this one detector.
 
+use std::ops::Range;
 use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
@@ -13,8 +14,57 @@ const VARIABLE: &str = "{env: NAME}";
 const VAULT: &str = "{command: [vault, kv, get, -field=KEY, PATH]}";
 const OTHER_STORE: &str = "{command: [PROGRAM, get, REFERENCE]}";
 
-/// Reference formats, each with the equivalent profile source. The first match wins.
-static REFERENCES: LazyLock<[(Regex, Option<&str>); 17]> = LazyLock::new(|| {
+/// A way to write a variable, which determines who could still expand it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Syntax {
+    /// `$NAME`. This one also occurs by chance in the middle of a password.
+    Dollar,
+    /// `${NAME}`
+    Braces,
+    /// `$(NAME)`, as in Make, Kubernetes and rabbitmq.conf.
+    Parentheses,
+    /// `{{ … }}`
+    Template,
+    /// Anything that only a pipeline or a person fills in, such as `${{ secrets.NAME }}`.
+    Foreign,
+}
+
+/// It has no `Debug`, because the text may be part of a secret.
+#[derive(Clone, Copy)]
+pub(crate) struct Variable<'a> {
+    pub(crate) text: &'a str,
+    pub(crate) syntax: Syntax,
+}
+
+/// Variables that can appear anywhere in a text. If two overlap, the first form wins. A form that
+/// needs context captures the variable itself.
+static VARIABLES: LazyLock<[(Regex, Syntax); 9]> = LazyLock::new(|| {
+    [
+        (pattern(r"\$\{\{ *[a-z]+\.[^{}\n]+\}\}"), Syntax::Foreign),
+        (in_brackets(r"\{\{", r"\}\}"), Syntax::Template),
+        (in_brackets(r"\$\{", r"\}"), Syntax::Braces),
+        (in_brackets(r"\$\(", r"\)"), Syntax::Parentheses),
+        (in_brackets("<%", "%>"), Syntax::Foreign),
+        (in_brackets(r"#\{", r"\}#"), Syntax::Foreign),
+        (pattern(r"^<[a-zA-Z][a-zA-Z0-9 ._-]*>$|<(?:your|YOUR)[a-zA-Z _-]+>"), Syntax::Foreign),
+        (
+            pattern("^(?:%[A-Z][A-Z0-9_]{2,}%|@[A-Z][A-Z0-9_]{2,}@|__[A-Z][A-Z0-9_]{2,}__)$"),
+            Syntax::Foreign,
+        ),
+        // The context rules out `pa$WORD`, `$$ESCAPED` and the fields of a password hash.
+        (
+            pattern(
+                r"(?x) (?:^|[^a-zA-Z0-9$\\]) (\$[A-Z][A-Z0-9_]+) \b
+                  | ^\$(?: [a-z]+(?:_[a-z0-9]+)+ | env:[a-zA-Z0-9_]+ )$",
+            ),
+            Syntax::Dollar,
+        ),
+    ]
+});
+
+/// Forms that only count as a whole name or secret, each with the equivalent profile source. The
+/// first match wins.
+static REFERENCES: LazyLock<[(Regex, Option<&str>); 12]> = LazyLock::new(|| {
     [
         (pattern(r"^(secret)?ref\+"), Some("{command: [vals, get, REFERENCE]}")),
         (pattern(r"^op://"), Some("{command: [op, read, REFERENCE]}")),
@@ -25,27 +75,19 @@ static REFERENCES: LazyLock<[(Regex, Option<&str>); 17]> = LazyLock::new(|| {
             Some("{command: [aws, secretsmanager, get-secret-value, …]}"),
         ),
         (pattern(r"^(>>)?vault:|<(path|vault):[^>]*[a-zA-Z][^>]*>"), Some(VAULT)),
-        (in_brackets(r"\$\{", r"\}"), Some(VARIABLE)),
-        (in_brackets(r"\$\(", r"\)"), Some(VARIABLE)),
-        (in_brackets(r"\{\{", r"\}\}"), Some(VARIABLE)),
-        (in_brackets("<%", "%>"), Some(VARIABLE)),
-        (in_brackets(r"#\{", r"\}#"), Some(VARIABLE)),
         (in_brackets(r"\(\(", r"\)\)"), Some(VARIABLE)),
+        // In lowercase, only the usual names count, because `$unshine` is a password.
         (
             pattern(
-                r"(?x) ^(
-                    \$[A-Z][A-Z0-9_]{2,}
-                  | %[A-Z][A-Z0-9_]{2,}%
-                  | @[A-Z][A-Z0-9_]{2,}@
-                  | __[A-Z][A-Z0-9_]{2,}__
-                )$",
+                r"(?xi-u) ^(\$|%|@|__) ((rabbit|rabbitmq|r?mq|admin|erlang)_?)*
+                  (user(name)?|pass(word)?|secret|cookie|token) (%|@|__)?$",
             ),
             Some(VARIABLE),
         ),
-        // A bare name such as `MQ_PASSWORD`, which a script replaces.
+        // A bare name such as `MQ_PASSWORD` or `CHANGE_ME`, which a script replaces.
         (
             pattern(
-                r"^[A-Z][A-Z0-9_]*_(USER(NAME)?|PASS(WORD)?|SECRET|COOKIE|TOKEN)(_[A-Z0-9_]*)?$",
+                r"^[A-Z][A-Z0-9_]*_(USER(NAME)?|PASS(WORD)?|PWD?|SECRET|COOKIE|TOKEN|ME)(_[A-Z0-9_]*)?$",
             ),
             Some(VARIABLE),
         ),
@@ -72,24 +114,60 @@ fn in_brackets(open: &str, close: &str) -> Regex {
     pattern(&format!("{open}{INSIDE}[a-zA-Z]{INSIDE}{close}"))
 }
 
-/// If `text` is another tool's unresolved reference, returns the equivalent profile source for
-/// errors to suggest, as in `password: {command: [vals, get, REFERENCE]}`. The result never
-/// includes `text`.
+/// Finds the variables in one line. The caller decides whether something is going to expand them.
+pub(crate) fn variables_in(line: &str) -> Vec<Variable<'_>> {
+    // Most input has none, and compiling the patterns would slow down every command.
+    if !line.contains(['$', '{', '<', '%', '@']) && !line.contains("__") {
+        return Vec::new();
+    }
+
+    let mut variables = Vec::new();
+    let mut taken: Vec<Range<usize>> = Vec::new();
+    for (form, syntax) in VARIABLES.iter() {
+        for found in form.captures_iter(line.trim()).filter_map(|it| it.get(1).or(it.get(0))) {
+            // `$SYS` is the prefix of MQTT's system topics.
+            if found.as_str() != "$SYS" && !taken.iter().any(|it| it.contains(&found.start())) {
+                taken.push(found.range());
+                variables.push(Variable { text: found.as_str(), syntax: *syntax });
+            }
+        }
+    }
+    variables
+}
+
+/// If a name or secret is really an unresolved variable or reference, returns the equivalent
+/// profile source for errors to suggest, as in `password: {command: [vals, get, REFERENCE]}`. The
+/// result never includes `text`.
 pub(crate) fn source_instead(text: &str) -> Option<&'static str> {
-    REFERENCES.iter().find(|(form, _)| form.is_match(text.trim()))?.1
+    let text = text.trim();
+    let reference = REFERENCES.iter().find(|(form, _)| form.is_match(text));
+
+    let is_certain = |it: &Variable<'_>| it.syntax != Syntax::Dollar || it.text == text;
+    let has_variable = variables_in(text).iter().any(is_certain);
+    reference.and_then(|(_, source)| *source).or(has_variable.then_some(VARIABLE))
+}
+
+/// Like [`source_instead`], for text that isn't random, so that `mq-$STAGE` counts too.
+pub(crate) fn source_instead_of_setting(text: &str) -> Option<&'static str> {
+    source_instead(text).or_else(|| (!variables_in(text).is_empty()).then_some(VARIABLE))
+}
+
+/// Leaves out references to a store, because a username may well be a URI.
+pub(crate) fn is_unexpanded_name(text: &str) -> bool {
+    source_instead_of_setting(text) == Some(VARIABLE)
 }
 
 /// Returns what follows a leading variable, template or reference. A variable with a default, as in
 /// `${NAME:-…}`, doesn't count, because the default may be a secret.
 pub(crate) fn after_variable(text: &str) -> Option<&str> {
-    static VARIABLES: LazyLock<[Regex; 3]> = LazyLock::new(|| {
+    static HARMLESS: LazyLock<[Regex; 3]> = LazyLock::new(|| {
         [
             pattern(r#"^(\$\{\w*\}|\$\(\w*\)|\$\(cat [\w/."$-]*\)|\$[A-Z0-9_]{2,})"#),
             pattern(r"^(\{\{[\w .$-]*\}\}|<path:[\w/.# |-]*>)"),
             pattern(r#"^((secret)?ref\+|op://|ENC\[)[^\s"']*"#),
         ]
     });
-    VARIABLES.iter().find_map(|variable| Some(&text[variable.find(text)?.end()..]))
+    HARMLESS.iter().find_map(|variable| Some(&text[variable.find(text)?.end()..]))
 }
 
 /// Replaces mqctl references and Helm template expressions with a plain variable, since they only
@@ -163,6 +241,11 @@ mod tests {
             "{{ .Values.password }}",
             "{{ lookup('env', 'PASSWORD') }}",
             "$MQ_PASSWORD",
+            "$mq_password",
+            "$password",
+            "${{ secrets.MQ }}",
+            "<password>",
+            "CHANGE_ME",
             "%PASSWORD%",
             "@PASSWORD@",
             "__PASSWORD__",
@@ -179,7 +262,7 @@ mod tests {
 
     #[test]
     fn accepts_names_and_passwords() {
-        let texts = "user Shop_1 p4$$w0rd a{b}c $x a:b#c 100% <secret> (a)(b) $2a$10$abc K9_X \
+        let texts = "user Shop_1 p4$$w0rd a{b}c $x a:b#c 100% $unshine k!$QZ7#x (a)(b) $2a$10$abc K9_X \
             SVC_ORDERS https://host/path amqp:// ABCDEF ${} x$(( u:p/w k$(a*b)9 x${q%w}1 a((b&c))";
         for text in texts.split(' ').chain(["", "correct horse battery staple"]) {
             assert_eq!(source_instead(text), None, "{text}");

@@ -263,6 +263,18 @@ pub(crate) fn leaves(name: &str, map: &Map<String, Value>) -> Vec<(Vec<String>, 
     all
 }
 
+/// Merges mappings key by key. Any other value replaces the old one.
+pub(crate) fn merge(base: &mut Value, addition: Value) {
+    match (base, addition) {
+        (Value::Object(base), Value::Object(addition)) => {
+            for (key, value) in addition {
+                merge(base.entry(key).or_insert(Value::Null), value);
+            }
+        }
+        (base, addition) => *base = addition,
+    }
+}
+
 /// Sorts errors by position. Errors without one come first.
 pub(crate) fn sorted(mut errors: Vec<Diagnostic>) -> Vec<Diagnostic> {
     errors.sort_by_key(|error| error.position);

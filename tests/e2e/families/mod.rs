@@ -2,8 +2,10 @@
 //! public chart.
 
 mod chart_secret;
+mod dead_values;
 mod down;
 mod first_boot;
+mod from_command;
 mod full_shutdown;
 mod journey;
 mod oldest;
@@ -16,8 +18,10 @@ pub(crate) fn tests() -> Vec<Test> {
     [
         journey::tests(),
         chart_secret::tests(),
+        dead_values::tests(),
         down::tests(),
         first_boot::tests(),
+        from_command::tests(),
         full_shutdown::tests(),
         oldest::tests(),
         secret_values::tests(),

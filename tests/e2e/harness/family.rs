@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::harness::environment::{
     BITNAMI_IMAGE, MNESIA, OLD, add_images, image, public_charts, version,
 };
-use crate::harness::world::{NAME, World};
+use crate::harness::world::{NAME, World, merge};
 
 /// Settings for a small Erlang VM. Without `+stbt u`, RabbitMQ would pin every broker's only
 /// scheduler to the same core.
@@ -157,18 +157,20 @@ impl Family {
         values["readinessProbe"]["timeoutSeconds"] = json!(30);
         values["livenessProbe"] =
             json!({"initialDelaySeconds": 300, "periodSeconds": 60, "timeoutSeconds": 30});
+        merge(values, self.for_test_nodes());
+    }
 
+    /// Returns the helper images and the file limit that a public chart needs on the test nodes.
+    pub(crate) fn for_test_nodes(self) -> Value {
         match self {
-            Self::Stable => {
-                // The start command fails if this exceeds the node's hard limit.
-                values["rabbitmq"]["ulimitNofiles"] = json!("20000");
-            }
-            Self::CloudPirates => {
-                values["image"] = json!({"imagePullPolicy": "IfNotPresent"});
-                values["initContainer"] = json!({"image": {"tag": "1.37.0"}});
-            }
-            Self::Groundhog2k => values["initImage"] = json!({"tag": "stable"}),
-            Self::Bitnami | Self::Bitnami8 => {}
+            // The start command fails if this exceeds the node's hard limit.
+            Self::Stable => json!({"rabbitmq": {"ulimitNofiles": "20000"}}),
+            Self::CloudPirates => json!({
+                "image": {"imagePullPolicy": "IfNotPresent"},
+                "initContainer": {"image": {"tag": "1.37.0"}},
+            }),
+            Self::Groundhog2k => json!({"initImage": {"tag": "stable"}}),
+            Self::Bitnami | Self::Bitnami8 => json!({}),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The built-in chart and the external chart families.
 
 mod builtin;
+mod dead_values;
 mod export;
 pub mod external;
 mod families;

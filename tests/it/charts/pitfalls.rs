@@ -218,21 +218,22 @@ fn finds_the_default_user_of_groundhog2k() {
     assert!(text(&world, FILE).contains("\n  username: guest "));
 }
 
-/// 1: such a key had no effect, and a profile must not contain it.
+/// 1
 #[test]
-fn removes_and_reports_values_that_the_chart_ignores() {
+fn imports_and_reports_values_that_the_chart_ignores() {
     let mut family = plain_helm::stable();
     family.given["replicaCount"] = 5.into();
     family.given["service"]["managerNodePort"] = 30673.into();
     let world = plain_helm::plain(&family);
+    world.write("unread-values", "/replicaCount /service/managerNodePort");
     let run = world.run(&plain_helm::STABLE).assert_exit(0);
     for path in ["replicaCount", "service.managerNodePort"] {
-        let said = format!("warning: `values.{path}` was left out because this chart ignores it\n");
-        assert!(run.stderr.contains(&said), "{path}: {run}");
+        let said = format!("`values.{path}` has no effect on this chart");
+        assert!(run.output().contains(&said), "{path}: {run}");
     }
     let profile = text(&world, FILE);
     assert!(
-        !profile.contains("replicaCount") && profile.contains("type: LoadBalancer"),
+        profile.contains("replicaCount") && profile.contains("type: LoadBalancer"),
         "{profile}"
     );
 }

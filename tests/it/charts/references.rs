@@ -1,7 +1,7 @@
 //! Charts from repositories, registries and archives: Helm commands, errors and ambiguous families.
 
 use insta::assert_snapshot;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::charts::external::release;
 use crate::harness::transcript::Transcript;
@@ -153,7 +153,7 @@ fn refused(chart: &str, words: &str) -> Transcript {
     world.respond("helm show *", 1, "", words);
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(69);
     run.assert_unchanged();
-    assert!(run.calls.iter().all(|call| call.verb() == "show"), "{run}");
+    assert!(run.calls.iter().all(|call| call.verb() == "show" || call.verb() == "search"), "{run}");
     run
 }
 
@@ -185,6 +185,45 @@ fn quotes_helm_if_the_chart_is_not_found() {
 }
 
 #[test]
+fn names_the_available_versions_if_one_is_missing() {
+    let world = with("ref: bitnami/rabbitmq, version: 15.9.9", World::new());
+    let index = json!([
+        {"name": "bitnami/rabbitmq", "version": "16.0.14"},
+        {"name": "bitnami/rabbitmq", "version": "15.5.3"},
+        {"name": "bitnami/rabbitmq-cluster-operator", "version": "4.4.0"},
+    ]);
+    world.respond("helm show *", 1, "", "Error: chart matching 15.9.9 not found in bitnami index");
+    world.respond("helm search *", 0, &index.to_string(), "");
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(69);
+    assert!(run.stderr.contains("hint: available versions: 15.5.3, 16.0.14\n"), "{run}");
+
+    let world = with("ref: 'oci://hub.example/rabbitmq', version: 15.9.9", World::new());
+    has(&world, "16.0.14", BITNAMI);
+    world.respond("helm show * 15.9.9*", 1, "", "Error: hub.example/rabbitmq:15.9.9: not found");
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(69);
+    assert!(run.stderr.ends_with("hint: the newest available version is 16.0.14\n"), "{run}");
+}
+
+#[test]
+fn a_template_in_the_values_gets_the_password() {
+    let template = r#"extraSecrets: {boot: {file: '{"password": "{{ .Values.auth.password }}"}'}}"#;
+    let text = profile("ref: bitnami/rabbitmq, version: 16.0.14");
+    let world = World::new();
+    world.profile("prodmq", &text.replace("values: {", &format!("values: {{{template}, ")));
+    has(&world, "16.0.14", BITNAMI);
+
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
+    let secrets = std::fs::read_to_string(world.path("work/profiles/prodmq.secrets.yaml")).unwrap();
+    let secrets: Value = serde_yaml::from_str(&secrets).unwrap();
+    let password = secrets["password"].as_str().unwrap();
+
+    let install = run.calls.iter().rfind(|call| call.verb() == "upgrade").unwrap();
+    assert_eq!(install.input()["auth"]["password"], password);
+    assert!(install.input()["auth"]["erlangCookie"].is_null());
+    assert!(!run.stderr.contains(password) && !install.args.concat().contains(password));
+}
+
+#[test]
 fn rejects_invalid_references_and_versions() {
     for (chart, mistake) in [
         (
@@ -203,10 +242,10 @@ fn rejects_invalid_references_and_versions() {
         ),
         (
             "ref: acme/rabbitmq, version: '^16.0.0'",
-            "`chart.version`   expected an exact version such as 16.0.16, found `^16.0.0`",
+            "`chart.version`   expected an exact version such as 16.0.14, found `^16.0.0`",
         ),
-        ("ref: acme/rabbitmq, version: 16.x", "exact version such as 16.0.16, found `16.x`"),
-        ("ref: acme/rabbitmq, version: latest", "exact version such as 16.0.16, found `latest`"),
+        ("ref: acme/rabbitmq, version: 16.x", "exact version such as 16.0.14, found `16.x`"),
+        ("ref: acme/rabbitmq, version: latest", "exact version such as 16.0.14, found `latest`"),
     ] {
         let run = with(chart, World::new()).run(&["install", "prodmq", "--yes"]).assert_exit(65);
         assert!(run.stderr.contains(mistake) && run.calls.is_empty(), "{chart}: {run}");

@@ -241,3 +241,16 @@ fn a_forgotten_vhost_is_not_blamed_on_an_export() {
     let said = checked(&definitions, "", 65);
     assert!(said.contains(r#"add `"vhost": "/"`"#) && !said.contains("export the"), "{said}");
 }
+
+#[test]
+fn reports_variables_in_any_syntax() {
+    for password in ["$MQ_PASSWORD", "${{ secrets.MQ }}", "<password>", "op://team/mq/password"] {
+        let definitions = json!({
+            "users": [{"name": "ops", "password": password, "tags": []}],
+            "vhosts": [{"name": "shop-$STAGE"}],
+        });
+        let output = checked(&definitions, "", 65);
+        assert!(output.contains("the password for user `ops` is a placeholder"), "{output}");
+        assert!(output.contains("`vhosts[0].name`: contains a variable"), "{output}");
+    }
+}

@@ -8,7 +8,7 @@ use super::tour;
 use crate::charts::external::CHARTS;
 use crate::charts::operator;
 use crate::harness::objects::{self, PASSWORD, PODS};
-use crate::harness::plain_helm::{plain, stable};
+use crate::harness::plain_helm::{bitnami, plain, stable};
 use crate::harness::world::World;
 use crate::{credentials, doctor, expose, lifecycle, migrate, recover, upgrade};
 
@@ -37,6 +37,7 @@ pub fn given(state: &str) -> World {
         "lost credentials" => credentials::adopt::forgotten(PASSWORD),
         "a release without a profile" => crate::discovery::running(),
         "a full shutdown without a profile" => crate::discovery::after_a_shutdown(),
+        "a values file" => with_values_file(),
         "a release of Helm alone" => installed_by_helm(),
         "a release of another chart" => migrate::leaving(),
         "a release of the operator" => operator::running(),
@@ -76,6 +77,13 @@ fn interrupted_rotation() -> World {
     let world = World::installed();
     let rotate = ["credentials", "rotate", "prodmq", "--yes"];
     world.run_killed("kill/after", "kubectl * exec *change_password*", &rotate);
+    world
+}
+
+fn with_values_file() -> World {
+    let world = crate::init::chart::with_public_chart("4.1.3-debian-12-r1");
+    world.write("work/values.yaml", "fullnameOverride: prodmq\n");
+    world.write("cluster/template", &bitnami().manifest("prodmq"));
     world
 }
 

@@ -175,10 +175,7 @@ fn rejects_cookies_that_erlang_or_a_shell_changes() {
             "erlangCookie: 'CANARYé'",
             "1:15 `erlangCookie`: it contains a space or a non-ASCII character",
         ),
-        (
-            "erlangCookie: 'CANARY$HOME'",
-            "1:15 `erlangCookie`: it contains a quote, a backslash, a backtick or a `$`",
-        ),
+        ("erlangCookie: 'CANARY\\n'", "1:15 `erlangCookie`: it contains a backslash"),
         (
             "erlangCookie: \"CANARY\\ttab\"",
             "1:15 `erlangCookie`: it contains a line break or another control character",

@@ -1,5 +1,6 @@
 //! `mqctl expose` and the `expose` field: the Service, its address and a test connection.
 
+mod closed_ports;
 mod other_commands;
 
 use std::io::{Read as _, Write as _};
@@ -75,7 +76,8 @@ fn opens_and_tests_a_node_port() {
     stderr |    0.0s The external address is assigned
     1. reads helm list --filter '^prodmq$' --output json --deployed --failed --pending --uninstalling --uninstalled --superseded --namespace rabbitmq --kube-context test
     2. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_credentials:open_users
-    3. CHANGES kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
+    3. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
+    4. CHANGES kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
       < {
       <   "apiVersion": "v1",
       <   "items": [
@@ -105,7 +107,7 @@ fn opens_and_tests_a_node_port() {
       <   ],
       <   "kind": "List"
       < }
-    4. CHANGES kubectl --context test --namespace rabbitmq apply --server-side --force-conflicts --field-manager mqctl --filename - --output name
+    5. CHANGES kubectl --context test --namespace rabbitmq apply --server-side --force-conflicts --field-manager mqctl --filename - --output name
       < {
       <   "apiVersion": "v1",
       <   "kind": "Service",
@@ -137,7 +139,7 @@ fn opens_and_tests_a_node_port() {
       <     "type": "NodePort"
       <   }
       < }
-    5. CHANGES kubectl --context test --namespace rabbitmq delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
+    6. CHANGES kubectl --context test --namespace rabbitmq delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
       < {
       <   "apiVersion": "v1",
       <   "kind": "DeleteOptions",
@@ -214,9 +216,10 @@ fn warns_if_the_load_balancer_does_not_answer() {
     stderr |    0.0s The external address is assigned
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     2. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_credentials:open_users
-    3. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
+    3. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
+    4. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
       < (the Lease)
-    4. CHANGES kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name
+    5. CHANGES kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name
       < {
       <   "apiVersion": "v1",
       <   "kind": "Service",
@@ -259,7 +262,7 @@ fn warns_if_the_load_balancer_does_not_answer() {
       <     "type": "LoadBalancer"
       <   }
       < }
-    5. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
+    6. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
       < (only if the Lease is unchanged)
     "#);
 }
@@ -381,7 +384,7 @@ fn prints_the_report_as_json() {
     }
     "#);
     let plan = world
-        .run(&["expose", "prodmq", "--port", "mqtt", "--dry-run", "-o", "json"])
+        .run(&["expose", "prodmq", "--port", "management", "--dry-run", "-o", "json"])
         .assert_exit(0)
         .json();
     assert_snapshot!(serde_json::to_string_pretty(&plan["steps"]).unwrap(), @r#"
@@ -389,9 +392,9 @@ fn prints_the_report_as_json() {
       {
         "calls": [
           "kubectl --context test --namespace rabbitmq apply --server-side --force-conflicts --field-manager mqctl --filename - --output name",
-          "kubectl --context test --namespace rabbitmq patch service prodmq-external --field-manager mqctl --type merge --patch '{\"spec\":{\"ports\":[{\"name\":\"mqtt\",\"port\":1883,\"protocol\":\"TCP\",\"targetPort\":1883}]}}'"
+          "kubectl --context test --namespace rabbitmq patch service prodmq-external --field-manager mqctl --type merge --patch '{\"spec\":{\"ports\":[{\"name\":\"management\",\"port\":15672,\"protocol\":\"TCP\",\"targetPort\":15672}]}}'"
         ],
-        "detail": "type LoadBalancer instead of NodePort; ports mqtt instead of amqp",
+        "detail": "type LoadBalancer instead of NodePort; ports management instead of amqp",
         "impact": "changes",
         "step": 1,
         "title": "Update Service prodmq-external"

@@ -31,9 +31,9 @@ fn every_known_chart_installs_without_editing() {
     }
 }
 
-fn with_public_chart(tag: &str) -> World {
+pub fn with_public_chart(tag: &str) -> World {
     let world = world();
-    world.write("shown.chart", "apiVersion: v2\nname: rabbitmq\nversion: 16.0.16\n");
+    world.write("shown.chart", "apiVersion: v2\nname: rabbitmq\nversion: 16.0.14\n");
 
     let values = std::fs::read_to_string(format!("{CHARTS}/bitnami-like/values.yaml")).unwrap();
     let image = format!("bitnami/rabbitmq, tag: {tag}");
@@ -46,13 +46,13 @@ fn a_public_chart_gets_the_tested_version_and_an_image_that_exists() {
     let world = with_public_chart("4.1.3-debian-12-r1");
     let run = world.run(&[&INIT[..], &["bitnami/rabbitmq"]].concat()).assert_exit(0);
 
-    assert!(run.calls.iter().any(|call| call.fits("helm show chart * 16.0.16*")), "{run}");
+    assert!(run.calls.iter().any(|call| call.fits("helm show chart * 16.0.14*")), "{run}");
     assert_snapshot!(settings(&world), @"
     format: 1
     namespace: rabbitmq
     chart:
       ref: bitnami/rabbitmq
-      version: 16.0.16
+      version: 16.0.14
     image:
       repository: bitnamilegacy/rabbitmq
       tag: 4.1.3-debian-12-r1
@@ -125,4 +125,21 @@ fn refuses_a_given_password_that_the_chart_would_change() {
     let run = world.run_with(("RABBITMQ_PASSWORD", "p@ss/word"), &init).assert_exit(64);
     assert!(run.stderr.contains("`$RABBITMQ_PASSWORD`: the chart puts it"), "{run}");
     assert!(!world.path(SECRETS_FILE).exists());
+}
+
+#[test]
+fn accepts_flags_that_only_the_chosen_chart_allows() {
+    let world = with_public_chart("4.1.3-debian-12-r1");
+    let flags = ["bitnami/rabbitmq", "--image-tag", "4.1.3-debian-12-r1", "--username", "guest"];
+    world.run(&[&INIT[..], &flags].concat()).assert_exit(0);
+}
+
+#[test]
+fn pins_the_version_that_helm_picks_from_a_range() {
+    let world = with_public_chart("4.1.3-debian-12-r1");
+    let flags = ["bitnami/rabbitmq", "--chart-version", "16.x"];
+    let run = world.run(&[&INIT[..], &flags].concat()).assert_exit(0);
+
+    assert!(run.calls.iter().any(|call| call.has("16.x")), "{run}");
+    assert!(settings(&world).contains("version: 16.0.14"), "{}", settings(&world));
 }

@@ -64,7 +64,8 @@ fn creates_a_profile_from_a_stable_release() {
       service:
         type: LoadBalancer
     ");
-    let run = plain(&stable()).run(&STABLE).assert_exit(0);
+    let mut run = plain(&stable()).run(&STABLE).assert_exit(0);
+    run.calls.retain(|call| !call.is_value_trial());
     assert_snapshot!(abbreviate(&run), @r#"
     $ mqctl init prodmq --from-release prodmq --chart ./charts/stable-like --yes   [exit 0]
     stdout | No pods were changed. The first upgrade will restart them, so that they read the Erlang cookie and password from Secret prodmq-mqctl-credentials.
@@ -77,18 +78,21 @@ fn creates_a_profile_from_a_stable_release() {
     stderr |   +  Write prodmq.secrets.yaml              Erlang cookie and password from Secret prodmq
     stderr |   ~  Write Secret prodmq-mqctl-credentials  Erlang cookie and password from Secret prodmq
     stderr | 
+    stderr | Existing risks: GRACE (use -v for details)
+    stderr | 
     stderr |    0.0s The profile matches the release
     stderr |    0.0s Created profiles/prodmq.yaml
     stderr |    0.0s Wrote profiles/.gitignore
     stderr |    0.0s Wrote prodmq.secrets.yaml
     stderr |    0.0s Wrote Secret prodmq-mqctl-credentials
-    1. reads helm get manifest prodmq --revision 1 HELM_TARGET
-    2. reads helm get values prodmq --revision 1 --output json --all HELM_TARGET
-    3. reads helm get values prodmq --revision 1 --output json HELM_TARGET
-    4. reads helm history prodmq --output json HELM_TARGET
-    5. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
-    6. reads helm list --output json (in any state) HELM_TARGET
-    7. reads helm template prodmq ./charts/stable-like --values - HELM_TARGET
+    1. reads helm get manifest prodmq HELM_TARGET
+    2. reads helm get manifest prodmq --revision 1 HELM_TARGET
+    3. reads helm get values prodmq --revision 1 --output json --all HELM_TARGET
+    4. reads helm get values prodmq --revision 1 --output json HELM_TARGET
+    5. reads helm history prodmq --output json HELM_TARGET
+    6. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
+    7. reads helm list --output json (in any state) HELM_TARGET
+    8. reads helm template prodmq ./charts/stable-like --values - HELM_TARGET
       < {
       <   "fullnameOverride": "prodmq",
       <   "image": {
@@ -108,32 +112,6 @@ fn creates_a_profile_from_a_stable_release() {
       <     "existingErlangSecret": "prodmq-mqctl-credentials",
       <     "existingPasswordSecret": "prodmq-mqctl-credentials",
       <     "password": "canary-password-0123456789",
-      <     "plugins": "rabbitmq_management",
-      <     "username": "user"
-      <   },
-      <   "replicas": 3,
-      <   "service": {
-      <     "type": "LoadBalancer"
-      <   }
-      < }
-    8. reads helm template prodmq ./charts/stable-like --values - HELM_TARGET
-      < {
-      <   "fullnameOverride": "prodmq",
-      <   "image": {
-      <     "debug": true,
-      <     "registry": "docker.io",
-      <     "repository": "library/rabbitmq",
-      <     "tag": "4.3.8-management"
-      <   },
-      <   "livenessProbe": {
-      <     "initialDelaySeconds": 600
-      <   },
-      <   "persistence": {
-      <     "size": "8Gi"
-      <   },
-      <   "rabbitmq": {
-      <     "existingErlangSecret": "prodmq-mqctl-credentials",
-      <     "existingPasswordSecret": "prodmq-mqctl-credentials",
       <     "plugins": "rabbitmq_management",
       <     "username": "user"
       <   },
@@ -151,14 +129,15 @@ fn creates_a_profile_from_a_stable_release() {
       <     "repository": "library/rabbitmq",
       <     "tag": "4.3.8-management"
       <   },
+      <   "livenessProbe": {
+      <     "initialDelaySeconds": 600
+      <   },
       <   "persistence": {
       <     "size": "8Gi"
       <   },
       <   "rabbitmq": {
-      <     "erlangCookie": "CANARYCOOKIE0123456789",
       <     "existingErlangSecret": "prodmq-mqctl-credentials",
       <     "existingPasswordSecret": "prodmq-mqctl-credentials",
-      <     "password": "canary-password-0123456789",
       <     "plugins": "rabbitmq_management",
       <     "username": "user"
       <   },
@@ -181,8 +160,11 @@ fn creates_a_profile_from_a_stable_release() {
       <   },
       <   "rabbitmq": {
       <     "erlangCookie": "CANARYCOOKIE0123456789",
+      <     "existingErlangSecret": "prodmq-mqctl-credentials",
+      <     "existingPasswordSecret": "prodmq-mqctl-credentials",
       <     "password": "canary-password-0123456789",
-      <     "plugins": "rabbitmq_management"
+      <     "plugins": "rabbitmq_management",
+      <     "username": "user"
       <   },
       <   "replicas": 3,
       <   "service": {
@@ -194,6 +176,8 @@ fn creates_a_profile_from_a_stable_release() {
       <   "fullnameOverride": "prodmq",
       <   "image": {
       <     "debug": true,
+      <     "registry": "docker.io",
+      <     "repository": "library/rabbitmq",
       <     "tag": "4.3.8-management"
       <   },
       <   "persistence": {
@@ -229,11 +213,98 @@ fn creates_a_profile_from_a_stable_release() {
       <     "type": "LoadBalancer"
       <   }
       < }
-    13. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
-    14. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
-    15. reads kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- sh -s mqctl_status:read
-    16. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_status:read
-    17. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
+    13. reads helm template prodmq ./charts/stable-like --values - HELM_TARGET
+      < {
+      <   "fullnameOverride": "prodmq",
+      <   "image": {
+      <     "debug": true,
+      <     "tag": "4.3.8-management"
+      <   },
+      <   "persistence": {
+      <     "size": "8Gi"
+      <   },
+      <   "rabbitmq": {
+      <     "erlangCookie": "CANARYCOOKIE0123456789",
+      <     "password": "canary-password-0123456789",
+      <     "plugins": "rabbitmq_management"
+      <   },
+      <   "replicas": 3,
+      <   "service": {
+      <     "type": "LoadBalancer"
+      <   }
+      < }
+    14. reads helm upgrade --install prodmq ./charts/stable-like --disable-openapi-validation --values - --dry-run --output json HELM_TARGET
+      < {
+      <   "fullnameOverride": "prodmq",
+      <   "image": {
+      <     "debug": true,
+      <     "registry": "docker.io",
+      <     "repository": "library/rabbitmq",
+      <     "tag": "4.3.8-management"
+      <   },
+      <   "livenessProbe": {
+      <     "initialDelaySeconds": 600
+      <   },
+      <   "persistence": {
+      <     "size": "8Gi"
+      <   },
+      <   "rabbitmq": {
+      <     "existingErlangSecret": "prodmq-mqctl-credentials",
+      <     "existingPasswordSecret": "prodmq-mqctl-credentials",
+      <     "plugins": "rabbitmq_management",
+      <     "username": "user"
+      <   },
+      <   "replicas": 3,
+      <   "service": {
+      <     "type": "LoadBalancer"
+      <   }
+      < }
+    15. reads helm upgrade --install prodmq ./charts/stable-like --disable-openapi-validation --values - --dry-run --output json HELM_TARGET
+      < {
+      <   "fullnameOverride": "prodmq",
+      <   "image": {
+      <     "debug": true,
+      <     "registry": "docker.io",
+      <     "repository": "library/rabbitmq",
+      <     "tag": "4.3.8-management"
+      <   },
+      <   "livenessProbe": {
+      <     "initialDelaySeconds": 600
+      <   },
+      <   "persistence": {
+      <     "size": "8Gi"
+      <   },
+      <   "rabbitmq": {
+      <     "existingErlangSecret": "prodmq-mqctl-credentials",
+      <     "existingPasswordSecret": "prodmq-mqctl-credentials",
+      <     "plugins": "rabbitmq_management",
+      <     "username": "user"
+      <   },
+      <   "replicas": 3,
+      <   "service": {
+      <     "type": "LoadBalancer"
+      <   }
+      < }
+    16. reads kubectl TARGET apply --server-side '--dry-run=server' '--force-conflicts=false' '--validate=false' --field-manager helm --filename -
+      < {
+      <   "apiVersion": "v1",
+      <   "items": [],
+      <   "kind": "List"
+      < }
+    17. reads kubectl TARGET apply --server-side '--dry-run=server' '--force-conflicts=true' '--validate=false' --field-manager helm --filename -
+      < {
+      <   "apiVersion": "v1",
+      <   "items": [],
+      <   "kind": "List"
+      < }
+    18. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
+    19. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
+    20. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
+    21. reads kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- sh -s mqctl_status:read
+    22. reads kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- sh -s mqctl_status:read
+    23. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_status:read
+    24. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_status:read
+    25. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
       < {
       <   "apiVersion": "v1",
       <   "items": [
@@ -264,7 +335,7 @@ fn creates_a_profile_from_a_stable_release() {
       <   ],
       <   "kind": "List"
       < }
-    18. CHANGES kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name
+    26. CHANGES kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name
       < {
       <   "apiVersion": "v1",
       <   "data": {
@@ -293,8 +364,8 @@ fn creates_a_profile_from_a_stable_release() {
       <   },
       <   "type": "Opaque"
       < }
-    19. CHANGES kubectl TARGET annotate secret prodmq-mqctl-credentials --overwrite 'mqctl/booted-tag=4.3.8-management'
-    20. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
+    27. CHANGES kubectl TARGET annotate secret prodmq-mqctl-credentials --overwrite 'mqctl/booted-tag=4.3.8-management'
+    28. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
       < (only if the Lease is unchanged)
     wrote work/profiles/.gitignore (644)
     wrote work/profiles/prodmq.secrets.yaml (600)
@@ -326,6 +397,8 @@ fn creates_a_profile_from_a_bitnami_release() {
       +  Write profiles/.gitignore              keeps *.secrets.yaml out of Git
       +  Write prodmq.secrets.yaml              Erlang cookie and password from Secret prodmq
       ~  Write Secret prodmq-mqctl-credentials  Erlang cookie and password from Secret prodmq
+
+    Existing risks: GRACE (use -v for details)
     ");
     let run = world.run(&[&init[..], &["--yes", "-vv", "-o", "json"]].concat()).assert_exit(0);
     canaries(&world, &run);
@@ -363,6 +436,8 @@ fn second_run_changes_nothing() {
     assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --from-release prodmq --chart ./charts/stable-like --yes   [exit 0]
     test / rabbitmq / prodmq     nothing to write: profiles/prodmq.yaml matches the release, and the credentials are already in the secrets file and the Secret
+
+    Existing risks: GRACE (use -v for details)
     ");
 }
 
@@ -397,9 +472,8 @@ fn ignores_values_of_a_failed_revision() {
     let run = world.run(&STABLE).assert_exit(0);
     let revision =
         |call: &&stand_in::Call| call.args.windows(2).any(|two| two == ["--revision", "2"]);
-    let gets: Vec<_> =
-        run.calls.iter().filter(|call| call.program == "helm" && call.verb() == "get").collect();
-    assert!(gets.len() == 3 && gets.iter().all(revision), "{run}");
+    let gets: Vec<_> = run.calls.iter().filter(|call| call.fits("helm get values *")).collect();
+    assert!(gets.len() == 2 && gets.iter().all(revision), "{run}");
     let said = "warning: revision 3 failed, so the profile is based on deployed revision 2\n";
     assert!(run.stderr.contains(said), "{run}");
 }

@@ -1,9 +1,10 @@
 //! `mqctl init`: the files it writes, existing files and killed runs.
 
-mod chart;
+pub mod chart;
 mod checks;
 mod complete_values;
 mod existing_release;
+mod from_command;
 pub mod from_release;
 mod from_release_rejected;
 mod nothing_lost;

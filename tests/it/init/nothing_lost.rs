@@ -136,6 +136,23 @@ fn keeps_template_expressions_in_the_profile() {
     }
 }
 
+#[test]
+fn refuses_a_secret_template_that_would_render_an_empty_password() {
+    let mut family = bitnami();
+    let users = json!([{"password": "{{ .Values.auth.password }}"}, {"password": TOKEN}]);
+    family.given["extraSecrets"] = json!({"load": {"file": json!({"users": users}).to_string()}});
+
+    // The takeover adds the reference, so remove it again.
+    let world = imported(&family);
+    let profile = text(&world, FILE).replace("password: (mqctl-secret password)", "password: ''");
+    world.write(FILE, &profile);
+
+    let run = world.run(&UPGRADE).assert_exit(65);
+    run.assert_unchanged();
+    assert_hidden(&run);
+    assert!(run.stderr.contains("values: {auth: {password: (mqctl-secret password)}}"), "{run}");
+}
+
 /// A chart that renders `auth.password` into a definitions file.
 fn with_password_in_a_template() -> World {
     let family = bitnami();
@@ -307,6 +324,7 @@ fn masked_removal_needs_the_name_of_the_release() {
                 run.stderr.contains(&format!("masked in the plan: {kind}/load data.file")),
                 "{run}"
             );
+            assert!(run.stderr.contains("error: this removes masked content and"), "{run}");
             world.run(&["upgrade", "prodmq", "--confirm", "prodmq"]).assert_exit(0);
         }
     }

@@ -224,6 +224,7 @@ fn reports_another_volume_size_or_class() {
     drift from the profile
       objects  volume data-prodmq-1 is 16Gi, but the profile specifies 8Gi and volumes cannot shrink
                fix: storage: {size: 16Gi}   # in the profile
+    Existing risks: EPHEMERAL, GRACE (use -v for details)
     json: objects storage: 8Gi / 16Gi
     ");
     let world = installed();
@@ -258,6 +259,7 @@ fn recommends_parallel_pod_management() {
       objects  the StatefulSet is OrderedReady, but the profile requires Parallel
                fix: mqctl upgrade prodmq --recreate-statefulset
                     # its pods keep running
+    Existing risks: EPHEMERAL, GRACE (use -v for details)
     json: objects podManagementPolicy: Parallel / OrderedReady
     ");
 }

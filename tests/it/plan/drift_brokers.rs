@@ -22,6 +22,7 @@ fn reports_brokers_of_different_versions() {
     drift from the profile
       broker   the brokers are running different versions (prodmq-0 4.3.8, prodmq-1 4.3.8, prodmq-2 4.3.9)
                fix: mqctl upgrade prodmq
+    Existing risks: EPHEMERAL, GRACE (use -v for details)
     json: broker versions: 4.3.8-management / 4.3.8, 4.3.9
     ");
 }
@@ -36,6 +37,7 @@ fn reports_a_missing_user() {
     drift from the profile
       broker   user `user` is not an administrator
                fix: mqctl ctl prodmq --broker prodmq-0 -- set_user_tags user administrator
+    Existing risks: EPHEMERAL, GRACE (use -v for details)
     json: broker user: administrator / monitoring
     ");
     assert_snapshot!(told(&with_answers(&json!({"users": []}))), @"
@@ -48,6 +50,7 @@ fn reports_a_missing_user() {
       broker   user `user` doesn't exist on the brokers
                fix: mqctl ctl prodmq --broker prodmq-0 -- add_user user
                     # prompts for a password
+    Existing risks: EPHEMERAL, GRACE (use -v for details)
     json: broker user: administrator / no such user
     ");
 }
@@ -64,6 +67,7 @@ fn reports_guest_unless_the_definitions_contain_it() {
     drift from the profile
       broker   the default user `guest` exists, and its password is well known
                fix: mqctl ctl prodmq --broker prodmq-0 -- delete_user guest
+    Existing risks: EPHEMERAL, GRACE (use -v for details)
     json: broker guest: no such user / guest
     ");
     world.write("work/profiles/d.json", &json!({"users": [{"name": "guest"}]}).to_string());
@@ -82,6 +86,7 @@ fn reports_disabled_feature_flags() {
     drift from the profile
       broker   stable feature flags are disabled (khepri_db, rabbitmq_4.2.0), but the next version requires them
                fix: mqctl upgrade prodmq --enable-feature-flags
+    Existing risks: EPHEMERAL, GRACE (use -v for details)
     json: broker featureFlags: all stable flags / khepri_db, rabbitmq_4.2.0
     ");
     let plan = world

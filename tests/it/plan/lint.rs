@@ -528,3 +528,76 @@ fn warns_if_a_blank_member_can_harm_its_peers() {
     assert_eq!(with("4.2.5-management", true), []);
     assert_eq!(with("4.2.7-management", false), []);
 }
+
+const WITHDRAWN: &str = "docker.io/bitnami/rabbitmq:4.1.3-debian-12-r1";
+const ARCHIVED: &str = "image: {repository: bitnamilegacy/rabbitmq, tag: ";
+
+#[test]
+fn finds_a_withdrawn_image_in_any_container() {
+    for (image, is_withdrawn) in [
+        ("docker.io/bitnami/os-shell:12-debian-12-r50", true),
+        ("bitnami/kubectl:1.30", true),
+        ("bitnami/kubectl:latest", false),
+        ("docker.io/bitnamilegacy/os-shell:12-debian-12-r50", false),
+        ("registry.example/bitnami/os-shell:12-debian-12-r50", false),
+    ] {
+        let codes = codes("StatefulSet", |set| {
+            set["spec"]["template"]["spec"]["initContainers"][0]["image"] = image.into();
+        });
+        assert_eq!(codes.contains(&ErrorCode::Img), is_withdrawn, "{image}");
+    }
+}
+
+#[test]
+fn finds_what_doctor_would_in_the_brokers_container() {
+    let misordered = json!([{"name": "A", "value": "$(B)"}, {"name": "B", "value": "b"}]);
+    for (field, value, code) in [
+        ("env", json!([{"name": "RABBITMQ_FORCE_BOOT", "value": "yes"}]), ErrorCode::ForcebootOn),
+        ("env", misordered, ErrorCode::NotReady),
+        ("readinessProbe", json!({"tcpSocket": {"port": "ampq"}}), ErrorCode::PortMismatch),
+    ] {
+        let codes = codes("StatefulSet", |set| {
+            broker(set)["image"] = "rabbitmq:3.12.14".into();
+            broker(set)[field] = value.clone();
+        });
+        assert!(codes.contains(&code), "{value}: {codes:?}");
+    }
+}
+
+#[test]
+fn plans_without_helm_warn_about_a_withdrawn_image() {
+    let world = World::installed();
+    let mut set = crate::harness::objects::stateful_set(3, &world.digest());
+    let mounts = json!([{"name": "data", "mountPath": "/var/lib/rabbitmq"}]);
+    set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
+    set["spec"]["template"]["spec"]["containers"] =
+        json!([{"name": "rabbitmq", "image": WITHDRAWN, "volumeMounts": mounts}]);
+    world.object("statefulset.prodmq", &set);
+
+    for command in ["restart", "stop", "start"] {
+        let run = world.run(&[command, "prodmq", "--dry-run"]).assert_exit(0);
+        assert!(run.stdout.contains(WITHDRAWN) && run.stdout.contains(ARCHIVED), "{run}");
+    }
+}
+
+#[test]
+fn an_offline_check_runs_the_rules() {
+    const CHECK: [&str; 3] = ["check", "--offline", "prodmq"];
+
+    let world = World::new();
+    speak(&world, "bitnami", "");
+    let mut set = crate::harness::objects::stateful_set_in(&manifest("bitnami"));
+    broker(&mut set)["image"] = WITHDRAWN.into();
+    world.respond("helm template *", 0, &set.to_string(), "");
+    let run = world.run(&CHECK).assert_exit(0);
+    assert!(run.stderr.contains(ARCHIVED) && run.stderr.contains("PDB-DRAIN"), "{run}");
+
+    // The profile's own image needs no chart.
+    let world = World::new();
+    let fields = "chart: {ref: bitnami/rabbitmq, version: 16.0.14}\n\
+                  image: {repository: bitnami/rabbitmq, tag: 4.1.3-debian-12-r1}\n";
+    world.profile("prodmq", &format!("{PROFILE}{fields}"));
+    world.respond("helm template *", 1, "", "Error: repo bitnami not found");
+    let run = world.run(&CHECK).assert_exit(0);
+    assert!(run.stderr.contains(ARCHIVED) && run.stderr.contains("could not check"), "{run}");
+}

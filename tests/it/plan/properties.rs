@@ -6,7 +6,7 @@ use std::time::Duration;
 use proptest::prelude::*;
 use serde_json::json;
 
-use mqctl::engine::{Impact, Plan};
+use mqctl::engine::Plan;
 use mqctl::helm::HelmRelease;
 use mqctl::kube::objects;
 use mqctl::kube::target::Target;
@@ -256,8 +256,8 @@ proptest! {
 
     #[test]
     fn only_a_purge_destroys_data(made in made()) {
-        prop_assert!(made.install().map_or(true, |plan| plan.count(Impact::Destructive) == 0));
+        prop_assert!(made.install().map_or(true, |plan| !plan.impact().is_destructive()));
         let plan = made.delete();
-        prop_assert!(made.purge || plan.count(Impact::Destructive) == 0, "{}", plan);
+        prop_assert!(made.purge || !plan.impact().is_destructive(), "{}", plan);
     }
 }

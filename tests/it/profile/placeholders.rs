@@ -4,7 +4,8 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use insta::assert_snapshot;
 
-use crate::harness::world::{SECRETS_FILE, World};
+use crate::harness::objects;
+use crate::harness::world::{PROFILE, SECRETS_FILE, World};
 
 const INSTALL: [&str; 3] = ["install", "prodmq", "--yes"];
 
@@ -73,4 +74,28 @@ fn rejects_unresolved_references_from_a_source() {
     );
     assert_eq!(run.code, Some(65), "{run}");
     assert!(run.stderr.contains("it is an unresolved reference or variable"), "{run}");
+}
+
+#[test]
+fn accepts_such_a_password_if_the_release_already_uses_it() {
+    const LIVE: &str = "$ECRET_SINCE_2020";
+
+    let world = World::installed();
+    world.object("secret.prodmq-mqctl-credentials", &objects::secret(objects::COOKIE, LIVE));
+    world.profile("prodmq", &format!("{PROFILE}credentials: {{password: {{env: MQ_PASSWORD}}}}\n"));
+
+    world.run_with(("MQ_PASSWORD", LIVE), &["plan", "prodmq"]).assert_exit(0);
+    world.run_with(("MQ_PASSWORD", "$ANOTHER_ONE"), &["plan", "prodmq"]).assert_exit(65);
+}
+
+#[test]
+fn warns_about_variables_in_chart_values() {
+    let fields = "configuration: cluster_name = ${NAME}\nvalues: {podAnnotations: {env: $STAGE}}\n";
+    let world = with_profile(&format!("{PROFILE}{fields}"));
+
+    for command in [["check", "prodmq", "--offline"], ["install", "prodmq", "--dry-run"]] {
+        let output = world.run(&command).assert_exit(0).output();
+        assert!(output.contains("`configuration`: nothing expands `${NAME}`"), "{output}");
+        assert!(output.contains("podAnnotations.env`: nothing expands `$STAGE`"), "{output}");
+    }
 }

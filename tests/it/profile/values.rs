@@ -133,15 +133,10 @@ fn checks_all_values_that_configure_the_broker() {
         (
             "cloudpirates",
             &["config", "extraConfiguration"],
-            json!("cluster_formation.peer_discovery_backend = dns"),
-            "cluster_formation.peer_discovery_backend",
+            json!("default_user = other"),
+            "default_user",
         ),
-        (
-            "groundhog2k",
-            &["customConfig"],
-            json!("cluster_formation.consul.host = a"),
-            "cluster_formation.consul.host",
-        ),
+        ("groundhog2k", &["customConfig"], json!("raft.data_dir = /tmp"), "raft.data_dir"),
         (
             "groundhog2k",
             &["env"],

@@ -77,6 +77,7 @@ fn starts_all_brokers_with_khepri() {
       Clients    Connections are closed when their broker stops
       Messages   Transient messages are lost when their broker stops
 
+    Existing risks: GRACE (use -v for details)
     warning: the brokers are going back to rabbitmq:4.0.5-management, but `image.tag` in the profile is still 4.3.8-management, so the next upgrade would repeat the one that failed
 
     Use -v to see all 10 steps.
@@ -128,6 +129,7 @@ fn shows_the_lost_data_and_its_location() {
       Clients    None are connected
       Messages   No queue holds transient messages right now
 
+    Existing risks: GRACE (use -v for details)
     warning: the brokers are going back to rabbitmq:4.0.5-management, but `image.tag` in the profile is still 4.3.8-management, so the next upgrade would repeat the one that failed
 
     Use -v to see all 10 steps.
@@ -136,6 +138,8 @@ fn shows_the_lost_data_and_its_location() {
     test / rabbitmq / prodmq     Read the data on prodmq-2 using a helper pod
 
       ~  Run a helper pod  deleted afterward; no data is changed
+
+    Existing risks: GRACE (use -v for details)
 
       prodmq-0   ready
       prodmq-1   ready

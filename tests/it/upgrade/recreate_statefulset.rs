@@ -62,6 +62,28 @@ fn suggests_recreating_the_statefulset() {
 }
 
 #[test]
+fn brokers_without_volumes_get_a_way_to_add_them() {
+    let world = changed(DEPLOYED);
+    let (without_claims, _) = DEPLOYED.split_once("  volumeClaimTemplates").unwrap();
+    world.write("cluster/manifest", without_claims);
+
+    let mut set = objects::stateful_set(3, "");
+    set["spec"]["template"]["spec"] = json!({
+        "containers": [{
+            "name": "rabbitmq",
+            "image": "rabbitmq:4.3.8-management",
+            "volumeMounts": [{"name": "data", "mountPath": "/var/lib/rabbitmq"}],
+        }],
+        "volumes": [{"name": "data", "emptyDir": {}}],
+    });
+    world.object("statefulset.prodmq", &set);
+
+    let error = refused(&world.run(&RECREATE));
+    assert!(error.contains("would lose it if an upgrade added volumes"), "{error}");
+    assert!(error.contains("hint: mqctl rebuild prodmq"), "{error}");
+}
+
+#[test]
 fn no_broker_is_removed_while_the_statefulset_is_missing() {
     let world = larger();
     world.run_killed("kill/after", "kubectl * delete * --cascade=orphan *", &RECREATE);

@@ -1,10 +1,12 @@
 //! Reads a release that was installed with plain Helm: its revision, values, objects and Secrets.
 
 use anyhow::Result;
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use super::refusals;
 use crate::chart::{self, ChartFamily, EmbeddedChart};
+use crate::commands::init::convert::Installation;
+use crate::helm::value_flags::GivenValues;
 use crate::helm::{self, Revision};
 use crate::kube::kubectl;
 use crate::kube::objects::stateful_set::StatefulSet;
@@ -15,40 +17,33 @@ use crate::system::yaml;
 use crate::text::{Command, Text, shell};
 
 pub(crate) struct ReleaseSnapshot {
-    pub(crate) release: String,
+    pub(crate) installation: Installation,
     /// The deployed revision, or the last one if no revision was ever deployed.
-    pub(crate) revision: Revision,
+    pub(crate) revision: u64,
     /// The number of a later revision that failed.
     pub(crate) failed: Option<u64>,
-    /// The values that were passed to Helm.
-    pub(crate) values: Map<String, Value>,
-    /// `values` merged with the chart's defaults.
-    pub(crate) all_values: Value,
-    /// The revision's objects, as Helm stores them.
-    pub(crate) manifest: String,
-    /// The StatefulSet in `manifest`.
-    pub(crate) rendered: StatefulSet,
-    /// The StatefulSet in the cluster.
-    pub(crate) live: StatefulSet,
 }
 
 impl ReleaseSnapshot {
     /// Returns a reference to the release's chart, if it's an embedded or public one.
     pub(super) fn known_chart(&self) -> Option<&'static str> {
-        let (name, version) = chart::split_title(&self.revision.chart)?;
+        let (name, version) = chart::split_title(&self.installation.chart)?;
         if let Some(embedded) = EmbeddedChart::from_name(name) {
             return Some(embedded.reference());
         }
 
-        let family = ChartFamily::detect_from_values(&self.all_values)?;
+        let family = ChartFamily::detect_from_values(&self.installation.all_values)?;
         (name == "rabbitmq").then(|| family.public_reference(version))
     }
 
     /// Returns the name of the subchart that renders the brokers, if the chart is only a wrapper.
     pub(super) fn dependency(&self) -> Option<&str> {
-        let document = self.manifest.split("\n---").find(|document| {
+        let document = self.installation.manifest.split("\n---").find(|document| {
             let objects = yaml::parse_documents(document);
-            matches!(StatefulSet::find(&objects, &self.rendered.metadata.name), Ok(Some(_)))
+            matches!(
+                StatefulSet::find(&objects, &self.installation.rendered.metadata.name),
+                Ok(Some(_))
+            )
         })?;
 
         let template = document.lines().find_map(|line| line.strip_prefix("# Source: "))?;
@@ -58,7 +53,7 @@ impl ReleaseSnapshot {
 
     /// The command that downloads the release's chart, or the flag that selects an embedded chart.
     pub(crate) fn chart_hint(&self) -> Text {
-        let title = &self.revision.chart;
+        let title = &self.installation.chart;
         let (name, version) = chart::split_title(title).unwrap_or((title, "VERSION"));
         if let Some(embedded) = EmbeddedChart::from_name(name) {
             return format!("add --chart {}", embedded.reference()).into();
@@ -111,23 +106,23 @@ fn fetch_revision(
 
     let manifest = helm::read_manifest(&replies[2])?;
     let objects = yaml::parse_documents(&manifest);
-    let rendered = refusals::require_one_stateful_set(target, &revision, &objects)?;
+    let rendered = refusals::require_one_stateful_set(target, &revision.chart, &objects)?;
     let Some(live) = StatefulSet::find(live_sets, &rendered.metadata.name)? else {
         return Err(
             refusals::missing_stateful_set(tools, target, number, &rendered.metadata.name).into()
         );
     };
 
-    Ok(ReleaseSnapshot {
+    let installation = Installation {
         release: target.release.clone(),
-        revision,
-        failed,
-        values: helm::read_values(&replies[0])?,
+        chart: revision.chart,
+        given: GivenValues::without_origins(helm::read_values(&replies[0])?),
         all_values: helm::read_values(&replies[1])?.into(),
         manifest,
         rendered,
-        live,
-    })
+        live: Some(live),
+    };
+    Ok(ReleaseSnapshot { installation, revision: number, failed })
 }
 
 fn run_all(tools: &Tools, calls: &[CommandSpec]) -> Result<Vec<CommandOutput>> {

@@ -6,7 +6,10 @@ use std::path::Path;
 use anyhow::Result;
 
 use super::chart::NamedChart;
-use super::{InitArgs, draft, may_replace, questions};
+use super::convert::comparison::ComparisonInput;
+use super::convert::to_profile::{Converter, ImportedProfile};
+use super::next_command::NextCommand;
+use super::{InitArgs, draft_for_target, may_replace, questions};
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::chart::{ChartRef, ChartRequest, LookupError};
 use crate::context::Context;
@@ -20,24 +23,22 @@ use crate::live::observe::permissions::INSTALL_PERMISSIONS;
 use crate::live::state::ClusterState;
 use crate::operations::credentials::adopt::AdoptionRequest;
 use crate::operations::credentials::read_to_rotate;
+use crate::operations::deploy::steps::secret_values;
 use crate::operations::profile_file::create::read_files;
 use crate::profile::draft::InitAnswers;
 use crate::profile::{Profile, Release};
 use crate::system::secret::SecretStore;
 use crate::system::units::ReleaseName;
-use crate::system::{secrets_file, yaml};
+use crate::system::yaml;
 use crate::ui::prompt::Interactivity;
-use comparison::ComparisonInput;
 use helm_release::ReleaseSnapshot;
 use planner::TakeOverInput;
-use to_profile::{Chart, ImportedProfile};
 
-mod comparison;
+mod checks;
 pub(crate) mod helm_release;
-pub mod planner;
+mod planner;
 pub(crate) mod refusals;
 pub(crate) mod restore;
-mod to_profile;
 
 pub(super) fn run(
     args: &InitArgs,
@@ -50,7 +51,7 @@ pub(super) fn run(
     // The new profile will specify the namespace, so suggested commands don't need to.
     context.set_target_flags(None);
     let release = parse_release_name(name)?;
-    let target = Target { release, ..context.target(&draft(&answers, path)?.profile)? };
+    let target = Target { release, ..context.target(&draft_for_target(&answers, path)?.profile)? };
 
     if let Some(recorded) = restore::fetch_record(context, &target)? {
         return restore::run(args, recorded, &target, path, context);
@@ -59,13 +60,16 @@ pub(super) fn run(
     let snapshot = helm_release::fetch(&context.tools, &target)?;
     context.stop_if_interrupted()?;
     if let Some(dependency) = snapshot.dependency() {
-        return Err(refusals::wrapper_chart(&target, &snapshot.revision.chart, dependency).into());
+        return Err(
+            refusals::wrapper_chart(&target, &snapshot.installation.chart, dependency).into()
+        );
     }
     let chart = named_chart(args, &snapshot, path, context.can_prompt())?;
     let chart_secret = fetch_chart_secret(context, &target, &snapshot)?;
 
     let imported = draft_profile(context, &snapshot, answers, path, &chart, chart_secret.as_ref())?;
-    import(args, context, &snapshot, imported, chart_secret, chart)
+    checks::require_match(args, &snapshot, &imported)?;
+    import(args, context, &snapshot, imported, chart_secret, &chart)
 }
 
 fn draft_profile(
@@ -102,10 +106,16 @@ fn draft_profile(
         }
     };
 
-    let chart = Chart { reference: &chart.reference, lookup: &lookup, profile: path };
+    let converter = Converter {
+        installation: &snapshot.installation,
+        reference: &chart.reference,
+        lookup: &lookup,
+        path,
+    };
     let known: Vec<&SecretStore> = chart_secret.iter().map(|secret| &secret.secrets).collect();
-    to_profile::to_profile(snapshot, answers, &chart, &known)
-        .map_err(|failure| helm_error.take().unwrap_or_else(|| failure.into()))
+    converter.convert(answers, &known).map_err(|error| {
+        helm_error.take().unwrap_or_else(|| checks::invalid_profile(snapshot, &error).into())
+    })
 }
 
 /// Verifies the release's credentials, compares its objects with the profile, and runs the plan.
@@ -115,13 +125,16 @@ fn import(
     snapshot: &ReleaseSnapshot,
     imported: ImportedProfile,
     chart_secret: Option<Candidate>,
-    chart: NamedChart,
+    chart: &NamedChart,
 ) -> Result<ExitCode> {
-    let ImportedProfile { draft, alternatives, secret_values, secrets, mut warnings } = imported;
-    let release = &context.release(draft.profile.clone())?;
+    let ImportedProfile { drafts, mut secrets, .. } = imported;
+    let release = &context.release(drafts[0].profile.clone())?;
     let local = credentials::local(context, &release.profile)?;
     let mut state = read_to_rotate(context, release, &INSTALL_PERMISSIONS)?;
     require_same_user(release, &state)?;
+    let is_first_run = state.secret.is_none();
+
+    let mut warnings = checks::warnings(snapshot);
     warnings.extend(resized_volume(&release.profile, &state));
     if release.profile.credentials.username == "guest" {
         warnings
@@ -134,49 +147,45 @@ fn import(
         ));
     }
 
-    // The secrets file may already contain these values, or different ones under the same names.
-    let file = local.file.clone();
-    let has_values_in_file = local.secrets.values.contains_all(&secret_values);
-    let replaces_values = !secret_values.conflicts_with(&local.secrets.values).is_empty();
-    let backup = if replaces_values { secrets_file::backup_path(&file) } else { None };
+    let values = std::mem::take(&mut secrets.values);
+    let save_values = secret_values::write_file(&local, &values);
 
     // Let the brokers confirm which candidate holds the real cookie and password.
     let from_values = Candidate { holder: Holder::Values, secrets };
     let candidates = chart_secret.into_iter().chain([from_values]).collect();
     let request = AdoptionRequest { release, new_password: false, written: false };
     let (adoption, mut secrets) = request.plan(context, local, &mut state, candidates)?;
-    secrets.values = secret_values;
+    secrets.values = values;
 
     // Choose the draft that renders closest to the release.
-    let mut to_render = release.profile.clone();
-    if let ChartRef::External(external) = &mut to_render.chart
-        && let Some(location) = chart.from_here
-    {
-        external.location = location;
-    }
-    let mut drafts = vec![draft];
-    drafts.extend(alternatives);
-    let profiles: Vec<&Profile> = drafts.iter().map(|draft| &draft.profile).collect();
     let input = ComparisonInput {
         context,
-        snapshot,
-        release: &context.release(to_render)?,
+        installation: &snapshot.installation,
+        release: &chart.release(&release.profile, context)?,
         state: &state,
         secrets: &secrets,
+        departures: Vec::new(),
     };
-    let (chosen, comparison) = input.choose(&profiles)?;
+    let (chosen, comparison) = input.choose(&drafts)?;
 
-    let plan = planner::take_over(TakeOverInput {
+    let mut plan = planner::take_over(TakeOverInput {
         files: read_files(&drafts[chosen], may_replace(args, context))?,
         release,
         adoption,
         comparison,
         secret_values: &secrets.values,
-        secrets_file: (!has_values_in_file).then_some(file),
-        backup,
+        save_values,
         state: &state,
         warnings,
     })?;
+
+    let release = &chart.release(&drafts[chosen].profile, context)?;
+    let next = NextCommand { context, verb: "upgrade", release, secrets: &secrets };
+    next.check_values(&snapshot.installation.given, &mut plan);
+    // Otherwise the check would trip over the very Secret that this plan corrects.
+    if is_first_run {
+        next.check_cluster(&mut plan)?;
+    }
     context.run_plan_with_secrets(&plan, &mut secrets)
 }
 
@@ -203,7 +212,7 @@ fn named_chart(
         None => {
             let message = format!(
                 "--chart is required: `{}` was installed with {}",
-                snapshot.release, snapshot.revision.chart
+                snapshot.installation.release, snapshot.installation.chart
             );
             let failure = Failure::before_changes(ErrorKind::Usage, message);
             return Err(failure.hint(snapshot.chart_hint()).into());
@@ -219,10 +228,10 @@ fn fetch_chart_secret(
     target: &Target,
     snapshot: &ReleaseSnapshot,
 ) -> Result<Option<Candidate>> {
-    let set = &snapshot.live;
+    let set = snapshot.installation.stateful_set();
     let container = set.broker_container().map_or(&target.container, |broker| &broker.name).clone();
     let target = Target { stateful_set: set.metadata.name.clone(), container, ..target.clone() };
-    let own_secret = format!("{}-mqctl-credentials", snapshot.release);
+    let own_secret = format!("{}-mqctl-credentials", snapshot.installation.release);
     pod_secrets::find_chart_secret(&context.tools, &target, &own_secret, &set.spec.template.spec)
 }
 

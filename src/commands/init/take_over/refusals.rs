@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::chart::EmbeddedChart;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
-use crate::helm::{HelmRelease, Revision, review};
+use crate::helm::{HelmRelease, review};
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::objects::{self, rabbitmq_cluster};
 use crate::kube::target::Target;
@@ -112,13 +112,12 @@ pub(super) fn uninstalled(target: &Target, release: &HelmRelease) -> Failure {
 }
 
 /// Returns the StatefulSet whose pods run RabbitMQ. The manifest must contain exactly one.
-pub(super) fn require_one_stateful_set(
+pub(crate) fn require_one_stateful_set(
     target: &Target,
-    revision: &Revision,
+    chart: &str,
     manifest: &[Value],
 ) -> Result<StatefulSet, Failure> {
     let release = &target.release;
-    let chart = &revision.chart;
     let is_own_chart = EmbeddedChart::from_title(chart) == Some(EmbeddedChart::Operator);
     if !is_own_chart && manifest.iter().any(|object| object["kind"] == rabbitmq_cluster::KIND) {
         return Err(foreign_rabbitmq_cluster(target));

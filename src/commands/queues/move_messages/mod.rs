@@ -8,7 +8,7 @@ use clap::{ArgGroup, Args, value_parser};
 use super::live_queue::{Candidates, LiveQueue};
 use super::selection::{QueueArgs, require_name};
 use crate::context::Context;
-use crate::engine::{Impact, Loss, Plan, Step, Verb, lease};
+use crate::engine::{Danger, Impact, Loss, Plan, Step, Verb, lease};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::discovery;
@@ -141,7 +141,7 @@ fn step(
             );
         }
         if let Some(risk) = risk_of_loss(source, target) {
-            impact = Impact::Destructive;
+            impact = Impact::Destructive(Danger::MayLoseData);
             effects.push(risk.into());
         }
     }
@@ -156,7 +156,7 @@ fn step(
         },
         total,
     };
-    let detail = if impact == Impact::Destructive {
+    let detail = if impact.is_destructive() {
         "the target queue may drop them"
     } else {
         "each is removed once its target confirms it"

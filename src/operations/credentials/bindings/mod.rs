@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use anyhow::Result;
 
-use crate::engine::{Step, Verb};
+use crate::engine::{Danger, Step, Verb};
 use crate::error::code::ErrorCode;
 use crate::error::error_code_of;
 use crate::kube::annotations::BINDINGS;
@@ -160,9 +160,13 @@ impl Bindings<'_> {
         secret.require_permission(self.tools, "delete")?;
 
         let detail = "pods that read it will no longer start";
-        let step = Step::destroys(Verb::DELETE, format!("Secret {binding}"), detail)
-            .because("this deletes an application's Secret")
-            .action(DeleteBinding(binding.clone()));
+        let step = Step::destroys(
+            Danger::DeletesSecret,
+            Verb::DELETE,
+            format!("Secret {binding}"),
+            detail,
+        )
+        .action(DeleteBinding(binding.clone()));
         Ok(Some(step))
     }
 

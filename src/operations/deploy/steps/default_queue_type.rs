@@ -1,6 +1,6 @@
 //! Detects a revision that changes the default queue type of running brokers, on any chart.
 
-use crate::engine::{Impact, Step};
+use crate::engine::{Danger, Step};
 use crate::helm::manifest_diff::{FieldChange, ManifestDiff};
 use crate::profile::default_queue_type::{DefaultQueueType, QUORUM_EFFECTS, in_configuration};
 
@@ -13,10 +13,7 @@ pub(crate) fn declare_effects(step: &mut Step, changes: &ManifestDiff) {
         return;
     }
 
-    if step.impact < Impact::Destructive {
-        step.impact = Impact::Destructive;
-        step.needs_release_name = Some("this can break applications");
-    }
+    step.add_danger(Danger::BreaksApplications);
     step.effects.push(
         format!(
             "The default queue type will change from {before} to {after}; existing queues keep \

@@ -4,6 +4,7 @@
 
 use zeroize::Zeroizing;
 
+use crate::diagnosis::data_in_pods::DataInPods;
 use crate::diagnosis::drift;
 use crate::engine::{Step, Verb};
 use crate::error::Failure;
@@ -212,13 +213,37 @@ fn too_small_claims<'a>(change: &ReleaseChange<'a>) -> Vec<&'a VolumeClaim> {
 pub(crate) fn refused(change: &ReleaseChange<'_>) -> Option<Failure> {
     let changes = &change.preview().filter(|preview| is_needed(preview))?.changes;
 
-    let impossible = other_identity(change, changes)
+    let impossible = first_volumes(change, changes)
+        .or_else(|| other_identity(change, changes))
         .or_else(|| other_volumes(change, changes))
         .or_else(|| cannot_grow(change));
     if impossible.is_some() || change.transition.recreates_set {
         return impossible;
     }
     Some(not_allowed(change, changes))
+}
+
+/// Kubernetes can't add a volume to a pod, and a new pod would start empty.
+fn first_volumes(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Failure> {
+    let ReleaseChange { release, state, .. } = *change;
+    let DataInPods { code, reason, .. } = DataInPods::by_template(state, release)?;
+    let field = ImmutableField::Identity.find_in(changes)?;
+    let adds_claim = field.path.starts_with("spec.volumeClaimTemplates") && field.from.is_none();
+    if code != ErrorCode::Ephemeral || !adds_claim {
+        return None;
+    }
+
+    let name = &release.profile.name;
+    let new_name = format!("{}-new", release.name());
+    let migrate = mqctl!["migrate", name, "--chart", "builtin"].args(["--as", &new_name]);
+    let rebuild = mqctl!["rebuild", name];
+
+    let message =
+        format!("`{}` {reason}, and would lose it if an upgrade added volumes", release.name());
+    let failure = refusal(code, &message)
+        .hint(migrate.comment("moves the messages to a new release with volumes"))
+        .hint(rebuild.comment("adds volumes and keeps queues and users, but loses the messages"));
+    Some(failure)
 }
 
 fn other_identity(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Failure> {

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use super::distribution;
 use crate::diagnosis::drift::DriftKind;
 use crate::diagnosis::health::queue_faults::{self, QueueFault};
-use crate::engine::{Loss, Plan, Step, Verb};
+use crate::engine::{Danger, Loss, Plan, Step, Verb};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::live::Live;
@@ -305,6 +305,7 @@ impl ScaleInput<'_> {
                 text![Style::Removed.text(format!("- `{queue}`")), self.messages_in(queue)]
             });
             Step::destroys(
+                Danger::DeletesData,
                 Verb::REMOVE,
                 object,
                 format!("deletes {}", count(lost.len(), "classic queue")),

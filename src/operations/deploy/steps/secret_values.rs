@@ -1,22 +1,23 @@
 //! Stores the secret values that a profile refers to. Their Secret isn't part of the release, so
 //! they survive `mqctl delete` and are available to a checkout that has no secrets file.
 
-use std::path::Path;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
 
-use crate::engine::{LocalChange, Step, Verb};
+use crate::chart;
+use crate::engine::{Danger, LocalChange, Step, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;
+use crate::live::credentials::ResolvedCredentials;
 use crate::live::state::ClusterState;
 use crate::operations::deploy::release_change::ReleaseChange;
 use crate::profile::Release;
+use crate::profile::helm::templates;
 use crate::system::process::StdinPart;
-use crate::system::secret::references::SecretValues;
-use crate::system::units;
+use crate::system::secret::references::{SecretValues, reference};
+use crate::system::{secrets_file, units};
 use crate::text::mqctl;
 
 /// Refuses a change if a secret value is neither in the secrets file nor in the cluster.
@@ -25,7 +26,7 @@ pub(crate) fn require_all(change: &ReleaseChange<'_>) -> Result<(), Failure> {
     let mut missing = change.release.profile.secret_value_names();
     missing.retain(|name| credentials.secrets.values.reveal(name).is_none());
     if missing.is_empty() {
-        return Ok(());
+        return require_credentials_for_templates(change);
     }
 
     let message = format!(
@@ -36,6 +37,31 @@ pub(crate) fn require_all(change: &ReleaseChange<'_>) -> Result<(), Failure> {
     );
     let hint = format!("add them under `values:` in {} (chmod 600)", credentials.file.display());
     Err(Failure::before_changes(ErrorKind::InvalidProfile, message).hint(hint))
+}
+
+/// Templates in the profile get their credentials automatically, but one inside a secret value isn't
+/// known when the profile is loaded.
+fn require_credentials_for_templates(change: &ReleaseChange<'_>) -> Result<(), Failure> {
+    let profile = &change.release.profile;
+    let mut unset = profile.chart.credential_values();
+    unset.retain(|(path, _)| chart::find_in(&profile.values, path).is_none());
+
+    for name in profile.secret_value_names() {
+        let text = change.credentials.secrets.values.reveal(&name).unwrap_or_default();
+        let Some((path, kind)) = unset.iter().find(|(path, _)| templates::reads_value(text, path))
+        else {
+            continue;
+        };
+
+        let key = path.join(".");
+        let message =
+            format!("the secret value `{name}` reads `{key}`, so it would render an empty {kind}");
+        let setting =
+            path.iter().rfold(reference(kind.key()), |value, key| format!("{{{key}: {value}}}"));
+        return Err(Failure::before_changes(ErrorKind::InvalidProfile, message)
+            .hint(format!("add this to the profile: values: {setting}")));
+    }
+    Ok(())
 }
 
 /// Writes the Secret, unless it already contains all of these values.
@@ -58,11 +84,11 @@ pub(crate) fn write_secret(
         Step::changes(Verb::WRITE, &object, detail)
     } else {
         Step::destroys(
+            Danger::OverwritesSecrets,
             Verb::WRITE,
             &object,
             format!("replaces the secret values {}", replaced.join(", ")),
         )
-        .because("this overwrites secret values")
     };
 
     let mut merged = values.clone();
@@ -84,18 +110,25 @@ pub(crate) fn write_secret(
     Some(step.run(apply))
 }
 
-/// Writes an imported release's secret values to the secrets file.
-pub(crate) fn write_file(file: &Path, backup: Option<&Path>, values: &SecretValues) -> Step {
+/// Writes imported secret values to the secrets file, unless it already contains them. If it has
+/// different ones under the same names, it's backed up first.
+pub(crate) fn write_file(stored: &ResolvedCredentials, values: &SecretValues) -> Option<Step> {
+    if stored.secrets.values.contains_all(values) {
+        return None;
+    }
+
+    let file = &stored.file;
     let object = file.file_name().unwrap_or_default().to_string_lossy();
     let names: Vec<&str> = values.reveal_all().map(|(name, _)| name).collect();
     let detail = format!("{} from the chart", units::count(names.len(), "secret value"));
 
     let mut step = Step::changes(Verb::WRITE, &*object, detail).notes(names);
-    if let Some(copy) = backup {
-        let keep_copy =
-            LocalChange::BackUpSecretsFile { file: file.to_owned(), copy: copy.to_owned() };
+    if !values.conflicts_with(&stored.secrets.values).is_empty()
+        && let Some(copy) = secrets_file::backup_path(file)
+    {
+        let keep_copy = LocalChange::BackUpSecretsFile { file: file.to_owned(), copy };
         step = step.action(keep_copy);
     }
-    step.action(LocalChange::WriteSecretValues(file.to_owned()))
-        .done(format!("Moved the secret values to {object}"))
+    let step = step.action(LocalChange::WriteSecretValues(file.to_owned()));
+    Some(step.done(format!("Moved the secret values to {object}")))
 }

@@ -9,7 +9,7 @@ use anyhow::Result;
 use crate::chart::ResourceNames;
 use crate::diagnosis::drift::DriftKind;
 use crate::engine::execution::{CONTINUE, Execution};
-use crate::engine::{Impact, Step, Task, Verb};
+use crate::engine::{Danger, Impact, Step, Task, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::op::Op;
@@ -77,13 +77,12 @@ pub(crate) fn write_changed(
     let (impact, detail) = if restrictions.is_empty() {
         (Impact::Modifying, "no restart needed")
     } else {
-        (Impact::Destructive, "may lock clients out")
+        (Impact::Destructive(Danger::LocksClientsOut), "may lock clients out")
     };
     effects.extend(restrictions);
 
     let names: Vec<&str> = changed.iter().map(|user| user.name.as_str()).collect();
     let step = Step::new(impact, Verb::CONFIGURE, count(names.len(), "user"), detail)
-        .because("this can lock clients out")
         .effects(effects)
         .action(WriteUsers(users::write(&changed, passwords, administrator)))
         .done(format!("Configured {}: {}", count(names.len(), "user"), names.join(", ")));
@@ -131,10 +130,10 @@ pub(crate) fn delete(change: &ReleaseChange<'_>) -> Option<Step> {
     let detail =
         format!("{list}: no longer in `users`; closes their connections but keeps durable queues");
     let target = &change.release.target;
-    let step = Step::destroys(Verb::DELETE, count(names.len(), "user"), detail)
-        .because("this deletes users")
-        .run(users::delete(target, &names).op(target, &target.first_pod()))
-        .done(format!("Deleted {}: {list}", count(names.len(), "user")));
+    let step =
+        Step::destroys(Danger::DeletesUsers, Verb::DELETE, count(names.len(), "user"), detail)
+            .run(users::delete(target, &names).op(target, &target.first_pod()))
+            .done(format!("Deleted {}: {list}", count(names.len(), "user")));
     Some(step)
 }
 

@@ -10,7 +10,7 @@ use serde::Serialize;
 use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
 use crate::engine::report::{ReportSection, Section, TaskOutput};
-use crate::engine::{Impact, Task, wait};
+use crate::engine::{Task, wait};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -105,7 +105,7 @@ impl Task for WaitForQueueLeaders {
         }
         run.progress.message(&message);
 
-        counts.is_loss_confirmed = run.plan.impact() == Impact::Destructive;
+        counts.is_loss_confirmed = run.plan.impact().is_destructive();
         counts.down = down;
         counts.after = Some(overview);
         Ok(())

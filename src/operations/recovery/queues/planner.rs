@@ -10,7 +10,7 @@ use super::repair::{RepairQueues, VerifyQueues};
 use crate::diagnosis::health::fetch::HealthReport;
 use crate::diagnosis::health::queue_faults::{self, FaultCause, QueueFault};
 use crate::engine::health::VerifyHealth;
-use crate::engine::{Condition, ExpectedHealth, Impact, Loss, Plan, Step, Verb};
+use crate::engine::{Condition, Danger, ExpectedHealth, Loss, Plan, Step, Verb};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
@@ -109,10 +109,10 @@ pub(crate) fn repair_queues(
             step = step.loses(subjects.announced_losses(&pod));
         }
         if repair.empties() {
-            step.impact = Impact::Destructive;
+            step.add_danger(Danger::DeletesData);
             step = step.effects(vec![loss_of_emptying(repair, broker, &subjects, &faults)]);
         } else if !subjects.losses.is_empty() {
-            step.impact = Impact::Destructive;
+            step.add_danger(Danger::DeletesData);
             step = step.effects(Vec::from_iter(subjects.losses));
         } else if !subjects.names.is_empty() {
             step = step.notes([named(&subjects.names)]);

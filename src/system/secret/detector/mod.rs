@@ -1,11 +1,15 @@
 //! Detects secrets in keys and strings. `plan`, `inspect`, `check --offline` and `init
 //! --from-release` all use these rules. When in doubt, they treat the text as secret.
 
+use std::sync::LazyLock;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
+use regex::{NoExpand, Regex};
 
 use super::placeholder;
 use crate::system::erlang::without_comments;
+use crate::system::pattern::pattern;
 
 pub(crate) use keys::{is_secret_name, refers};
 
@@ -15,12 +19,19 @@ mod keys;
 mod tests;
 mod urls;
 
+/// A shell substitution that reads a file: `$(< FILE)` or `$(cat FILE)`.
+static FILE_CONTENTS: LazyLock<Regex> =
+    LazyLock::new(|| pattern(r#"\$\((<|cat ) *"?[/$][\w/.${}-]+"? *\)"#));
+
 /// Returns whether the text contains a secret: a private key, a URL with a password, a token, or a
 /// setting such as `default_pass = …`, `{default_pass, <<"…">>}`, `"password": "…"` or `--pass …`.
 /// Also searches inside base64.
 pub(crate) fn contains_secret(text: &str) -> bool {
     // JSON may escape slashes and the `&` in a URL.
     let text = placeholder::without_expressions(text).replace("\\/", "/").replace("\\u0026", "&");
+
+    // Reading a file reveals no more than a variable does, but the rules would split it into words.
+    let text = FILE_CONTENTS.replace_all(&text, NoExpand("${FILE}"));
     has_plain_secret(&text) || base64_words(&text).any(is_encoded_secret)
 }
 

@@ -125,7 +125,7 @@ for its peers has no management API. Ports stand for what the family asks by its
 {{- if eq $asked "login" }}
 - |
   {{- if include "rabbitmq.secrets" $root }}
-  password=$(cat "$RABBITMQ_PASSWORD_FILE")
+  password=$(< "$RABBITMQ_PASSWORD_FILE")
   {{- else }}
   password=$RABBITMQ_DEFAULT_PASS
   {{- end }}

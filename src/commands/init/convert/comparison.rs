@@ -1,6 +1,6 @@
-//! Checks that a new profile renders the same objects as the deployed release.
+//! Checks that a new profile renders the same objects as the original installation.
 //!
-//! mqctl changes some values on purpose. It applies those changes to the release's values one at a
+//! mqctl changes some values on purpose. It applies those changes to the original values one at a
 //! time and renders the chart after each, so every difference can be traced to its cause. Whatever
 //! still differs from the profile after the last change is unexplained.
 
@@ -9,15 +9,16 @@ use std::mem;
 use anyhow::Result;
 use serde_json::{Map, Value};
 
-use super::helm_release::ReleaseSnapshot;
-use super::planner::{RenderComparison, RenderDifferences};
-use super::to_profile::value_at;
+use super::Installation;
+use super::differences::{RenderComparison, RenderDifferences};
+use super::to_profile::{DIGEST, TAG};
 use crate::chart::{self, POLICY};
 use crate::context::Context;
 use crate::helm::manifest_diff::{ChangeKind, ManifestDiff, ObjectChange};
-use crate::helm::{self, hooks};
+use crate::helm::{self, hidden_values, hooks};
 use crate::live::preview::render::{chart_values, starts_in_parallel, template_call};
 use crate::live::state::ClusterState;
+use crate::profile::draft::{InitField, ProfileDraft};
 use crate::profile::{Profile, Release, remove};
 use crate::system::process::{CommandSpec, StdinPart};
 use crate::system::secret::SecretStore;
@@ -25,17 +26,19 @@ use crate::system::yaml;
 
 const OTHER_CHART: &str =
     "--chart renders the release's own values differently; its files may have changed";
-const OTHER_VALUES: &str = "the profile renders differently from the release's values";
+const OTHER_VALUES: &str = "the profile renders differently from the original values";
 
-pub(super) struct ComparisonInput<'a> {
-    pub(super) context: &'a Context,
-    pub(super) snapshot: &'a ReleaseSnapshot,
-    pub(super) release: &'a Release,
-    pub(super) state: &'a ClusterState,
-    pub(super) secrets: &'a SecretStore,
+pub(crate) struct ComparisonInput<'a> {
+    pub(crate) context: &'a Context,
+    pub(crate) installation: &'a Installation,
+    pub(crate) release: &'a Release,
+    pub(crate) state: &'a ClusterState,
+    pub(crate) secrets: &'a SecretStore,
+    /// The fields that don't come from the installation, each with the reason.
+    pub(crate) departures: Vec<(InitField, String)>,
 }
 
-/// The release's values after one deliberate change and all those before it.
+/// The original values after one deliberate change and all those before it.
 struct Stage {
     reason: String,
     values: Map<String, Value>,
@@ -45,27 +48,28 @@ struct Stage {
 type Manifest = Result<String, String>;
 
 impl ComparisonInput<'_> {
-    /// Compares the candidates with the release. Returns the index of the first one with the fewest
+    /// Compares the candidates with the original. Returns the index of the first one with the fewest
     /// unexplained differences, and all its differences.
-    pub(super) fn choose(&self, candidates: &[&Profile]) -> Result<(usize, RenderComparison)> {
-        // Render the release's own values twice to find the fields that the chart generates, then
+    pub(crate) fn choose(&self, candidates: &[ProfileDraft]) -> Result<(usize, RenderComparison)> {
+        let is_live = self.installation.live.is_some();
+        let mut comparison = RenderComparison { is_live, ..RenderComparison::default() };
+
+        // Render the original values twice to find the fields that the chart generates, then
         // render each stage.
-        let stages = self.deliberate_changes();
-        let own_values = &self.snapshot.values;
-        let mut all_values = vec![hidden(own_values), hidden(own_values)];
-        all_values.extend(stages.iter().map(|stage| hidden(&stage.values)));
+        let stages = self.deliberate_changes()?;
+        let own_values = self.installation.values();
+        let mut all_values = vec![hidden_values(own_values), hidden_values(own_values)];
+        all_values.extend(stages.iter().map(|stage| hidden_values(&stage.values)));
         let manifests = match self.render(all_values)?.into_iter().collect::<Result<Vec<_>, _>>() {
             Ok(manifests) => manifests,
             Err(error) => {
-                let unexplained = vec![not_compared(&error)];
+                comparison.unexplained.push(not_compared(&error));
                 // The last candidate keeps the most values.
-                let last = candidates.len() - 1;
-                return Ok((last, RenderComparison { unexplained, ..RenderComparison::default() }));
+                return Ok((candidates.len() - 1, comparison));
             }
         };
         let generated = ManifestDiff::between(&manifests[0], &manifests[1]).objects;
 
-        let mut comparison = RenderComparison::default();
         let mut expected = &manifests[1];
         for (stage, manifest) in stages.into_iter().zip(&manifests[2..]) {
             let objects = between(expected, manifest, &generated);
@@ -74,8 +78,10 @@ impl ComparisonInput<'_> {
         }
 
         // Any other difference comes from the chart's files or the profile's values.
-        let chart_changes = self.compare_with_deployed(&manifests[0], &manifests[1])?;
-        comparison.unexplained.extend(RenderDifferences::new(OTHER_CHART, chart_changes));
+        if is_live {
+            let chart_changes = self.compare_with_deployed(&manifests[0], &manifests[1])?;
+            comparison.unexplained.extend(RenderDifferences::new(OTHER_CHART, chart_changes));
+        }
         let (chosen, value_changes) = self.closest(candidates, expected, &generated)?;
         comparison.unexplained.extend(value_changes);
 
@@ -88,12 +94,12 @@ impl ComparisonInput<'_> {
     /// The index of the first candidate that comes closest to `expected`, and its differences.
     fn closest(
         &self,
-        candidates: &[&Profile],
+        candidates: &[ProfileDraft],
         expected: &str,
         generated: &[ObjectChange],
     ) -> Result<(usize, Option<RenderDifferences>)> {
         let mut results = Vec::new();
-        for (index, profile) in candidates.iter().enumerate() {
+        for (index, ProfileDraft { profile, .. }) in candidates.iter().enumerate() {
             let values = Profile::values_for_stdin(&chart_values(profile, self.state));
             let manifest = match self.render(vec![values])?.remove(0) {
                 Ok(manifest) => manifest,
@@ -115,9 +121,9 @@ impl ComparisonInput<'_> {
         })
     }
 
-    fn deliberate_changes(&self) -> Vec<Stage> {
+    fn deliberate_changes(&self) -> Result<Vec<Stage>> {
         let Release { profile, names, .. } = self.release;
-        let ReleaseSnapshot { live, rendered, .. } = self.snapshot;
+        let installation = self.installation;
         let own = profile.chart.own_values();
         let paths_of = |prefixes: &[&str]| -> Vec<Vec<&str>> {
             own.iter()
@@ -129,13 +135,28 @@ impl ComparisonInput<'_> {
         // Each change consists of a reason and the value paths it sets.
         let mut changes = Vec::new();
 
-        let mut running = paths_of(&["image", "replicas"]);
-        if live.spec.is_parallel() != rendered.spec.is_parallel() {
-            running.push(vec![POLICY]);
+        if chart::find_in(installation.values(), DIGEST).is_some()
+            && profile.image.tag.contains('@')
+        {
+            let reason = "the profile has the image's digest in `image.tag`".to_owned();
+            changes.push((reason, vec![TAG.to_vec(), DIGEST.to_vec()]));
         }
-        changes.push(("the profile describes the running StatefulSet".to_owned(), running));
+        for (field, reason) in &self.departures {
+            changes.push((reason.clone(), paths_of(&[field.path()])));
+        }
 
-        if live.spec.volume_claim_templates.is_empty() {
+        if installation.live.is_some() {
+            let mut running = paths_of(&["image", "replicas"]);
+            if installation.has_other_policy() {
+                running.push(vec![POLICY]);
+            }
+            changes.push(("the profile describes the running StatefulSet".to_owned(), running));
+        } else if installation.text_at(&["image", "registry"]).is_none() {
+            let reason = "mqctl spells out the image's registry".to_owned();
+            changes.push((reason, paths_of(&[InitField::Repository.path()])));
+        }
+
+        if installation.stateful_set().spec.volume_claim_templates.is_empty() {
             let reason = "the profile gives each broker a volume".to_owned();
             changes.push((reason, paths_of(&["storage"])));
         }
@@ -143,6 +164,11 @@ impl ComparisonInput<'_> {
         let mut credentials = paths_of(&["credentials"]);
         credentials.extend(profile.chart.secret_key_values().into_iter().map(<[&str]>::to_vec));
         credentials.extend(profile.chart.other_user().map(|(path, _)| path.to_vec()));
+        for (path, _) in profile.chart.credential_values() {
+            if installation.text_at(path).is_none() {
+                credentials.push(path.to_vec());
+            }
+        }
         let reason =
             format!("the pods read the Erlang cookie and password from Secret {}", names.secret);
         changes.push((reason, credentials));
@@ -152,21 +178,23 @@ impl ComparisonInput<'_> {
             changes.push((reason, vec![entry.path.to_vec()]));
         }
 
-        accumulate(&self.snapshot.values, &chart_values(profile, self.state), changes)
+        let desired = self.secrets.fill_json(&chart_values(profile, self.state).to_string())?;
+        Ok(accumulate(installation.values(), &serde_json::from_str(&desired)?, changes))
     }
 
     /// Compares the deployed manifest with two renderings of its own values. `helm template` can't
     /// see the cluster's APIs or objects, so any difference is double-checked with a server-side
     /// dry run.
     fn compare_with_deployed(&self, first: &str, again: &str) -> Result<Vec<ObjectChange>> {
-        let deployed = &self.snapshot.manifest;
+        let deployed = &self.installation.manifest;
         let offline = ManifestDiff::without_generated(deployed, first, again).objects;
         if offline.is_empty() {
             return Ok(offline);
         }
 
         let chart = self.release.profile.chart_source(&self.context.cache()?);
-        let dry_run = helm::dry_run(&self.release.target, &chart, hidden(&self.snapshot.values));
+        let dry_run =
+            helm::dry_run(&self.release.target, &chart, hidden_values(self.installation.values()));
         let dry_run = helm::with_server_lookup(dry_run);
         let mut manifests = Vec::new();
         for reply in
@@ -216,27 +244,19 @@ fn accumulate(
     let mut stages: Vec<Stage> = Vec::new();
     for (reason, paths) in changes {
         let before = stages.last().map_or(start, |stage| &stage.values);
-        let mut after = Value::Object(before.clone());
+        let mut values = before.clone();
         for path in paths {
-            if let Some(value) = value_at(desired, &path) {
-                chart::set(&mut after, &path, value.clone());
-            } else if let Value::Object(values) = &mut after {
-                remove(values, &path);
+            match chart::find(desired, &path) {
+                Some(value) => chart::set_in(&mut values, &path, value.clone()),
+                None => remove(&mut values, &path),
             }
         }
 
-        if let Value::Object(values) = after
-            && values != *before
-        {
+        if values != *before {
             stages.push(Stage { reason, values });
         }
     }
     stages
-}
-
-/// Wraps the values as stdin that `-v` won't print, since they may contain secrets.
-fn hidden(values: &Map<String, Value>) -> Vec<StdinPart> {
-    vec![StdinPart::hidden("release values", Value::Object(values.clone()).to_string())]
 }
 
 /// A release's manifest doesn't include hooks, but the output of `helm template` does.

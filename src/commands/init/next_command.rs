@@ -1,0 +1,93 @@
+//! Runs the checks of the command that `init` recommends, so that it holds no surprises.
+
+use anyhow::Result;
+
+use crate::context::Context;
+use crate::diagnosis::dead_values::{self, DeadValue};
+use crate::diagnosis::lint;
+use crate::engine::Plan;
+use crate::error::{ErrorKind, Failure};
+use crate::helm::value_flags::GivenValues;
+use crate::live::credentials;
+use crate::live::preview::profile_objects::{ObjectSource, render_objects};
+use crate::live::state::ClusterState;
+use crate::operations::deploy::prepare::prepare_for;
+use crate::operations::deploy::release_change::{Mode, OptIns};
+use crate::operations::profile_file::create::command_for;
+use crate::profile::{Release, unexpanded};
+use crate::system::secret::SecretStore;
+use crate::system::yaml;
+use crate::text::{Text, text};
+
+pub(super) struct NextCommand<'a> {
+    pub(super) context: &'a Context,
+    /// `install` or `upgrade`.
+    pub(super) verb: &'static str,
+    pub(super) release: &'a Release,
+    /// The secrets that `init` is about to save.
+    pub(super) secrets: &'a SecretStore,
+}
+
+impl NextCommand<'_> {
+    /// Warns about values that do nothing or that nothing expands.
+    pub(super) fn check_values(&self, given: &GivenValues, plan: &mut Plan) {
+        let profile = &self.release.profile;
+        let mut warnings = unexpanded::in_secret_values(profile, &self.secrets.values);
+
+        // Point to the user's own file if there is one, since they haven't seen the profile yet.
+        for dead in dead_values::find(&self.context.tools, profile, self.secrets) {
+            let DeadValue { path, message } = &dead;
+            match given.describe(&yaml::dotted(path)) {
+                Some(input) => warnings.push(format!("{input} {message}")),
+                None => warnings.extend(dead_values::warnings(profile, &[dead])),
+            }
+        }
+        plan.warnings.extend(warnings.into_iter().map(Text::from));
+    }
+
+    /// Adds the risks of a new release.
+    ///
+    /// # Errors
+    /// The chart rejects the profile.
+    pub(super) fn check_objects(&self, state: &ClusterState, plan: &mut Plan) -> Result<()> {
+        match render_objects(self.context, self.release, state)? {
+            ObjectSource::ByHelm(objects) => {
+                plan.notes.forecast = lint::of_profile(self.release, &objects);
+            }
+            // A chart may choke on a reference that stands in for a secret.
+            ObjectSource::Refused(reason) if self.release.profile.referred_secrets().is_empty() => {
+                let message = format!("the chart rejects these settings\n  {reason}");
+                return Err(Failure::before_changes(ErrorKind::InvalidProfile, message).into());
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Plans the command against the cluster. A refusal doesn't stop `init`, because the way forward
+    /// usually needs the profile.
+    pub(super) fn check_cluster(&self, plan: &mut Plan) -> Result<()> {
+        let outcome = self.plan();
+        self.context.stop_if_interrupted()?;
+        let Err(error) = outcome else { return Ok(()) };
+
+        let error = self.context.advise(error);
+        let (problem, hints) = match error.downcast_ref::<Failure>() {
+            Some(failure) => (failure.message.clone(), failure.hints.clone()),
+            None => (format!("{error:#}"), Vec::new()),
+        };
+        plan.warnings.push(format!("the {} would fail: {problem}", self.verb).into());
+
+        plan.next_steps = vec![format!("Before you {}, see the last warning.", self.verb).into()];
+        plan.next_steps.extend(hints.into_iter().map(|hint| text!["hint: ", hint]));
+        plan.next_steps.push(text!["To check again: ", command_for(&self.release.profile, "plan")]);
+        Ok(())
+    }
+
+    fn plan(&self) -> Result<Plan> {
+        let Self { context, release, secrets, .. } = *self;
+        let local = credentials::once_saved(context, &release.profile, secrets)?;
+        let prepared = prepare_for(context, release, local, Mode::Preview, OptIns::default())?;
+        context.check_plan(&prepared.plan, &prepared.credentials.secrets)
+    }
+}

@@ -1,0 +1,183 @@
+//! `mqctl init` with Helm's `--values` and `--set`. The end-to-end tests cover what needs a real Helm.
+
+use std::os::unix::fs::symlink;
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::charts::external::CHARTS;
+use crate::harness::objects::{COOKIE, PASSWORD};
+use crate::harness::plain_helm::{bitnami, plain};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::{SECRETS_FILE, World};
+use crate::init::{FILE, read};
+
+const INIT: &str = "init prodmq -n rabbitmq --chart ./charts/bitnami-like --yes \
+                    --set fullnameOverride=prodmq";
+const IMAGE: &str = "library/rabbitmq:4.3.8-management";
+
+/// Helm renders three brokers, whatever the values are.
+fn world() -> World {
+    let world = super::world();
+    symlink(CHARTS, world.path("work/charts")).unwrap();
+    world.write("cluster/template", &bitnami().manifest("prodmq"));
+    world
+}
+
+fn with_image(image: &str) -> World {
+    let world = world();
+    world.write("cluster/template", &bitnami().manifest("prodmq").replace(IMAGE, image));
+    world
+}
+
+fn init(world: &World, flags: &str) -> Transcript {
+    let args: Vec<&str> = INIT.split_whitespace().chain(flags.split_whitespace()).collect();
+    world.run(&args)
+}
+
+fn profile(world: &World) -> Value {
+    serde_yaml::from_str(&read(world, FILE)).unwrap()
+}
+
+#[test]
+fn secrets_reach_the_secrets_file_and_nothing_else() {
+    let world = world();
+    world.write("work/values.yaml", "ldap: {enabled: true, bindpw: ldap-canary}\n");
+    let flags =
+        format!("-vv -f values.yaml --set auth.password={PASSWORD},auth.erlangCookie={COOKIE}");
+
+    let runs = [init(&world, &format!("{flags} --dry-run")), init(&world, &flags)];
+    for run in runs.map(|run| run.assert_exit(0)) {
+        let arguments = run.calls.iter().flat_map(|call| call.args.clone());
+        let public: String =
+            arguments.chain([run.stdout, run.stderr, read(&world, FILE)]).collect();
+        for secret in [PASSWORD, COOKIE, "ldap-canary"] {
+            assert!(!public.contains(secret), "{public}");
+            assert!(read(&world, SECRETS_FILE).contains(secret));
+        }
+    }
+    init(&world, &flags).assert_exit(0).assert_unchanged();
+}
+
+#[test]
+fn never_replaces_a_stored_password() {
+    let world = world();
+    init(&world, &format!("--set auth.password={PASSWORD}")).assert_exit(0);
+
+    init(&world, "--set auth.password=another-one --replace").assert_exit(78);
+    assert!(read(&world, SECRETS_FILE).contains(PASSWORD));
+}
+
+#[test]
+fn a_copy_of_the_defaults_shrinks_but_an_explicit_default_stays() {
+    let world = world();
+    let flags = "-f charts/bitnami-like/values.yaml --set resourcesPreset=micro";
+    init(&world, flags).assert_exit(0);
+
+    let expected = json!({"fullnameOverride": "prodmq", "resourcesPreset": "micro"});
+    assert_eq!(profile(&world)["values"], expected);
+}
+
+#[test]
+fn links_the_users_own_secret_even_if_it_is_missing() {
+    let world = world();
+    let flags = "--set auth.existingPasswordSecret=shop,auth.existingSecretPasswordKey=word";
+    let run = init(&world, flags).assert_exit(0);
+
+    let source = json!({"secret": {"name": "shop", "key": "word"}});
+    assert_eq!(profile(&world)["credentials"]["password"], source);
+    assert!(!read(&world, SECRETS_FILE).contains("\npassword:"));
+    assert!(run.stderr.contains("Secret `shop` was not found"), "{run}");
+    assert!(!run.stdout.contains("Next: mqctl install"), "{run}");
+}
+
+#[test]
+fn replaces_an_unusable_image_only_if_it_is_the_default() {
+    let world = with_image("bitnami/rabbitmq:3.8.2");
+    init(&world, "").assert_exit(0);
+    let expected = json!({"repository": "docker.io/bitnamilegacy/rabbitmq", "tag": "3.10.25"});
+    assert_eq!(profile(&world)["image"], expected);
+
+    let run = init(&world, "--replace --set image.repository=bitnami/rabbitmq").assert_exit(0);
+    assert_eq!(profile(&world)["image"]["repository"], "docker.io/bitnami/rabbitmq");
+    assert!(run.stderr.contains("Bitnami has withdrawn"), "{run}");
+
+    init(&world, "--replace --set image.tag=3.8.2").assert_exit(65);
+}
+
+#[test]
+fn bad_input_writes_nothing_and_says_where_it_is() {
+    let world = world();
+    world.write("work/broken.yaml", "auth:\n  password: \"canary\n");
+    world.write("work/template.yaml", "auth:\n  password: ${PASSWORD}\n");
+    world.write("work/claim.yaml", "replicaCount: 3\npersistence:\n  existingClaim: data\n");
+    world.write("work/number.yaml", "auth: {password: 1.50}\n");
+    world.write("work/second.yaml", "extraConfiguration: default_pass = canary\n");
+
+    let mut errors = String::new();
+    for flags in [
+        "-f missing.yaml",
+        "-f https://me:canary@charts.example/values.yaml",
+        "-f broken.yaml",
+        "-f template.yaml",
+        "-f number.yaml",
+        "-f second.yaml",
+        "-f claim.yaml",
+        "-f claim.yaml --replicas 5",
+        "--set auth.password=one,canary",
+        "--set-json auth.password=\"canary\"",
+        "--chart-version 15.0.0",
+    ] {
+        let run = init(&world, flags);
+        run.assert_unchanged();
+        errors += &run.stderr;
+    }
+
+    assert!(!world.path(FILE).exists() && !world.path(SECRETS_FILE).exists());
+    assert_snapshot!(errors, @r"
+    error: `--values`: cannot read `missing.yaml`: No such file or directory (os error 2); nothing was changed
+    error: `--values`: expected a file, found a URL; nothing was changed
+    hint: download it first, or pipe it to `--values -`
+    error: broken.yaml:2: Helm cannot parse this file: while scanning a quoted scalar, found unexpected end of stream; nothing was changed
+    hint: fix the YAML; if the file is a template, render it first
+    error: template.yaml:2: `auth.password`: this is a variable or placeholder, which Helm doesn't expand; nothing was changed
+    hint: add --set-string auth.password=VALUE, with an empty value to generate one
+    error: number.yaml:1: `auth.password`: Helm reads this secret as a different number; nothing was changed
+    hint: put it in quotes
+    error: `extraConfiguration.default_pass` sets a different password than `auth.password`; nothing was changed
+    hint: add --set-string auth.password=VALUE with the same password, or remove it
+    error: mqctl cannot use these values; nothing was changed
+      claim.yaml:3: `persistence.existingClaim`: each broker needs its own volume; delete this key
+    hint: correct or remove them, or override them with --set
+    error: claim.yaml:1: `replicaCount` and --replicas set the same thing; nothing was changed
+    hint: leave out --replicas; to override a file, use --set
+    error: `--set`: expected KEY=VALUE after `auth.password`; write a comma inside a value as `\,`; nothing was changed
+    error: unknown flag `--set-json`
+    hint: put this value in a file for --values, or use --set-string
+    hint: mqctl help init
+    error: `--chart-version`: the chart is version 16.0.16, not `15.0.0`; nothing was changed
+    hint: choose another --chart, or leave out --chart-version
+    ");
+
+    init(&world, "-f template.yaml --set-string auth.password=").assert_exit(0);
+}
+
+#[test]
+fn a_dead_value_is_reported_in_the_users_own_file() {
+    let world = world();
+    world.write("work/values.yaml", "# tuning\nextraConfigurations: heartbeat = 30\n");
+    world.write("unread-values", "/extraConfigurations");
+
+    let run = init(&world, "-f values.yaml").assert_exit(0);
+    assert!(run.stderr.contains("values.yaml:2: `extraConfigurations` has no effect"), "{run}");
+}
+
+#[test]
+fn a_live_release_is_taken_over_with_the_hinted_command() {
+    let world = plain(&bitnami());
+    let refusal = init(&world, "").assert_exit(64);
+
+    let (_, hint) = refusal.stderr.split_once("hint: mqctl ").unwrap();
+    let words = hint.split_whitespace().take_while(|word| *word != "#");
+    world.run(&words.chain(["--yes"]).collect::<Vec<_>>()).assert_exit(0);
+}
