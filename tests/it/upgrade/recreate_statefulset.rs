@@ -349,6 +349,9 @@ fn rejects_changes_of_pod_or_volume_names() {
 #[test]
 fn takes_ownership_of_fields_except_in_the_statefulset() {
     let world = larger();
+    let mut set = objects::stateful_set(3, "");
+    set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
+    world.object("statefulset.prodmq", &set);
     world.write(
         "cluster/conflicts",
         "error: Apply failed with 1 conflict: conflict with \"kubectl-patch\" using v1: .data.x\n",
