@@ -1,7 +1,7 @@
 //! The reasons why a step can be destructive.
 
 /// What a destructive step does, from least to most serious. A plan asks for confirmation with the
-/// most serious one. There's no default, so that no step can claim a loss by omission.
+/// most serious one. There's no default, so every step has to give its real reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Danger {
     UnexplainedDifferences,

@@ -243,7 +243,7 @@ impl Plan {
                 // A withdrawn image can strand the very next pod, however old the risk is.
                 detail < Detail::Steps && is_standing && risk.code != ErrorCode::Img
             });
-        // During an outage, the screen belongs to the way out.
+        // During an outage, these would only distract from the recovery.
         if !standing.is_empty() && !self.starts_from_outage {
             let codes = Text::join(standing.iter().map(|risk| risk.code.as_str()), ", ");
             page.line(text!["Existing risks: ", codes, " (use -v for details)"]);

@@ -80,7 +80,7 @@ pub(super) fn warnings(profile: &Profile) -> Vec<Warning> {
     warnings
 }
 
-/// The warnings never quote a value. They go by its name, which is derived from its path.
+/// The warnings never quote a value. Its name stands in for the path that it came from.
 pub(crate) fn in_secret_values(profile: &Profile, values: &SecretValues) -> Vec<String> {
     let mut warnings = Vec::new();
     for (name, text) in values.reveal_all() {

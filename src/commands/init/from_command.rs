@@ -138,7 +138,7 @@ impl Choices<'_> {
         Ok(departures)
     }
 
-    /// Replaces a default image that can't be pulled any more, or that mqctl can't manage.
+    /// Replaces a default image that can no longer be pulled, or that mqctl can't manage.
     fn with_usable_image(
         &self,
         mut answers: InitAnswers,

@@ -1,4 +1,4 @@
-//! Runs the checks of the command that `init` recommends, so that it holds no surprises.
+//! Runs the checks of the command that `init` recommends, so that problems show up early.
 
 use anyhow::Result;
 
@@ -59,7 +59,12 @@ impl NextCommand<'_> {
                 let message = format!("the chart rejects these settings\n  {reason}");
                 return Err(Failure::before_changes(ErrorKind::InvalidProfile, message).into());
             }
-            _ => {}
+            ObjectSource::Refused(reason) | ObjectSource::Unreached(reason) => {
+                let warning = format!("could not check the chart's objects for risks: {reason}");
+                plan.warnings.push(warning.into());
+            }
+            // The plan already warns that Helm is missing.
+            ObjectSource::ByNames => {}
         }
         Ok(())
     }

@@ -21,7 +21,7 @@ use crate::system::secret::in_values::{at, at_mut, spots};
 use crate::system::secret::{Secret, SecretStore};
 use crate::system::yaml;
 
-/// Helm reads a number in a file as a float. From here on, templates print those like `1e+06`.
+/// Helm parses numbers in a file as floats, and templates print one this large as `1e+06`.
 const FIRST_WITH_EXPONENT: u64 = 1_000_000;
 
 /// `bare` is the release with the right chart, but without the values.

@@ -1,4 +1,4 @@
-//! Proves that values are dead: the chart renders the same without them, and with other contents.
+//! Proves that values are dead: removing or changing them doesn't affect what the chart renders.
 
 use std::cell::OnceCell;
 use std::collections::VecDeque;

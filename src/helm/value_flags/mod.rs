@@ -93,7 +93,7 @@ impl ValueFlags<'_> {
 }
 
 impl GivenValues {
-    /// For values whose origin isn't known any more, such as those in a release's record.
+    /// For values whose origin is no longer known, such as those in a release's record.
     pub(crate) fn without_origins(values: Map<String, Value>) -> Self {
         Self { values, ..Self::default() }
     }

@@ -36,8 +36,8 @@ pub(crate) struct Variable<'a> {
     pub(crate) syntax: Syntax,
 }
 
-/// Variables that can appear anywhere in a text. If two overlap, the first form wins. A form that
-/// needs context captures the variable itself.
+/// Patterns that find variables in a string. Where matches overlap, the earlier pattern wins. If a
+/// pattern also matches surrounding characters, its first capture group is the variable.
 static VARIABLES: LazyLock<[(Regex, Syntax); 9]> = LazyLock::new(|| {
     [
         (pattern(r"\$\{\{ *[a-z]+\.[^{}\n]+\}\}"), Syntax::Foreign),
@@ -62,8 +62,8 @@ static VARIABLES: LazyLock<[(Regex, Syntax); 9]> = LazyLock::new(|| {
     ]
 });
 
-/// Forms that only count as a whole name or secret, each with the equivalent profile source. The
-/// first match wins.
+/// Patterns that are only checked against a name or secret, each paired with the equivalent profile
+/// source. The first match wins.
 static REFERENCES: LazyLock<[(Regex, Option<&str>); 12]> = LazyLock::new(|| {
     [
         (pattern(r"^(secret)?ref\+"), Some("{command: [vals, get, REFERENCE]}")),

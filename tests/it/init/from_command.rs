@@ -181,3 +181,12 @@ fn a_live_release_is_taken_over_with_the_hinted_command() {
     let words = hint.split_whitespace().take_while(|word| *word != "#");
     world.run(&words.chain(["--yes"]).collect::<Vec<_>>()).assert_exit(0);
 }
+
+#[test]
+fn says_so_if_the_risks_could_not_be_checked() {
+    let world = world();
+    world.respond("helm template * <*mqctl-secret ldap*", 1, "", "Error: invalid password");
+
+    let run = init(&world, "--set ldap.enabled=true,ldap.bindpw=ldap-canary").assert_exit(0);
+    assert!(run.stderr.contains("could not check the chart's objects for risks"), "{run}");
+}
