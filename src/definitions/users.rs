@@ -53,7 +53,7 @@ fn password_fault(user: &Value, version: Option<&str>, who: &str, name: &str) ->
         let text = format!("anyone can log in as {who}: {known}; {FIX} instead");
         return Some(Fault::error("name", text));
     }
-    if user["password"].as_str().and_then(placeholder::source_instead).is_some() {
+    if user["password"].as_str().is_some_and(placeholder::is_unexpanded_committed_password) {
         let text =
             format!("the password for {who} is a placeholder, which mqctl doesn't expand; {FIX}");
         return Some(Fault::error("password", text));

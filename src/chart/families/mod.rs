@@ -118,7 +118,12 @@ impl ChartFamily {
             if table.reserved.iter().any(|row| row.path == path && row.why == NO_SECRET) {
                 return Some(ProfileField::Secret.field());
             }
-            table.mapped.iter().find(|row| row.path == path).map(|row| row.field.field())
+
+            match table.mapped.iter().find(|row| row.path == path)?.field {
+                // This switch permits other images, but it doesn't choose one.
+                ProfileField::AllowAnyImage => None,
+                field => Some(field.field()),
+            }
         })
     }
 

@@ -7,7 +7,6 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::CheckArgs;
-use super::rendering::RenderingCheck;
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::context::Context;
 use crate::definitions::{CheckedDefinitions, DefinitionsFile};
@@ -16,7 +15,9 @@ use crate::diagnosis::lint;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::credentials::{self, SourceCheck};
-use crate::profile::{self, LoadError, Profile, secret_variables, unexpanded};
+use crate::live::state::ClusterState;
+use crate::operations::profile_file::rendering::RenderingCheck;
+use crate::profile::{self, LoadError, Profile, Release, secret_variables, unexpanded};
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::system::yaml::Diagnostic;
 use crate::system::{git, process, secrets_file, sops};
@@ -47,7 +48,9 @@ pub(super) fn run(args: &CheckArgs, context: &Context) -> Result<ExitCode> {
     let mut check = ProfileCheck::new(path, args, context);
     check.dead_values = check.find_dead_values(context);
     if let Ok(profile) = &check.profile {
-        check.rendering = RenderingCheck::run(context, profile)?;
+        let target = profile.target(None, profile.context.clone(), None);
+        let release = Release::new(profile.clone(), target);
+        check.rendering = RenderingCheck::run(context, &release, &ClusterState::default())?;
     }
     context.stop_if_interrupted()?;
     let failure = check.failure();

@@ -33,7 +33,6 @@ use page::{CheckOutcome, CheckReport, Checks};
 pub(crate) mod files;
 pub(crate) mod page;
 mod production;
-mod rendering;
 
 /// Check the profile, tools, permissions and storage
 ///

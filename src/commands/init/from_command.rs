@@ -8,6 +8,7 @@ use strum::VariantArray as _;
 
 use super::chart::{BITNAMI_TAG, NewChart};
 use super::convert::comparison::ComparisonInput;
+use super::convert::credentials::{first_user, require_readable};
 use super::convert::differences::RenderComparison;
 use super::convert::to_profile::{self, Converter, ImportedProfile};
 use super::convert::{Installation, defaults};
@@ -56,7 +57,9 @@ pub(super) fn convert(
         .with_default(InitField::Repository, Image::REPOSITORY)
         .with_default(InitField::Tag, Image::TAG);
     let bare = chart.location.release(&chart.draft(&any_image, path)?.profile, context)?;
-    let installation = original_command::render(context, &bare, flags.read(&context.tools)?)?;
+    let given = flags.read(&context.tools, &bare.profile.chart.contents().defaults)?;
+    let installation = original_command::render(context, &bare, given)?;
+    require_readable(&installation, &bare.profile.chart)?;
 
     let chosen = defaults::chosen(&installation.given, &bare.profile.chart);
     let choices = Choices { installation: &installation, chart: &bare.profile.chart, chosen };
@@ -119,7 +122,9 @@ impl Choices<'_> {
 
     /// A flag such as `--replicas` may replace one of the chart's defaults, but not a value.
     fn check_flags(&self, answers: &InitAnswers) -> Result<Departures, Failure> {
-        let rendered = to_profile::fields(self.installation);
+        let mut rendered = to_profile::fields(self.installation);
+        let user = first_user(self.installation, self.chart);
+        rendered.extend(user.map(|user| (InitField::Username, user)));
 
         let mut departures = Vec::new();
         for &field in InitField::VARIANTS {

@@ -1,23 +1,24 @@
 //! Runs the checks of the command that `init` recommends, so that problems show up early.
 
-use anyhow::Result;
+use anyhow::{Error, Result};
 
 use crate::context::Context;
 use crate::diagnosis::dead_values::{self, DeadValue};
-use crate::diagnosis::lint;
 use crate::engine::Plan;
-use crate::error::{ErrorKind, Failure};
+use crate::error::code::ErrorCode;
+use crate::error::{self, ErrorKind, Failure};
 use crate::helm::value_flags::GivenValues;
 use crate::live::credentials;
-use crate::live::preview::profile_objects::{ObjectSource, render_objects};
 use crate::live::state::ClusterState;
 use crate::operations::deploy::prepare::prepare_for;
 use crate::operations::deploy::release_change::{Mode, OptIns};
 use crate::operations::profile_file::create::command_for;
+use crate::operations::profile_file::rendering::RenderingCheck;
 use crate::profile::{Release, unexpanded};
 use crate::system::secret::SecretStore;
 use crate::system::yaml;
 use crate::text::{Text, text};
+use crate::ui::output;
 
 pub(super) struct NextCommand<'a> {
     pub(super) context: &'a Context,
@@ -26,6 +27,13 @@ pub(super) struct NextCommand<'a> {
     pub(super) release: &'a Release,
     /// The secrets that `init` is about to save.
     pub(super) secrets: &'a SecretStore,
+}
+
+#[derive(PartialEq, Eq)]
+pub(super) enum ClusterCheck {
+    Done,
+    /// The chart looks up mqctl's Secret, which `init` has yet to create.
+    NeedsSecret,
 }
 
 impl NextCommand<'_> {
@@ -50,33 +58,29 @@ impl NextCommand<'_> {
     /// # Errors
     /// The chart rejects the profile.
     pub(super) fn check_objects(&self, state: &ClusterState, plan: &mut Plan) -> Result<()> {
-        match render_objects(self.context, self.release, state)? {
-            ObjectSource::ByHelm(objects) => {
-                plan.notes.forecast = lint::of_profile(self.release, &objects);
-            }
-            // A chart may choke on a reference that stands in for a secret.
-            ObjectSource::Refused(reason) if self.release.profile.referred_secrets().is_empty() => {
-                let message = format!("the chart rejects these settings\n  {reason}");
-                return Err(Failure::before_changes(ErrorKind::InvalidProfile, message).into());
-            }
-            ObjectSource::Refused(reason) | ObjectSource::Unreached(reason) => {
-                let warning = format!("could not check the chart's objects for risks: {reason}");
-                plan.warnings.push(warning.into());
-            }
-            // The plan already warns that Helm is missing.
-            ObjectSource::ByNames => {}
+        let check = RenderingCheck::run(self.context, self.release, state)?;
+
+        // A chart may choke on a reference that stands in for a secret.
+        if let Some(reason) = check.rejection()
+            && self.release.profile.referred_secrets().is_empty()
+        {
+            let message = format!("the chart rejects these settings\n  {reason}");
+            return Err(Failure::before_changes(ErrorKind::InvalidProfile, message).into());
         }
+
+        plan.warnings.extend(check.warning().map(Text::from));
+        plan.notes.forecast = check.risks;
         Ok(())
     }
 
     /// Plans the command against the cluster. A refusal doesn't stop `init`, because the way forward
     /// usually needs the profile.
-    pub(super) fn check_cluster(&self, plan: &mut Plan) -> Result<()> {
-        let outcome = self.plan();
-        self.context.stop_if_interrupted()?;
-        let Err(error) = outcome else { return Ok(()) };
+    pub(super) fn check_cluster(&self, plan: &mut Plan) -> Result<ClusterCheck> {
+        let Some(error) = self.refusal()? else { return Ok(ClusterCheck::Done) };
+        if error::error_code_of(&error) == Some(ErrorCode::HelmPasswords) {
+            return Ok(ClusterCheck::NeedsSecret);
+        }
 
-        let error = self.context.advise(error);
         let (problem, hints) = match error.downcast_ref::<Failure>() {
             Some(failure) => (failure.message.clone(), failure.hints.clone()),
             None => (format!("{error:#}"), Vec::new()),
@@ -86,7 +90,22 @@ impl NextCommand<'_> {
         plan.next_steps = vec![format!("Before you {}, see the last warning.", self.verb).into()];
         plan.next_steps.extend(hints.into_iter().map(|hint| text!["hint: ", hint]));
         plan.next_steps.push(text!["To check again: ", command_for(&self.release.profile, "plan")]);
+        Ok(ClusterCheck::Done)
+    }
+
+    /// Makes up for a check that had to wait for the Secret.
+    pub(super) fn check_cluster_afterward(&self) -> Result<()> {
+        if let Some(error) = self.refusal()? {
+            let error = error.context(format!("the {} would fail", self.verb));
+            output::print_error_and_hints_as_warning(&error);
+        }
         Ok(())
+    }
+
+    fn refusal(&self) -> Result<Option<Error>> {
+        let outcome = self.plan();
+        self.context.stop_if_interrupted()?;
+        Ok(outcome.err().map(|error| self.context.advise(error)))
     }
 
     fn plan(&self) -> Result<Plan> {

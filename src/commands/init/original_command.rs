@@ -119,9 +119,22 @@ impl Renderer<'_> {
             }
         }
 
+        Err(self.too_large(key).into())
+    }
+
+    fn too_large(&self, key: &str) -> Failure {
         let message = format!("--set: `{key}` is too large for this chart to read from a file");
-        let hint = "use a smaller number, or write it with a unit such as 2GB";
-        Err(Failure::before_changes(ErrorKind::InvalidProfile, message).hint(hint).into())
+        let failure = Failure::before_changes(ErrorKind::InvalidProfile, message);
+
+        // The security context needs the ID as a number, but this container's `chown` needs a string.
+        let is_id = matches!(key.rsplit('.').next(), Some("runAsUser" | "fsGroup"));
+        let switch = chart::find_in(&self.given.values, &["volumePermissions", "enabled"]);
+        if is_id && switch == Some(&Value::Bool(true)) {
+            return failure
+                .hint("add --set volumePermissions.enabled=false; `fsGroup` makes the volume writable")
+                .hint("if your storage ignores `fsGroup`, also run `chown` in `initContainers`");
+        }
+        failure.hint("use a smaller number, or write it with a unit such as 2GB")
     }
 
     fn render(&self, values: &Value, assignment: Option<&str>) -> Result<String> {

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::suspects::Suspect;
 use crate::chart::{self, ExternalChart};
+use crate::error::Failure;
 use crate::helm::{self, ChartSource};
 use crate::kube::tools::Tools;
 use crate::profile::{self, Profile};
@@ -18,6 +19,9 @@ use crate::system::process::{CommandSpec, StdinPart};
 /// isolating a working one among a hundred takes up to 14 more.
 const MAX_TRIALS: usize = 32;
 
+/// The error is the chart's reason for rejecting the values.
+type Rendered<T> = Result<T, Failure>;
+
 pub(super) struct Outcome<T> {
     pub(super) dead: Vec<T>,
     /// How many suspects were left when the trials ran out.
@@ -25,7 +29,8 @@ pub(super) struct Outcome<T> {
 }
 
 /// # Errors
-/// Helm can't download the chart, or can't render it with the profile's own values.
+/// Helm can't download the chart, can't render it with the profile's own values, or doesn't finish
+/// a trial.
 pub(super) fn test<'a>(
     tools: &Tools,
     profile: &Profile,
@@ -36,21 +41,21 @@ pub(super) fn test<'a>(
     let source = local_source(tools, chart, scratch.path())?;
     let target = profile.target(None, None, None);
     let template = helm::with_optional_apis(helm::template(&target, &source, Vec::new()));
-    let baseline = Baseline::render(tools, template.clone(), profile.chart_values())?;
+    let baseline = Baseline::render(tools, template.clone(), profile.chart_values())??;
 
     // A key that appears in the manifest probably works. Keeping those together saves trials.
     suspects.sort_by_cached_key(|suspect| {
         suspect.path.last().is_some_and(|key| baseline.manifest.contains(&format!(" {key}:")))
     });
-    let removable = search(suspects, |group| baseline.is_same_without(group));
+    let removable = search(suspects, |group| baseline.is_same_without(group))?;
     if removable.dead.is_empty() {
         return Ok(removable);
     }
 
     // The rest may just repeat a default that is written in a template, or only apply on OpenShift.
-    let openshift = Baseline::render(tools, helm::for_openshift(template), profile.chart_values());
+    let openshift = Baseline::render(tools, helm::for_openshift(template), profile.chart_values())?;
     let baseline = openshift.unwrap_or(baseline);
-    let mut outcome = search(removable.dead, |group| baseline.is_same_if_altered(group));
+    let mut outcome = search(removable.dead, |group| baseline.is_same_if_altered(group))?;
     outcome.undecided += removable.undecided;
     Ok(outcome)
 }
@@ -68,20 +73,23 @@ fn local_source(tools: &Tools, chart: &ExternalChart, dir: &Path) -> Result<Char
 
 /// Tries all suspects together, and halves each group that has an effect. Large groups go first, so
 /// that as few suspects as possible remain undecided.
-fn search<T>(suspects: Vec<T>, mut are_dead: impl FnMut(&[T]) -> bool) -> Outcome<T> {
+fn search<T>(
+    suspects: Vec<T>,
+    mut are_dead: impl FnMut(&[T]) -> Result<bool>,
+) -> Result<Outcome<T>> {
     let mut groups = VecDeque::from([suspects]);
     let mut dead = Vec::new();
 
     for _ in 0..MAX_TRIALS {
         let Some(mut group) = groups.pop_front() else { break };
-        if are_dead(&group) {
+        if are_dead(&group)? {
             dead.extend(group);
         } else if group.len() > 1 {
             let second_half = group.split_off(group.len() / 2);
             groups.extend([group, second_half]);
         }
     }
-    Outcome { dead, undecided: groups.iter().map(Vec::len).sum() }
+    Ok(Outcome { dead, undecided: groups.iter().map(Vec::len).sum() })
 }
 
 /// What the chart renders from the profile's values, including hooks.
@@ -91,16 +99,17 @@ struct Baseline<'a> {
     values: Value,
     manifest: String,
     /// A second rendering, which reveals the random lines, such as generated certificates.
-    repeated: OnceCell<Option<String>>,
+    repeated: OnceCell<String>,
 }
 
 impl<'a> Baseline<'a> {
-    fn render(tools: &'a Tools, template: CommandSpec, values: Value) -> Result<Self> {
-        let manifest = render(tools, &template, &values)?;
-        Ok(Self { tools, template, values, manifest, repeated: OnceCell::new() })
+    fn render(tools: &'a Tools, template: CommandSpec, values: Value) -> Result<Rendered<Self>> {
+        let rendered = render(tools, &template, &values)?;
+        let repeated = OnceCell::new();
+        Ok(rendered.map(|manifest| Self { tools, template, values, manifest, repeated }))
     }
 
-    fn is_same_without(&self, suspects: &[Suspect<'_>]) -> bool {
+    fn is_same_without(&self, suspects: &[Suspect<'_>]) -> Result<bool> {
         let mut values = self.values.as_object().cloned().unwrap_or_default();
         for suspect in suspects {
             profile::remove(&mut values, &suspect.path);
@@ -108,7 +117,7 @@ impl<'a> Baseline<'a> {
         self.is_same_with(&values.into())
     }
 
-    fn is_same_if_altered(&self, suspects: &[Suspect<'_>]) -> bool {
+    fn is_same_if_altered(&self, suspects: &[Suspect<'_>]) -> Result<bool> {
         let mut values = self.values.clone();
         for suspect in suspects {
             chart::set(&mut values, &suspect.path, altered(suspect.value));
@@ -116,27 +125,40 @@ impl<'a> Baseline<'a> {
         self.is_same_with(&values)
     }
 
-    fn is_same_with(&self, values: &Value) -> bool {
+    fn is_same_with(&self, values: &Value) -> Result<bool> {
         // If the chart rejects the change, it reads the value.
-        let Ok(trial) = render(self.tools, &self.template, values) else { return false };
+        let Ok(trial) = render(self.tools, &self.template, values)? else { return Ok(false) };
         if trial == self.manifest {
-            return true;
+            return Ok(true);
         }
         if trial.lines().count() != self.manifest.lines().count() {
-            return false;
+            return Ok(false);
         }
+        Ok(differs_only_at_random(&self.manifest, self.repeated()?, &trial))
+    }
 
-        let render_again = || render(self.tools, &self.template, &self.values).ok();
-        let Some(repeated) = self.repeated.get_or_init(render_again) else { return false };
-        differs_only_at_random(&self.manifest, repeated, &trial)
+    fn repeated(&self) -> Result<&str> {
+        if let Some(manifest) = self.repeated.get() {
+            return Ok(manifest);
+        }
+        let manifest = render(self.tools, &self.template, &self.values)??;
+        Ok(self.repeated.get_or_init(|| manifest))
     }
 }
 
 /// Secret references are passed as they are, and serve as placeholders.
-fn render(tools: &Tools, template: &CommandSpec, values: &Value) -> Result<String> {
+///
+/// # Errors
+/// Helm timed out, crashed or was killed, which says nothing about the values.
+fn render(tools: &Tools, template: &CommandSpec, values: &Value) -> Result<Rendered<String>> {
+    const REJECTED: i32 = 1;
+
     let call = template.clone().with_stdin(vec![StdinPart::Text(values.to_string())]);
     let reply = tools.run(&call)?;
-    Ok(helm::read_template(&reply)?.to_owned())
+    match helm::read_template(&reply) {
+        Err(failure) if reply.code != Some(REJECTED) => Err(failure.into()),
+        rendered => Ok(rendered.map(str::to_owned)),
+    }
 }
 
 fn differs_only_at_random(first: &str, repeated: &str, trial: &str) -> bool {
@@ -166,8 +188,9 @@ mod tests {
         let mut trials = 0;
         let outcome = search((0..100).collect(), |group: &[u32]| {
             trials += 1;
-            !group.iter().copied().any(works)
-        });
+            Ok(!group.iter().copied().any(works))
+        })
+        .unwrap();
 
         assert!(!outcome.dead.iter().copied().any(works));
         (outcome.dead.len(), outcome.undecided, trials)

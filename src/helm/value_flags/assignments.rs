@@ -5,6 +5,13 @@
 
 use serde_json::Value;
 
+use super::invalid;
+use crate::error::Failure;
+use crate::system::secret::detector::{contains_secret, is_secret_name};
+
+/// Charts read these even if their defaults only mention them in a comment.
+const CONVENTIONAL_KEYS: [&str; 3] = ["global", "nameOverride", "fullnameOverride"];
+
 /// One `KEY=VALUE`.
 #[derive(PartialEq)]
 #[cfg_attr(test, derive(Debug))]
@@ -12,6 +19,32 @@ pub(super) struct Assignment {
     /// As typed, including escapes and list indices.
     pub(super) key: String,
     pub(super) value: Value,
+}
+
+impl Assignment {
+    /// Whether the next key looks like the rest of a secret that contains a comma.
+    fn may_continue_in(&self, next_key: &str, defaults: &Value) -> bool {
+        let next = top_level(next_key);
+        let is_known = defaults.get(next).is_some()
+            || CONVENTIONAL_KEYS.contains(&next)
+            || next == top_level(&self.key);
+        !is_known && self.may_be_secret()
+    }
+
+    fn may_be_secret(&self) -> bool {
+        // A variable's name may be in another flag, and a URL may be cut off before its `@`.
+        let has_secret_key = self.key.split('.').any(|key| key == "value" || is_secret_name(key));
+        match &self.value {
+            Value::String(text) => has_secret_key || text.contains("://") || contains_secret(text),
+            Value::Number(_) => has_secret_key,
+            _ => false,
+        }
+    }
+}
+
+fn top_level(key: &str) -> &str {
+    let (first, ..) = split(key, &['.', '[']);
+    first
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, strum::Display)]
@@ -40,28 +73,48 @@ impl Flag {
     }
 }
 
+/// `defaults` are the chart's default values.
+///
 /// # Errors
 /// Describes the mistake without quoting it, because it may be part of a password.
-pub(super) fn parse(flag: Flag, argument: &str) -> Result<Vec<Assignment>, String> {
+pub(super) fn parse(
+    flag: Flag,
+    argument: &str,
+    defaults: &Value,
+) -> Result<Vec<Assignment>, Failure> {
     let mut assignments: Vec<Assignment> = Vec::new();
     let mut rest = argument;
     while !rest.is_empty() {
         let (key, Some('='), after_key) = split(rest, &['=', ',']) else {
-            return Err(match assignments.last() {
+            let problem = match assignments.last() {
                 Some(Assignment { key, .. }) => format!(
                     "expected KEY=VALUE after `{key}`; write a comma inside a value as `\\,`"
                 ),
                 None => "expected KEY=VALUE".to_owned(),
-            });
+            };
+            return Err(invalid(flag, &problem));
         };
 
+        // From here on, the key would appear in Helm's arguments, in messages and in the profile.
+        if let Some(previous) = assignments.last()
+            && previous.may_continue_in(key, defaults)
+        {
+            return Err(split_secret(flag, &previous.key));
+        }
+
         let Some((value, after_value)) = read_value(flag, after_key) else {
-            return Err(format!("the list for `{key}` has no closing `}}`"));
+            return Err(invalid(flag, &format!("the list for `{key}` has no closing `}}`")));
         };
         assignments.push(Assignment { key: key.to_owned(), value });
         rest = after_value;
     }
     Ok(assignments)
+}
+
+fn split_secret(flag: Flag, key: &str) -> Failure {
+    invalid(flag, &format!("the value of `{key}` ends at a comma, and an unknown key follows"))
+        .hint(r"if the comma is part of the value, write it as `\,` and quote the argument")
+        .hint(format!("otherwise, give the next key its own {flag}"))
 }
 
 /// Reads a scalar or a list such as `{a,b}`, and returns it with the remaining text.
@@ -111,7 +164,8 @@ mod tests {
     use super::*;
 
     fn parsed(flag: Flag, argument: &str) -> Value {
-        parse(flag, argument).unwrap().into_iter().map(|it| (it.key, it.value)).collect()
+        let assignments = parse(flag, argument, &json!({"tolerations": []})).unwrap();
+        assignments.into_iter().map(|it| (it.key, it.value)).collect()
     }
 
     #[test]
@@ -136,9 +190,26 @@ mod tests {
     }
 
     #[test]
+    fn a_plausible_key_may_follow_a_secret() {
+        for key in ["tolerations[0].key", "auth.username", "global.storageClass"] {
+            assert_eq!(parsed(Flag::Set, &format!("auth.password=x,{key}=y"))[key], "y");
+        }
+    }
+
+    #[test]
     fn errors_quote_no_part_of_a_value() {
-        for argument in ["canary", "password=x,canary", "password={canary"] {
-            assert!(!parse(Flag::Set, argument).unwrap_err().contains("canary"), "{argument}");
+        for argument in [
+            "canary",
+            "password=x,canary",
+            "password={canary",
+            "auth.password=x,canary=y",
+            "auth.password=1,canary=y,z",
+            "auth.erlangCookie=x,canary={y",
+            "extraEnvVars[0].value=x,canary=y",
+            "uri=amqp://shop:x,canary=y@host",
+        ] {
+            let failure = parse(Flag::Set, argument, &Value::Null).unwrap_err();
+            assert!(!failure.message.contains("canary"), "{argument}");
         }
     }
 }

@@ -66,7 +66,7 @@ impl ValueFlags<'_> {
     ///
     /// # Errors
     /// A file is unreadable or invalid, or a flag is malformed. Errors never quote a value.
-    pub(crate) fn read(&self, tools: &Tools) -> Result<GivenValues> {
+    pub(crate) fn read(&self, tools: &Tools, chart_defaults: &Value) -> Result<GivenValues> {
         let parser = Parser::new(tools).context("cannot write a temporary chart")?;
 
         let mut given = GivenValues::default();
@@ -81,7 +81,7 @@ impl ValueFlags<'_> {
         let mut assignments = Vec::new();
         for (flag, arguments) in [(Flag::Set, self.set), (Flag::SetString, self.set_string)] {
             for argument in arguments {
-                let parsed = assignments::parse(flag, argument).map_err(|it| invalid(flag, &it))?;
+                let parsed = assignments::parse(flag, argument, chart_defaults)?;
                 assignments.extend(parsed.into_iter().map(|assignment| (flag, assignment)));
             }
         }

@@ -132,7 +132,8 @@ fn resolve_with(
             other => other,
         };
         let failure = Failure::new(error_kind, format!("`credentials.{}`: {error:#}", kind.key()));
-        Failure { code: error::error_code_of(&error), ..failure }
+        let hints = error.downcast_ref::<Failure>().map(|it| it.hints.clone()).unwrap_or_default();
+        Failure { code: error::error_code_of(&error), hints, ..failure }
     })
 }
 
@@ -150,7 +151,7 @@ fn read_usable(
         }
         SecretSource::File(path) => secret::from_file(path)?,
         SecretSource::Command(words) => run_command(context, profile, words)?,
-        SecretSource::Secret { name, key } => fetch_key(context, profile, name, key)?,
+        SecretSource::Secret { name, key } => fetch_key(context, profile, kind, name, key)?,
     };
 
     if let Some(problem) = secret.validation_error(kind) {
@@ -190,7 +191,13 @@ fn run_command(context: &Context, profile: &Profile, words: &[String]) -> Result
         .with_context(|| format!("source command `{program}` printed nothing"))
 }
 
-fn fetch_key(context: &Context, profile: &Profile, name: &str, key: &str) -> Result<Secret> {
+fn fetch_key(
+    context: &Context,
+    profile: &Profile,
+    kind: SecretKind,
+    name: &str,
+    key: &str,
+) -> Result<Secret> {
     let secret = format!("secret/{name}");
     let restored = profile.restored.get(&secret).map(objects::read).transpose()?;
 
@@ -201,6 +208,13 @@ fn fetch_key(context: &Context, profile: &Profile, name: &str, key: &str) -> Res
         .parse()?
         .pop()
         .or(restored)
-        .with_context(|| format!("Secret `{name}` was not found"))?;
+        .ok_or_else(|| missing_secret(kind, name))?;
     object.decode(key).with_context(|| format!("Secret `{name}` has no key `{key}`"))
+}
+
+fn missing_secret(kind: SecretKind, name: &str) -> Failure {
+    let field = format!("credentials.{}", kind.key());
+    Failure::new(ErrorKind::InvalidProfile, format!("Secret `{name}` was not found"))
+        .hint("create it outside the release, because mqctl reads it before it runs Helm")
+        .hint(format!("or remove `{field}` from the profile, and mqctl will manage the {kind}"))
 }

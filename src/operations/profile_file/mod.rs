@@ -1,4 +1,4 @@
-//! Creates and edits profile files.
+//! Creates, checks and edits profile files.
 
 use crate::profile::{Profile, Storage};
 use crate::system::units;
@@ -7,6 +7,7 @@ pub mod create;
 pub(crate) mod edit;
 pub(crate) mod local_inputs;
 pub(crate) mod recorded;
+pub(crate) mod rendering;
 
 /// `builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi standard`
 pub(crate) fn about(profile: &Profile) -> String {

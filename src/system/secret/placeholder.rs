@@ -152,6 +152,14 @@ pub(crate) fn source_instead_of_setting(text: &str) -> Option<&'static str> {
     source_instead(text).or_else(|| (!variables_in(text).is_empty()).then_some(VARIABLE))
 }
 
+/// Like [`source_instead`], for a password in a file that gets committed. Real ones don't belong
+/// there, so any name that a script could replace counts, such as `ADMIN_KEY` or `%pw%`.
+pub(crate) fn is_unexpanded_committed_password(text: &str) -> bool {
+    static NAME: LazyLock<Regex> =
+        LazyLock::new(|| pattern("^(<.+>|%.+%|@.+@|__.+__|[A-Z0-9]*_[A-Z0-9_]*)$"));
+    source_instead(text).is_some() || NAME.is_match(text.trim())
+}
+
 /// Leaves out references to a store, because a username may well be a URI.
 pub(crate) fn is_unexpanded_name(text: &str) -> bool {
     source_instead_of_setting(text) == Some(VARIABLE)

@@ -122,3 +122,25 @@ fn rejects_a_literal_secret_even_if_the_chart_ignores_it() {
         assert!(!run.output().contains("hunter2"), "{run}");
     }
 }
+
+#[test]
+fn only_a_rejected_trial_proves_that_the_chart_reads_a_value() {
+    for (exit_code, is_unknown) in [(1, false), (137, true)] {
+        let world = bitnami("tenant: shop", "/tenant");
+        world.respond("helm template * <*xshop*", exit_code, "", "Error: stopped");
+
+        let run = world.run(&CHECK).assert_exit(0);
+        assert_eq!(run.stderr.contains("could not be checked for typos"), is_unknown, "{run}");
+        assert!(!run.stderr.contains("has no effect"), "{run}");
+    }
+}
+
+#[test]
+fn no_field_replaces_the_switch_that_permits_other_images() {
+    let world = World::with_secrets();
+    speak(&world, "stable", ", global: {security: {allowInsecureImages: true}}");
+    world.write("unread-values", "/global/security");
+
+    let run = world.run(&CHECK).assert_exit(0);
+    assert!(run.stderr.contains("has no effect on this chart\n"), "{run}");
+}

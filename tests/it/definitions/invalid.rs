@@ -244,7 +244,9 @@ fn a_forgotten_vhost_is_not_blamed_on_an_export() {
 
 #[test]
 fn reports_variables_in_any_syntax() {
-    for password in ["$MQ_PASSWORD", "${{ secrets.MQ }}", "<password>", "op://team/mq/password"] {
+    let variables = ["$MQ_PASSWORD", "${{ secrets.MQ }}", "<password>", "op://team/mq/password"];
+    let names = ["ADMIN_KEY", "%admin_pw%", "@admin.pw@", "__x__"];
+    for password in variables.into_iter().chain(names) {
         let definitions = json!({
             "users": [{"name": "ops", "password": password, "tags": []}],
             "vhosts": [{"name": "shop-$STAGE"}],

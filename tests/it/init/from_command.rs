@@ -89,6 +89,12 @@ fn links_the_users_own_secret_even_if_it_is_missing() {
     assert!(!read(&world, SECRETS_FILE).contains("\npassword:"));
     assert!(run.stderr.contains("Secret `shop` was not found"), "{run}");
     assert!(!run.stdout.contains("Next: mqctl install"), "{run}");
+    assert!(run.output().contains("or remove `credentials.password`"), "{run}");
+
+    let mut unlinked = profile(&world);
+    unlinked["credentials"].as_object_mut().unwrap().remove("password");
+    world.profile("prodmq", &serde_yaml::to_string(&unlinked).unwrap());
+    world.run(&["plan", "prodmq"]).assert_exit(0);
 }
 
 #[test]
@@ -189,4 +195,80 @@ fn says_so_if_the_risks_could_not_be_checked() {
 
     let run = init(&world, "--set ldap.enabled=true,ldap.bindpw=ldap-canary").assert_exit(0);
     assert!(run.stderr.contains("could not check the chart's objects for risks"), "{run}");
+}
+
+#[test]
+fn a_comma_in_a_password_leaks_nothing() {
+    let world = world();
+    let run = init(&world, "-vv --set auth.password=first-half,canary=rest").assert_exit(64);
+    run.assert_unchanged();
+    assert!(run.stderr.contains(r"write it as `\,`") && !run.stderr.contains("canary"), "{run}");
+    assert!(!run.calls.iter().any(|call| call.fits("*canary*")), "{run}");
+
+    init(&world, r"--set auth.password=first-half\,canary=rest,replicaCount=3").assert_exit(0);
+    assert!(read(&world, SECRETS_FILE).contains("first-half,canary=rest"));
+}
+
+#[test]
+fn refuses_a_secret_that_only_exists_after_the_install() {
+    let world = world();
+    let external = "kind: ExternalSecret\nmetadata: {name: vault}\nspec: {target: {name: shop}}";
+    world.write("cluster/template", &format!("{}---\n{external}\n", bitnami().manifest("shop")));
+
+    let run = init(&world, "--set auth.existingPasswordSecret=shop").assert_exit(65);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("hint: move the ExternalSecret out of the values"), "{run}");
+
+    world.write("cluster/template", &bitnami().manifest("shop"));
+    init(&world, "--set auth.existingPasswordSecret=shop").assert_exit(0);
+}
+
+#[test]
+fn expands_a_templated_secret_name_or_asks_for_it() {
+    let world = world();
+    world.write("cluster/template", &bitnami().manifest("prodmq-auth"));
+    world.write("work/clear.yaml", "auth: {existingPasswordSecret: '{{ .Release.Name }}-auth'}");
+    world.write("work/unclear.yaml", "auth: {existingPasswordSecret: '{{ .Release.Name }}-x'}");
+
+    init(&world, "-f clear.yaml").assert_exit(0);
+    assert_eq!(profile(&world)["credentials"]["password"]["secret"]["name"], "prodmq-auth");
+
+    let flag = "--set-string auth.existingPasswordSecret";
+    let run = init(&world, "-f unclear.yaml").assert_exit(65);
+    assert!(run.stderr.contains("unclear.yaml:1") && run.stderr.contains(flag), "{run}");
+    init(&world, &format!("-f unclear.yaml {flag}=prodmq-auth")).assert_exit(0);
+}
+
+#[test]
+fn a_large_user_id_works_without_the_volume_permissions_container() {
+    let world = world();
+    let other = bitnami().manifest("other");
+    world.respond("helm template *runAsUser=1000680000*<*true*", 0, &other, "");
+
+    let flags =
+        "--set volumePermissions.enabled=true,containerSecurityContext.runAsUser=1000680000";
+    let fix = "--set volumePermissions.enabled=false";
+    let run = init(&world, flags).assert_exit(65);
+    assert!(run.stderr.contains(fix), "{run}");
+    init(&world, &format!("{flags} {fix}")).assert_exit(0);
+}
+
+#[test]
+fn the_username_flag_only_has_to_agree_with_the_values() {
+    let world = world();
+    init(&world, "--username ops --set auth.username=shop").assert_exit(64);
+    init(&world, "--username shop --set auth.username=shop").assert_exit(0);
+    assert_eq!(profile(&world)["credentials"]["username"], "shop");
+}
+
+#[test]
+fn reads_values_from_a_pipe() {
+    let world = world();
+    let empty = init(&world, "--values -").assert_exit(64);
+    assert!(empty.stderr.contains("standard input is empty"), "{empty}");
+
+    let args: Vec<&str> = INIT.split_whitespace().chain(["--values", "-"]).collect();
+    let script = format!(r#"echo 'auth: {{password: {PASSWORD}}}' | "$0" "$@""#);
+    world.transcribe(&args, &mut world.shell(&script, &args)).assert_exit(0);
+    assert!(read(&world, SECRETS_FILE).contains(PASSWORD));
 }

@@ -37,6 +37,17 @@ fn canaries(world: &World, run: &Transcript) {
 }
 
 #[test]
+fn a_chart_that_looks_up_the_new_secret_is_checked_once_it_exists() {
+    for (failures, is_reported) in [(1, false), (2, true)] {
+        let world = plain(&stable());
+        world.fail_times("helm upgrade *--dry-run*", failures, "Error: PASSWORDS ERROR");
+
+        let run = world.run(&STABLE).assert_exit(0);
+        assert_eq!(run.stderr.contains("the upgrade would fail"), is_reported, "{run}");
+    }
+}
+
+#[test]
 fn creates_a_profile_from_a_stable_release() {
     let world = plain(&stable());
     let run = world.run(&[&STABLE[..], &["-vv"]].concat()).assert_exit(0);

@@ -169,8 +169,11 @@ impl ComparisonInput<'_> {
                 credentials.push(path.to_vec());
             }
         }
-        let reason =
+        let mut reason =
             format!("the pods read the Erlang cookie and password from Secret {}", names.secret);
+        if installation.live.is_some() {
+            reason += "; a Secret that leaves the release is kept";
+        }
         changes.push((reason, credentials));
 
         for entry in profile.overrides(starts_in_parallel(profile, self.state)) {

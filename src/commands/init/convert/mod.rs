@@ -10,7 +10,7 @@ use crate::profile::Image;
 use crate::system::yaml;
 
 pub(super) mod comparison;
-mod credentials;
+pub(super) mod credentials;
 pub(super) mod defaults;
 pub(super) mod differences;
 pub(super) mod to_profile;

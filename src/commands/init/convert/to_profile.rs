@@ -57,7 +57,7 @@ impl Converter<'_> {
         }
         let (bare, family) = self.bare_profile(&answers)?;
 
-        let user = credentials::first_user(installation, &bare);
+        let user = credentials::first_user(installation, &bare.chart);
         if let Some(user) = &user {
             answers = answers.with_default(InitField::Username, user);
         }

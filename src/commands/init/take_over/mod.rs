@@ -8,7 +8,7 @@ use anyhow::Result;
 use super::chart::NamedChart;
 use super::convert::comparison::ComparisonInput;
 use super::convert::to_profile::{Converter, ImportedProfile};
-use super::next_command::NextCommand;
+use super::next_command::{ClusterCheck, NextCommand};
 use super::{InitArgs, draft_for_target, may_replace, questions};
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::chart::{ChartRef, ChartRequest, LookupError};
@@ -183,10 +183,13 @@ fn import(
     let next = NextCommand { context, verb: "upgrade", release, secrets: &secrets };
     next.check_values(&snapshot.installation.given, &mut plan);
     // Otherwise the check would trip over the very Secret that this plan corrects.
-    if is_first_run {
-        next.check_cluster(&mut plan)?;
+    let is_postponed = is_first_run && next.check_cluster(&mut plan)? == ClusterCheck::NeedsSecret;
+
+    let exit_code = context.run_plan_with_secrets(&plan, &mut secrets.duplicate())?;
+    if is_postponed && exit_code.is_done() && !context.globals.dry_run {
+        next.check_cluster_afterward()?;
     }
-    context.run_plan_with_secrets(&plan, &mut secrets)
+    Ok(exit_code)
 }
 
 fn parse_release_name(name: &str) -> Result<String, Failure> {
