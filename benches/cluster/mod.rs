@@ -3,6 +3,7 @@
 //!
 //! `benches/run --all` runs them and copies each line that starts with `figure` into its table.
 
+mod chart_switch;
 mod large_import;
 mod lost_majority;
 mod recovery_time;
@@ -20,6 +21,7 @@ pub(crate) fn tests() -> Vec<Test> {
         lost_majority::tests(),
         start_gate::tests(),
         rollout::tests(),
+        chart_switch::tests(),
         large_import::tests(),
     ]
     .into_iter()

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::man;
 use crate::commands::{
     backup, check, clients, connect, credentials, definitions, doctor, explain, export, history,
-    inspect, list, logs, migrate, plan, queues, recover, status, version,
+    inspect, list, logs, plan, queues, recover, status, version,
 };
 use crate::diagnosis::unknown::Unreadable;
 use crate::engine::report::ReportSection;
@@ -35,7 +35,6 @@ const DOCUMENTS: &[fn(&mut SchemaGenerator) -> Schema] = &[
     document::<export::ExportDocument<'_>>,
     document::<doctor::page::Findings<'_>>,
     document::<doctor::all_releases::FindingsList<'_>>,
-    document::<migrate::in_place::InPlaceMigration<'_>>,
     document::<history::History<'_>>,
     document::<inspect::page::InspectionDocument<'_>>,
     document::<logs::lines::LogLine<'_>>,

@@ -43,6 +43,8 @@ pub struct ResourceNames {
     pub volume: String,
     /// The parent of the brokers' data directories on the volume.
     pub data_dir: String,
+    /// The directory with the broker's Erlang cookie, if mqctl knows it.
+    pub home: Option<&'static str>,
     /// The UID that the broker runs as.
     pub user: u32,
 }

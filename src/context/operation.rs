@@ -22,6 +22,8 @@ pub enum OperationKind {
     Delete,
     Purge,
     Migrate,
+    /// A migration in place.
+    SwitchChart,
     Rebuild,
     Backup,
     Restore,
@@ -65,6 +67,7 @@ impl OperationKind {
                 deploys || deletes || matches!(next, Self::Start | Self::RotateCookie)
             }
             Self::Migrate | Self::Rebuild | Self::Recover | Self::RotatePassword => deletes,
+            Self::SwitchChart => *next == Self::Migrate,
             Self::MoveVolumes => next.may_move_volumes(),
             // These can't be finished once the StatefulSet is deleted.
             Self::RotateCookie | Self::Backup | Self::Restore => false,
@@ -112,7 +115,12 @@ impl OperationKind {
     pub(crate) fn records_itself(&self) -> bool {
         matches!(
             self,
-            Self::Restart | Self::Rebuild | Self::Restore | Self::Recover | Self::RotatePassword
+            Self::Restart
+                | Self::Rebuild
+                | Self::Restore
+                | Self::Recover
+                | Self::RotatePassword
+                | Self::SwitchChart
         )
     }
 }

@@ -26,6 +26,7 @@ pub mod drift;
 pub mod evidence;
 pub mod finding;
 pub mod fix;
+pub(crate) mod frozen_image;
 pub mod health;
 pub(crate) mod last_change;
 pub mod lint;

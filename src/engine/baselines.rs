@@ -23,9 +23,10 @@ pub(super) struct Baselines {
 impl Baselines {
     /// Whether this operation should leave the same data and clients behind that it found.
     pub(super) fn apply_to(operation: Option<&OperationKind>) -> bool {
-        use OperationKind::{Backup, Restart, RotateCookie, RotatePassword};
+        use OperationKind::{Backup, Restart, RotateCookie, RotatePassword, SwitchChart};
         operation.is_some_and(|kind| {
-            kind.deploys() || matches!(kind, Backup | Restart | RotateCookie | RotatePassword)
+            kind.deploys()
+                || matches!(kind, Backup | Restart | RotateCookie | RotatePassword | SwitchChart)
         })
     }
 

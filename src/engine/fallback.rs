@@ -6,18 +6,48 @@ use std::fmt::Debug;
 use anyhow::{Error, Result};
 
 use super::execution::Execution;
+use super::report::ExecutionReport;
 use super::{Approval, Impact, Plan, Step, run};
 use crate::error::{ErrorKind, Failure, kind_of};
-use crate::text::mqctl;
+use crate::text::{Text, mqctl};
 
 /// A plan's way back. It's only planned once it's needed, since it depends on how far the change
 /// got.
 pub(crate) trait Fallback: Debug + Send + Sync {
+    /// Whether going back is the answer to this failure.
+    fn covers(&self, _run: &Execution<'_>, failure: &Failure) -> bool {
+        failure.kind == ErrorKind::BrokerFailed
+    }
+
     /// # Errors
     /// Going back isn't safe. The message completes "mqctl didn't roll back, because …".
     fn plan(&self, run: &Execution<'_>) -> Result<Vec<Step>>;
 
     fn approval(&self) -> &Approval;
+
+    /// What else to do if mqctl won't go back by itself.
+    fn alternative(&self, profile: &str) -> Text {
+        mqctl!["doctor", profile].comment("shows the fix")
+    }
+
+    /// How to try the change again.
+    fn way_forward(&self) -> Text {
+        "correct the profile, then run the same command again".into()
+    }
+}
+
+/// The data check's failure, if all steps succeeded and going back may bring the data back.
+pub(super) fn reversible_loss(run: &Execution<'_>) -> Option<Failure> {
+    let loss = run.report.comparison.as_ref()?.failure(run.plan.profile_name())?;
+    let is_covered = run.plan.fallback.as_ref()?.covers(run, &loss);
+    (is_covered && run.report.failed.is_none()).then_some(loss)
+}
+
+/// A second data check has to follow, and decides whether anything was really lost.
+pub(super) fn after_loss(execution: &mut Execution<'_>, loss: Failure) -> ExecutionReport {
+    let error = run(execution, Failure { kind: ErrorKind::BrokerFailed, ..loss }.into());
+    execution.report.failed = Some(("Check the data".to_owned(), error));
+    std::mem::take(&mut execution.report)
 }
 
 /// Runs the plan's fallback if `error` calls for it, and adds the outcome to the error.
@@ -25,7 +55,7 @@ pub(super) fn run(run: &mut Execution<'_>, mut error: Error) -> Error {
     let Some(failure) = error.downcast_mut::<Failure>() else { return error };
 
     if let Some(fallback) = &run.plan.fallback
-        && failure.kind == ErrorKind::BrokerFailed
+        && fallback.covers(run, failure)
     {
         let outcome = roll_back(run, fallback.as_ref(), failure);
         failure.message += &format!("\n{outcome}");
@@ -49,12 +79,12 @@ fn roll_back(run: &mut Execution<'_>, fallback: &dyn Fallback, failure: &mut Fai
 
     // Other advice is about the failed pod, which is about to go.
     let own_hint = run.report.way_to_insist.take();
-    failure.hints = vec!["correct the profile, then run the same command again".into()];
+    failure.hints = vec![fallback.way_forward()];
 
     let steps = match fallback.plan(run) {
         Ok(steps) => steps,
         Err(reason) => {
-            failure.hints.push(own_hint.unwrap_or_else(|| doctor.comment("shows the fix")));
+            failure.hints.push(own_hint.unwrap_or_else(|| fallback.alternative(name)));
             return format!("mqctl didn't roll back, because {reason:#}");
         }
     };
@@ -87,6 +117,7 @@ fn roll_back(run: &mut Execution<'_>, fallback: &dyn Fallback, failure: &mut Fai
         return format!("The rollback didn't finish either: {cause:#}");
     }
     run.report.is_rolled_back = true;
+    failure.kind = ErrorKind::BrokerFailed;
     failure.hints.extend(own_hint);
     "mqctl rolled the change back, and all brokers are ready again".to_owned()
 }

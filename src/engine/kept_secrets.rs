@@ -78,7 +78,7 @@ pub(super) fn protect_from_uninstall(context: &Context, plan: &mut Plan) -> Resu
     let step = mark(announce(&all), chart_secrets::names(&secrets), target);
 
     let record_name = helm::record_name(target, &record.revision().to_string()).name;
-    let patch = kubectl::patch_secret(target, &record_name, record.keep_secrets_patch(&all));
+    let patch = kubectl::patch_secret(target, &record_name, record.keep_patch("Secret", &all));
     plan.begin_with([step.run(patch.or_of_chart())]);
     Ok(())
 }

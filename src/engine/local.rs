@@ -30,6 +30,8 @@ pub enum LocalChange {
     ActivateNextSecret { name: SecretKind, file: Option<PathBuf> },
     /// Atomically writes a file that contains no secrets.
     WriteFile { path: PathBuf, text: String },
+    /// Deletes a file if it exists.
+    RemoveFile(PathBuf),
     /// Extracts one of mqctl's own charts into this directory for Helm to read.
     ExtractChart(EmbeddedChart, PathBuf),
 }
@@ -44,6 +46,7 @@ impl LocalChange {
             | Self::WriteFile { path: file, .. } => Some(file),
             Self::ActivateNextSecret { file, .. } => file.as_deref(),
             Self::WriteSecretsFile { .. }
+            | Self::RemoveFile(_)
             | Self::Generate(_)
             | Self::UseNextIfUnset(_)
             | Self::ExtractChart(..) => None,
@@ -79,6 +82,7 @@ impl LocalChange {
                 }
             }
             Self::WriteFile { path, text } => atomic_file::write(path, text, Readers::Umask)?,
+            Self::RemoveFile(path) => atomic_file::remove(path)?,
             Self::ExtractChart(chart, dir) => {
                 chart::extract(*chart, dir).context("cannot extract the chart")?;
             }

@@ -58,10 +58,22 @@ pub(super) fn try_out(run: &mut Execution<'_>) -> ExecutionReport {
     execute_where(run, |step| step.is(StepId::TRIAL))
 }
 
-/// Runs all other steps.
+/// Runs the steps between the trial and the data check.
 pub(crate) fn execute(run: &mut Execution<'_>) -> ExecutionReport {
     run.report.absent = AbsentBrokers::known_to(run.plan);
-    execute_where(run, |step| !step.is(StepId::TRIAL))
+    execute_where(run, |step| !step.is(StepId::TRIAL) && !step.is(StepId::COMMIT))
+}
+
+/// Runs the steps that wait for the data check.
+pub(super) fn commit(run: &mut Execution<'_>) -> ExecutionReport {
+    for step in run.plan.steps.iter().filter(|step| step.is(StepId::COMMIT)) {
+        if run.report.failed.is_none()
+            && let Err(error) = complete_step(run, step)
+        {
+            run.report.failed = Some((step.title(), error));
+        }
+    }
+    std::mem::take(&mut run.report)
 }
 
 /// Runs the steps in order until one fails. The steps after it are reported as not reached.

@@ -14,7 +14,8 @@ use super::lease::{self, ReleaseLease};
 use super::report::{ExecutionReport, TaskOutput, ready_line, recovered_line};
 use super::roll_call::RollCall;
 use super::{
-    Impact, Plan, StepId, chart_review, dead_letters, guard, kept_secrets, outdated, ownership, run,
+    Impact, Plan, StepId, chart_review, dead_letters, fallback, guard, kept_secrets, outdated,
+    ownership, run,
 };
 use crate::context::Context;
 use crate::context::operation::OperationKind;
@@ -149,6 +150,7 @@ impl Context {
     pub(crate) fn run_reading_plan<T: TaskOutput + Default>(
         &self,
         plan: &Plan,
+        secrets: &mut SecretStore,
         is_optional: bool,
     ) -> Result<Option<T>> {
         if is_optional && !self.globals.dry_run && !self.can_confirm() {
@@ -166,7 +168,7 @@ impl Context {
             Ok(_) => {}
         }
 
-        let mut report = self.execute(plan, &mut SecretStore::default(), Journals::default())?;
+        let mut report = self.execute(plan, secrets, Journals::default())?;
         self.stop_if_interrupted()?;
         match report.failed.take() {
             Some((_, error)) => Err(error),
@@ -294,10 +296,7 @@ impl Context {
             done_message: None,
             statuses: None,
         };
-        let mut report = lock.with_renewal(|| match baseline {
-            Some(baseline) => baseline.compare_after(&progress, || run::execute(&mut run)),
-            None => run::execute(&mut run),
-        });
+        let mut report = lock.with_renewal(|| execute_and_compare(&mut run, baseline));
 
         if !lock.is_lost() {
             run.journals.end(&report, &|| lock.confirm());
@@ -429,4 +428,21 @@ impl Context {
         }
         outcome
     }
+}
+
+fn execute_and_compare(
+    run: &mut Execution<'_>,
+    baseline: Option<DataBaseline<'_>>,
+) -> ExecutionReport {
+    let progress = run.progress;
+    if let Some(mut baseline) = baseline {
+        run.report = baseline.compare_after(progress, || run::execute(run));
+
+        if let Some(loss) = fallback::reversible_loss(run) {
+            run.report = baseline.compare_after(progress, || fallback::after_loss(run, loss));
+        }
+    } else {
+        run.report = run::execute(run);
+    }
+    run::commit(run)
 }

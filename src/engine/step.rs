@@ -245,6 +245,8 @@ impl StepId {
     /// Runs before all other steps and before the journal is written, so that a rejected change
     /// leaves no trace.
     pub(crate) const TRIAL: Self = Self("trial");
+    /// Runs last, and only if the data check finds no loss. A fallback doesn't undo it.
+    pub(crate) const COMMIT: Self = Self("commit");
 }
 
 /// How much a step can change or destroy. The highest impact decides which confirmation the user

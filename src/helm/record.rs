@@ -19,7 +19,7 @@ use zeroize::{Zeroize as _, Zeroizing};
 
 use super::HelmRelease;
 use super::manifest_diff::RESOURCE_POLICY;
-use crate::kube::objects;
+use crate::kube::objects::{self, SecretObject};
 use crate::system::process::StdinPart;
 use crate::system::yaml;
 
@@ -102,10 +102,50 @@ impl ReleaseRecord {
         StdinPart::hidden("Helm release record", patch.to_string())
     }
 
-    /// The merge patch that makes `helm uninstall` leave these Secrets in place.
-    pub(crate) fn keep_secrets_patch(mut self, secrets: &[String]) -> StdinPart {
+    /// The merge patch that makes `helm uninstall` leave these objects in place.
+    pub(crate) fn keep_patch(self, kind: &str, names: &[String]) -> StdinPart {
+        self.edit_patch(|object| {
+            if objects::kind(object) != kind || !names.iter().any(|it| it == objects::name(object))
+            {
+                return;
+            }
+
+            let annotations = &mut object["metadata"]["annotations"];
+            if !annotations.is_object() {
+                *annotations = json!({});
+            }
+            annotations[RESOURCE_POLICY] = "keep".into();
+        })
+    }
+
+    /// The merge patch that gives the revision's Secrets the data of these ones.
+    pub(crate) fn secret_data_patch(self, secrets: &[SecretObject]) -> StdinPart {
+        self.edit_patch(|object| {
+            let secret = secrets.iter().find(|it| it.metadata.name == objects::name(object));
+            if let Some(secret) = secret
+                && objects::kind(object) == "Secret"
+                && let Some(fields) = object.as_object_mut()
+            {
+                fields.remove("stringData");
+                fields.insert("data".to_owned(), json!(secret.data));
+            }
+        })
+    }
+
+    fn edit_patch(self, edit: impl Fn(&mut Value)) -> StdinPart {
         let documents = self.manifest().split("\n---\n");
-        let documents: Vec<String> = documents.map(|it| with_keep_policy(it, secrets)).collect();
+        let documents: Vec<String> = documents.map(|it| edit_document(it, &edit)).collect();
+        self.manifest_patch(&documents)
+    }
+
+    /// The merge patch that adds these objects to the revision.
+    pub(crate) fn add_objects_patch(self, objects: &[&Value]) -> StdinPart {
+        let mut documents = vec![self.manifest().to_owned()];
+        documents.extend(objects.iter().map(|object| format!("# Kept by mqctl\n{object}\n")));
+        self.manifest_patch(&documents)
+    }
+
+    fn manifest_patch(mut self, documents: &[String]) -> StdinPart {
         self.release["manifest"] = documents.join("\n---\n").into();
 
         let patch = json!({"data": {"release": pack(&self.release)}});
@@ -132,19 +172,16 @@ impl Drop for ReleaseRecord {
     }
 }
 
-/// Annotates a manifest's document if it's one of these Secrets.
-fn with_keep_policy(document: &str, secrets: &[String]) -> String {
-    let mut parsed = yaml::parse_documents(document);
-    let [object] = parsed.as_mut_slice() else { return document.to_owned() };
-    if objects::kind(object) != "Secret" || !secrets.iter().any(|it| it == objects::name(object)) {
+/// A document that `edit` leaves alone keeps its text.
+fn edit_document(document: &str, edit: impl Fn(&mut Value)) -> String {
+    let parsed = yaml::parse_documents(document);
+    let [original] = parsed.as_slice() else { return document.to_owned() };
+
+    let mut object = original.clone();
+    edit(&mut object);
+    if object == *original {
         return document.to_owned();
     }
-
-    let annotations = &mut object["metadata"]["annotations"];
-    if !annotations.is_object() {
-        *annotations = json!({});
-    }
-    annotations[RESOURCE_POLICY] = "keep".into();
 
     // JSON means the same in every version of YAML. The header names the template.
     let header: Vec<&str> =

@@ -12,7 +12,7 @@ use crate::kube::target::Target;
 use crate::system::yaml;
 
 /// What the objects of a profile may do, and so what a stored revision may do unattended.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Approval(BTreeSet<Privilege>);
 
 impl Approval {

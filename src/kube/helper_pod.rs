@@ -243,6 +243,26 @@ pub(crate) fn copy_placement(trial: &mut Value, next: &Value) {
     trial["affinity"] = json!({"nodeAffinity": next["affinity"]["nodeAffinity"]});
 }
 
+/// Adds a container for each further image in the pod spec `next`.
+/// An image without a shell makes its container fail, but only after it has been pulled.
+pub(crate) fn add_other_images(trial: &mut Value, next: &Value) {
+    let mut containers = vec![trial["containers"][0].clone()];
+
+    let lists = [&next["initContainers"], &next["containers"]];
+    for other in lists.into_iter().filter_map(Value::as_array).flatten() {
+        if containers.iter().any(|known| known["image"] == other["image"]) {
+            continue;
+        }
+
+        let mut container = containers[0].clone();
+        container["name"] = format!("{IMAGE_CONTAINER}{}", containers.len()).into();
+        container["image"] = other["image"].clone();
+        container["imagePullPolicy"] = other["imagePullPolicy"].clone();
+        containers.push(container);
+    }
+    trial["containers"] = containers.into();
+}
+
 /// Adds a second volume mount to a helper pod manifest.
 pub(crate) fn add_volume(pod: &mut Value, path: &str, volume: &Value) {
     let mounts = &mut pod["spec"]["containers"][0]["volumeMounts"];

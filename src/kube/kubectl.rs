@@ -210,7 +210,7 @@ pub fn set_ports(target: &Target, service: &str, ports: &Value) -> Op {
         .affecting(target, &[Kind::Service.named(service)])
 }
 
-pub(super) fn patch_service(target: &Target, service: &str, patch: &Value) -> Op {
+pub(crate) fn patch_service(target: &Target, service: &str, patch: &Value) -> Op {
     let patch = patch.to_string();
     let mut args = vec!["patch", "service", service, "--field-manager", "mqctl"];
     args.extend(["--type", "merge", "--patch", &patch]);
@@ -287,6 +287,12 @@ pub(super) fn annotate_pods(target: &Target, change: &[&str]) -> Op {
 /// Records on mqctl's Secret which image tag has booted on the volumes.
 pub fn record_boot(target: &Target, secret: &str, tag: &str) -> Op {
     annotate_secret(target, secret, BOOTED_TAG, tag)
+}
+
+/// `edit` is `KEY=VALUE`, or `KEY-` to remove it. mqctl can't review the permissions for an
+/// arbitrary `resource`.
+pub(crate) fn annotate_any(target: &Target, resource: &str, name: &str, edit: &str) -> Op {
+    Op::unchecked(call(target, &["annotate", resource, name, "--overwrite", edit]))
 }
 
 pub fn annotate_secret(target: &Target, secret: &str, key: &str, value: &str) -> Op {

@@ -30,6 +30,8 @@ pub(crate) struct ExistingData {
     has_claims: bool,
     is_down: bool,
     has_booted: bool,
+    /// Whether Helm creates the StatefulSet from scratch, without what others added to it.
+    is_recreated: bool,
     /// The node names of the brokers that responded.
     running_nodes: Vec<String>,
     /// The node names that have an unused data directory on a broker's volume.
@@ -45,6 +47,7 @@ impl ExistingData {
             has_claims: !state.claims.is_empty(),
             is_down: state.ready().next().is_none(),
             has_booted: state.secret_annotations.booted.is_some(),
+            is_recreated: false,
             running_nodes: Vec::new(),
             earlier_nodes: Vec::new(),
         }
@@ -63,6 +66,10 @@ impl ExistingData {
             self.earlier_nodes.extend(names.map(str::to_owned));
         }
         self
+    }
+
+    pub(crate) fn for_new_stateful_set(self) -> Self {
+        Self { is_recreated: true, ..self }
     }
 
     /// Whether no earlier revision or StatefulSet says where the data has to be.
@@ -118,7 +125,9 @@ impl ExistingData {
             return Separation::between(deployed?, &next, release);
         };
 
-        keep_additions(&mut next, live, deployed.unwrap_or(&StatefulSet::default()));
+        if !self.is_recreated {
+            keep_additions(&mut next, live, deployed.unwrap_or(&StatefulSet::default()));
+        }
         Separation::between(live, &next, release)
     }
 }

@@ -73,6 +73,17 @@ impl Live {
         self.sized.profile.replicas
     }
 
+    /// Whether all brokers are ready, on a finished revision of a chart that isn't mqctl's.
+    pub(crate) fn runs_other_chart_intact(&self) -> bool {
+        let Some((set, release)) = self.stateful_set.as_ref().zip(self.release.get()) else {
+            return false;
+        };
+        release.deployed()
+            && set.values_digest.is_none()
+            && set.all_ready()
+            && set.replicas == self.size()
+    }
+
     pub(crate) fn into_state(self) -> ClusterState {
         self.state
     }

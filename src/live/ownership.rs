@@ -18,8 +18,8 @@ use crate::kube::tools::Tools;
 use crate::system::process::StdinPart;
 
 /// The annotations that Helm uses to track ownership.
-const RELEASE: &str = "meta.helm.sh/release-name";
-const NAMESPACE: &str = "meta.helm.sh/release-namespace";
+pub(crate) const RELEASE: &str = "meta.helm.sh/release-name";
+pub(crate) const NAMESPACE: &str = "meta.helm.sh/release-namespace";
 
 /// The owner of an object that does not belong to this release.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
+use crate::helm::manifest_diff::object_name;
 use crate::kube::objects::container::Container;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::objects::{self, rabbitmq_cluster};
@@ -48,6 +49,16 @@ impl RenderedRelease {
 
     pub(crate) fn stateful_set(&self, release: &Release) -> Option<&StatefulSet> {
         self.stateful_sets.iter().find(|set| set.metadata.name == release.names.stateful_set)
+    }
+
+    /// Looks an object up by `Kind/name`.
+    pub(crate) fn find(&self, title: &str) -> Option<&Value> {
+        self.objects.iter().find(|object| object_name(object) == title)
+    }
+
+    /// Null if the revision has no such StatefulSet.
+    pub(crate) fn stateful_set_manifest(&self, release: &Release) -> &Value {
+        self.find(&format!("StatefulSet/{}", release.names.stateful_set)).unwrap_or(&Value::Null)
     }
 
     pub(crate) fn broker(&self) -> Option<&Container> {

@@ -3,6 +3,7 @@
 //! by a test.
 //!
 //! - `migration`: moves messages to a second release
+//! - `chart_switch`: moves a release to the built-in chart in place
 //! - `restore`: replaces a release with a backup
 //! - `reinstall`: rebuilds a release, and holds the code shared with `restore`
 //! - `recovery`: brings brokers and queues back after an outage
@@ -19,6 +20,7 @@
 
 pub mod backup;
 pub mod brokers;
+pub(crate) mod chart_switch;
 pub mod credentials;
 pub mod definitions;
 pub mod deploy;

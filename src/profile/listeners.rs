@@ -3,6 +3,7 @@
 use std::sync::LazyLock;
 
 use regex::Regex;
+use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::exposure::{ExposedPort, Exposure};
@@ -49,6 +50,28 @@ impl Listener {
     }
 }
 
+/// An entry in the built-in chart's `service.ports` or `service.extraPorts`.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ListedPort {
+    port: u16,
+    target_port: Option<u16>,
+}
+
+/// Empty unless `service.ports` replaces the ports that the built-in chart would choose.
+fn listed_ports(profile: &Profile) -> Vec<ListedPort> {
+    let read = |key: &str| -> Vec<ListedPort> {
+        let list = profile.builtin_value(&["service", key]);
+        list.and_then(|list| Vec::deserialize(list).ok()).unwrap_or_default()
+    };
+
+    let mut ports = read("ports");
+    if !ports.is_empty() {
+        ports.extend(read("extraPorts"));
+    }
+    ports
+}
+
 /// The listener settings in a profile's values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Listeners {
@@ -60,6 +83,7 @@ pub(crate) struct Listeners {
     by_chart: bool,
     /// The Service's plaintext AMQP port, if the profile sets it.
     service_port: Option<u16>,
+    listed: Vec<ListedPort>,
 }
 
 impl Listeners {
@@ -67,6 +91,7 @@ impl Listeners {
         let mut listeners = Self::from_values(&profile.values);
         listeners.by_chart |= profile.tls_secret().is_some();
         listeners.plain_is_off |= profile.has_only_tls_listeners();
+        listeners.listed = listed_ports(profile);
         listeners
     }
 
@@ -99,12 +124,28 @@ impl Listeners {
         }
     }
 
-    /// The AMQP port for clients. This is the TLS port only if the plaintext port is closed.
+    /// The AMQP port for clients. This is the TLS port only if they can't reach the plaintext one.
     pub(crate) fn amqp(&self) -> (ExposedPort, u16) {
-        match self.amqps() {
-            Some(port) if self.plain_is_off => (ExposedPort::AMQPS, port),
-            _ => (ExposedPort::AMQP, self.service_port.unwrap_or(ExposedPort::AMQP.number())),
+        let usual = ExposedPort::AMQP.number();
+        let plain = self.service_port.or_else(|| self.service_port_for(usual));
+        match self.amqps().and_then(|port| self.service_port_for(port)) {
+            Some(port) if self.plain_is_off || plain.is_none() => (ExposedPort::AMQPS, port),
+            _ => (ExposedPort::AMQP, plain.unwrap_or(usual)),
         }
+    }
+
+    /// Whether the built-in chart's Service has only the ports that the profile lists.
+    pub(crate) fn has_fixed_service_ports(&self) -> bool {
+        !self.listed.is_empty()
+    }
+
+    /// `None` if the profile lists the Service's ports, and none of them leads to `target`.
+    fn service_port_for(&self, target: u16) -> Option<u16> {
+        if !self.has_fixed_service_ports() {
+            return Some(target);
+        }
+        let entry = self.listed.iter().find(|it| it.target_port.unwrap_or(it.port) == target)?;
+        Some(entry.port)
     }
 
     /// The port for AMQP over TLS, if the brokers have one.
@@ -151,10 +192,18 @@ fn missing_service_port(
     listener: &Listener,
 ) -> Option<Warning> {
     let Listener { setting, port, .. } = listener;
-    let is_served = SERVED.contains(port)
-        || (listeners.by_chart && *port == ExposedPort::AMQPS.number())
-        || is_added_by_builtin(profile, listener)
-        || has_number(&profile.values, *port);
+    let is_served = if profile.chart == ChartRef::Builtin && setting == ports::METRICS_PORT {
+        // The chart's monitors follow this setting, and don't need the client Service.
+        true
+    } else if listeners.has_fixed_service_ports() {
+        listeners.service_port_for(*port).is_some()
+    } else {
+        SERVED.contains(port)
+            || (listeners.by_chart && *port == ExposedPort::AMQPS.number())
+            || is_added_by_builtin(profile, listener)
+            || has_number(&profile.values, *port)
+    };
+
     // A rejected setting is reported separately.
     let is_refused = texts(&profile.values).flat_map(ports::closed).any(|closed| {
         closed.setting == *setting && closed.refusal(&profile.chart, &profile.values).is_some()
@@ -191,7 +240,7 @@ fn needs_plain_amqp(profile: &Profile, listeners: &Listeners) -> Vec<Warning> {
         if let Some(text) = exposure.and_then(Exposure::plain_port_problem) {
             warnings.push(Warning { path: "expose.ports".to_owned(), text });
         }
-    } else if listeners.amqp().0 == ExposedPort::AMQPS {
+    } else if listeners.plain_is_off && listeners.amqp().0 == ExposedPort::AMQPS {
         if exposure.is_some_and(|exposure| exposure.ports.contains(&ExposedPort::AMQP)) {
             let text = format!("{IS_OFF}; use `amqps` instead of `amqp`");
             warnings.push(Warning { path: "expose.ports".to_owned(), text });

@@ -41,7 +41,7 @@ mod file;
 pub mod helm;
 pub(crate) mod listeners;
 pub mod parse;
-mod ports;
+pub(crate) mod ports;
 mod rehearsal;
 mod release;
 mod restored_objects;

@@ -17,6 +17,9 @@ const MANAGEMENT: u16 = 15672;
 const PROMETHEUS: u16 = 15692;
 const DISTRIBUTION: u16 = 25672;
 
+/// The only listener setting that the built-in chart follows to another port.
+pub(crate) const METRICS_PORT: &str = "prometheus.tcp.port";
+
 const NEEDS_AMQP: &str = "the chart's Services and mqctl use port 5672; remove this setting";
 const NEEDS_MANAGEMENT: &str = "the chart's Services use port 15672; remove this setting";
 
@@ -81,7 +84,7 @@ fn in_configuration(text: &str) -> Vec<PortSetting> {
 fn replaced_port(setting: &str) -> Option<u16> {
     match setting {
         "management.tcp.port" | "management.listener.port" => Some(MANAGEMENT),
-        "prometheus.tcp.port" => Some(PROMETHEUS),
+        METRICS_PORT => Some(PROMETHEUS),
         "distribution.listener.port_range.min" => Some(DISTRIBUTION),
         "listeners.tcp" => Some(AMQP),
         _ if setting.starts_with("listeners.tcp.") => Some(AMQP),
@@ -179,7 +182,11 @@ impl PortSetting {
             ),
             AMQP => Some(NEEDS_AMQP),
             MANAGEMENT => Some(NEEDS_MANAGEMENT),
-            PROMETHEUS => Some("the chart's Services use port 15692; remove this setting"),
+            PROMETHEUS if self.setting == METRICS_PORT && self.value.parse::<u16>().is_ok() => None,
+            PROMETHEUS => Some(
+                "the chart's Services only follow a number in `prometheus.tcp.port`; set the \
+                 port that way in `configuration`",
+            ),
             DISTRIBUTION => {
                 Some("the chart's preStop hook waits for port 25672; remove this setting")
             }

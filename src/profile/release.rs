@@ -22,8 +22,13 @@ impl Release {
     /// The protocol, host and port for AMQP clients inside the cluster.
     pub(crate) fn client_address(&self) -> (ExposedPort, String, u16) {
         let listeners = Listeners::from_profile(&self.profile);
+
+        // Fixed ports come from another chart, where bindings used the plaintext port. Switching
+        // charts must not move their applications to TLS.
+        let prefers_tls =
+            self.profile.tls_secret().is_some() && !listeners.has_fixed_service_ports();
         let (protocol, port) = match listeners.amqps() {
-            Some(port) if self.profile.tls_secret().is_some() => (ExposedPort::AMQPS, port),
+            Some(port) if prefers_tls => (ExposedPort::AMQPS, port),
             _ => listeners.amqp(),
         };
         (protocol, format!("{}.{}.svc", self.names.client_service(), self.target.namespace), port)

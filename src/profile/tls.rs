@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use serde_json::Value;
 
 use super::Profile;
-use crate::chart::{self, ChartRef};
 use crate::system::secrets_file;
 
 /// The `tls` keys that aren't chart values.
@@ -22,16 +21,9 @@ pub(crate) fn generated_secret(release: &str) -> String {
 }
 
 impl Profile {
-    fn builtin_value(&self, path: &[&str]) -> Option<&Value> {
-        if self.chart != ChartRef::Builtin {
-            return None;
-        }
-        chart::find_in(&self.values, path)
-    }
-
     /// Returns the Secret holding the brokers' certificate, if the built-in chart serves TLS.
     pub(crate) fn tls_secret(&self) -> Option<&str> {
-        self.builtin_value(&["tls", "existingSecret"])?.as_str().filter(|name| !name.is_empty())
+        self.builtin_text(&["tls", "existingSecret"])
     }
 
     /// Returns the Secret holding the generated certificate authority. No pod mounts it.
@@ -54,7 +46,7 @@ impl Profile {
 
     /// Returns the hostname of the built-in chart's Service, as printed for clients.
     pub(crate) fn service_host(&self) -> String {
-        format!("{}.{}.svc", self.release, self.namespace)
+        format!("{}.{}.svc", self.names().client_service(), self.namespace)
     }
 
     pub(crate) fn cluster_domain(&self) -> &str {
@@ -64,14 +56,15 @@ impl Profile {
     /// Returns the names in a generated certificate. Stream clients connect to individual pods, and
     /// `mqctl connect` uses `localhost`.
     pub(crate) fn generated_names(&self) -> Vec<String> {
-        let Self { release, namespace, .. } = self;
+        let namespace = &self.namespace;
+        let name = self.names().client_service().to_owned();
         let service = self.service_host();
         let domain = self.cluster_domain();
         let headless = self.names().headless_service().to_owned();
 
         let mut names = vec![
-            release.to_string(),
-            format!("{release}.{namespace}"),
+            name.clone(),
+            format!("{name}.{namespace}"),
             service.clone(),
             format!("{service}.{domain}"),
             format!("*.{headless}.{namespace}.svc.{domain}"),

@@ -72,6 +72,8 @@ pub enum Function {
     LogInOverTls,
     #[strum(serialize = "mqctl_service:measure")]
     MeasureService,
+    #[strum(serialize = "mqctl_effective:read")]
+    ReadEffectiveSetup,
 
     #[strum(serialize = "mqctl_users:read")]
     ReadUsers,
@@ -200,6 +202,7 @@ impl Function {
             | Self::ListOpenUsers
             | Self::LogInOverTls
             | Self::MeasureService
+            | Self::ReadEffectiveSetup
             | Self::ReadUsers
             | Self::FindQueues
             | Self::PeekMessages

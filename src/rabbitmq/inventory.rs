@@ -106,7 +106,12 @@ impl ClusterInventory {
     /// Returns whether all queues are empty and no client is connected. If either is unknown, the
     /// cluster counts as in use.
     pub fn is_unused(&self) -> bool {
-        self.non_empty_queues().is_empty() && self.clients.as_ref().is_some_and(Vec::is_empty)
+        self.non_empty_queues().is_empty() && !self.has_clients()
+    }
+
+    /// A broker that did not report its clients may have some.
+    pub fn has_clients(&self) -> bool {
+        self.clients.as_ref().is_none_or(|clients| !clients.is_empty())
     }
 
     pub fn missing_from(&self, other: &Self) -> Vec<String> {

@@ -4,14 +4,23 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use super::broker::{Call, Function};
 use super::queues::{QueueName, QueueType};
 use crate::system::units::{count, named};
 
+const TIMEOUT: Duration = Duration::from_secs(300);
+
 /// Asks one broker about its whole cluster. Fails if a queue doesn't respond.
 pub(crate) fn count_messages() -> Call<MessageCounts> {
-    Function::CountMessages.without_input().within(Duration::from_secs(300))
+    Function::CountMessages.without_input().within(TIMEOUT)
+}
+
+/// Like [`count_messages`], but only for the classic queues of running brokers. So it also works while
+/// the replicated queues have no majority.
+pub(crate) fn count_transient_messages() -> Call<MessageCounts> {
+    Function::CountMessages.with(json!({"onlyTransient": true})).within(TIMEOUT)
 }
 
 /// Times are in milliseconds on the brokers' clocks, and totals are since the brokers started.

@@ -22,6 +22,7 @@ pub(crate) mod connections;
 pub(crate) mod contents;
 pub mod dead_letters;
 pub mod definitions;
+pub(crate) mod effective;
 pub mod habits;
 pub mod inventory;
 pub mod log;

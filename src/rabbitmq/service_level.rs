@@ -158,7 +158,9 @@ pub(crate) struct Refusal {
 }
 
 /// A way to turn clients away on purpose.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, strum::VariantArray,
+)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Restriction {
     Backends,

@@ -23,7 +23,7 @@ pub const PREFIX: &str = "mqctl-migrate-";
 pub const PLUGIN: &str = "rabbitmq_shovel";
 
 /// A migration shovel. Its name is unique only within its virtual host.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Deserialize)]
 pub struct Shovel {
     vhost: String,
     name: String,
@@ -54,6 +54,11 @@ pub fn create_shovels(host: &str, queues: &[&Queue]) -> Call {
         .with(json!({"user": USER, "prefix": PREFIX, "host": host, "queues": names}))
         .hiding("password", StdinPart::JsonSecret(SecretKind::Password))
         .within(Duration::from_secs(120))
+}
+
+pub fn delete_shovels_of(queues: &[&Queue]) -> Call {
+    let names: Vec<[String; 2]> = queues.iter().map(|queue| queue.names()).collect();
+    Function::DeleteShovels.with(json!({"prefix": PREFIX, "queues": names}))
 }
 
 pub fn delete_shovels() -> Call {

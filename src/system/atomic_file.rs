@@ -53,6 +53,14 @@ fn write_via_sibling(path: &Path, bytes: &[u8], mode: u32) -> Result<()> {
     Ok(())
 }
 
+/// A file that is already gone is fine.
+pub(crate) fn remove(path: &Path) -> Result<()> {
+    match fs_err::remove_file(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error.into()),
+        _ => Ok(()),
+    }
+}
+
 /// Checks that the file can be written, by creating and deleting a file in its closest existing
 /// ancestor directory.
 pub(crate) fn require_writable(path: &Path) -> Result<()> {

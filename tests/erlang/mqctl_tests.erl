@@ -150,6 +150,23 @@ reads_the_keys_of_advanced_config_test() ->
     ?assertEqual(undefined, call('mqctl_settings:lookup', [[b, c], [{b, 1}]])).
 
 
+effective_settings_reveal_no_text_test() ->
+    Secrets = [{a, "canary"}, {b, <<"canary">>}, {c, {user, "canary"}}, {d, #{<<"canary">> => 1}}, {e, [$c, "anary"]}, {password, 1234}],
+    Settings = call('mqctl_effective:settings', [Secrets, <<"salt">>]),
+    ?assertEqual([ [digest] || _ <- Secrets ], lists:map(fun maps:keys/1, maps:values(Settings))),
+    ?assertNotEqual(Settings, call('mqctl_effective:settings', [Secrets, <<"pepper">>])).
+
+
+effective_settings_differ_only_in_meaning_test() ->
+    Read = fun(Key, Value) -> call('mqctl_effective:settings', [[{Key, Value}], <<"salt">>]) end,
+    ?assertEqual(Read(tls, [{keyfile, "/a"}, {versions, [a, b]}]), Read(tls, [{versions, [b, a]}, {keyfile, "/b"}])),
+    ?assertEqual(Read(default_queue_type, <<"quorum">>), Read(default_queue_type, rabbit_quorum_queue)),
+    ?assertEqual(#{}, Read(advertised_host, undefined)),
+    ?assertNotEqual(Read(path_prefix, "/a"), Read(path_prefix, "/b")),
+    ?assertNotEqual(Read(cacertfile, filename:absname("README.md")), Read(cacertfile, filename:absname("Cargo.toml"))),
+    ?assertNotEqual(Read(auth_backends, [ldap, internal]), Read(auth_backends, [internal, ldap])).
+
+
 the_cache_stands_for_its_backend_test() ->
     Backends = [{ldap, internal}, rabbit_auth_backend_cache],
     ?assertEqual([ldap, http], call('mqctl_credentials:password_backends', [Backends, {http, internal}])).

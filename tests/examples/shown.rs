@@ -120,7 +120,7 @@ impl Stop {
 fn steady(line: &str) -> String {
     let mut words: Vec<&str> = Vec::new();
     for word in line.split_whitespace() {
-        let word = steady_word(word);
+        let word = if words.last() == Some(&"(revision") { "NUMBER" } else { steady_word(word) };
         let is_time = word == "TIME"
             || word == "s" && words.last().is_some_and(|last| last.parse::<f64>().is_ok());
         if is_time && words.last().is_some_and(|last| *last == "TIME" || word == "s") {

@@ -25,6 +25,10 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
                 .map_or_else(|| Reply::failure("no probe"), Reply::success),
         );
     }
+    if call.stdin.contains("find_denied()") {
+        let verdict = cluster.text(&format!("data-access.{pod}"));
+        return Some(Reply::success(verdict.unwrap_or_else(|| "writable\n".to_owned())));
+    }
     if call.stdin.contains("RABBITMQ_LOG_BASE") {
         return Some(Reply::success(cluster.text(&format!("log-file.{pod}")).unwrap_or_default()));
     }
@@ -47,6 +51,7 @@ fn call_function(
     Some(Ok(match function {
         "mqctl_status:read" => return Some(status(cluster, pod, input)),
         "mqctl_service:measure" => service_level(cluster, pod, input),
+        "mqctl_effective:read" => effective_setup(cluster, pod),
         "mqctl_queues:list" => queues(cluster, input["withCounts"] == true),
         "mqctl_dead_letters:at_risk" => json!({"total": 0, "queues": []}),
         "mqctl_contents:read" => contents(cluster, release),
@@ -190,6 +195,24 @@ fn service_level(cluster: &Cluster, pod: &str, input: &Value) -> Value {
         level.as_object_mut().unwrap().extend(fields);
     }
     level
+}
+
+/// All brokers are alike, apart from the fields in `effective.POD` or `effective.trial`.
+pub(crate) fn effective_setup(cluster: &Cluster, broker: &str) -> Value {
+    let mut setup = json!({
+        "service": {"version": "4.0.5"},
+        "erlang": 26,
+        "supportedFlags": [],
+        "enabledFlags": [],
+        "plugins": {},
+        "hasGuest": false,
+        "settings": {"rabbit": {}},
+    });
+
+    if let Some(Value::Object(fields)) = cluster.json(&format!("effective.{broker}")) {
+        setup.as_object_mut().unwrap().extend(fields);
+    }
+    setup
 }
 
 /// Reads `traffic.POD`. Without that file, there are no clients, and the habits come from the

@@ -23,6 +23,7 @@ const READING_FUNCTIONS: &[&str] = &[
     "mqctl_watchdog:renew",
     "mqctl_status:read",
     "mqctl_service:measure",
+    "mqctl_effective:read",
     "mqctl_contents:read",
     "mqctl_activity:sample",
     "mqctl_queues:list",

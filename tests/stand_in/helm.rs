@@ -57,10 +57,12 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
         ["upgrade", ..] => upgrade(cluster, call),
         ["uninstall", release, ..] => uninstall(cluster, release),
         ["rollback", ..] => {
+            // Only a StatefulSet that Helm has to recreate gets its pods at once.
+            let is_recreated = cluster.files("statefulset.").is_empty();
             for file in cluster.files_in("previous", "") {
                 let object = cluster.in_world(&format!("previous/{file}")).unwrap();
                 cluster.write(&format!("../chart/{file}"), &object);
-                if !file.starts_with("pod.") {
+                if is_recreated || !file.starts_with("pod.") {
                     cluster.write(&file, &object);
                 }
             }

@@ -170,9 +170,19 @@ fn run_helper_pod(cluster: &Cluster, mut pod: Object) {
     // A restore's trial pod has no claim, and only has to start.
     let is_trial = pod.spec["volumes"][0]["emptyDir"].is_object();
     let state = if is_trial { json!({"running": {}}) } else { json!({"terminated": {}}) };
+
+    // No node can pull an image that starts with a line of the `missing-images` file.
+    let missing = cluster.text("missing-images").unwrap_or_default();
+    let failed_pull = json!({"waiting": {"reason": "ErrImagePull", "message": "not found"}});
+    let statuses = pod.spec["containers"].as_array().into_iter().flatten().map(|container| {
+        let image = container["image"].as_str().unwrap_or_default();
+        let is_missing = missing.lines().any(|prefix| image.starts_with(prefix));
+        let state = if is_missing { &failed_pull } else { &state };
+        json!({"name": container["name"], "state": state})
+    });
+
     // The pod itself keeps running, as it does with an injected sidecar.
-    pod.status =
-        json!({"phase": "Running", "containerStatuses": [{"name": "reader", "state": state}]});
+    pod.status = json!({"phase": "Running", "containerStatuses": statuses.collect::<Vec<_>>()});
     if let Some(status) = cluster.json(&format!("helper-status.{ordinal}")) {
         pod.status = status;
     }

@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
-use crate::{Call, Reply};
+use crate::{Call, Reply, broker};
 
 const POD: &str = "prodmq-mqctl-trial-x7k2p";
 const JOB: &str = "job.prodmq-mqctl-trial";
@@ -34,6 +34,9 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
         ["logs", ..] => {
             let lines = script["log"].as_str().unwrap_or_default().lines();
             lines.map(|line| format!("[pod/{POD}/rabbitmq] {line}")).collect::<Vec<_>>().join("\n")
+        }
+        ["exec", ..] if call.function() == Some("mqctl_effective:read") => {
+            format!("mqctl {}\n", broker::effective_setup(cluster, "trial"))
         }
         ["exec", ..] => format!("mqctl {}\n", scripted("answer", json!({"running": true}))),
         _ => return None,

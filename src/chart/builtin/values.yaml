@@ -32,6 +32,16 @@ storage:
   class: ""
   size: 8Gi
   accessModes: [ReadWriteOnce]
+  # For volumes from another chart, the path that it used. The databases are in
+  # mnesia/ below a path that ends in /lib/rabbitmq, and otherwise in the root.
+  mountPath: /var/lib/rabbitmq
+
+# These keep the names and labels of a release that started on another chart.
+# Both are immutable. The name defaults to the release name, and is part of the
+# node names and volume claim names.
+fullnameOverride: ""
+# Replaces the pod selector. One label must have the release name as its value.
+selectorLabels: {}
 
 # The Kubernetes cluster's DNS domain. It's part of full node names, so don't
 # change it after installing.
@@ -75,7 +85,7 @@ tls:
   # does the management port if it's behind an Ingress or HTTPRoute.
   plainListeners: true
   # Encrypt traffic between brokers and from the CLI tools. The Secret must
-  # include ca.crt, and the certificate must cover RELEASE.NAMESPACE.svc. Stop
+  # include ca.crt, and the certificate must cover SERVICE.NAMESPACE.svc. Stop
   # all brokers before changing this: a rolling update would split the cluster.
   betweenNodes: false
 
@@ -111,6 +121,14 @@ service:
   # address.
   ipFamilyPolicy: ""
   annotations: {}
+  labels: {}
+  headlessAnnotations: {}
+  # Additional Service spec fields, e.g. {externalTrafficPolicy: Local}.
+  spec: {}
+  # If set, the Service has only these ports and extraPorts, whichever plugins
+  # are enabled. Each has a name and a port, and optionally a targetPort (a
+  # number), nodePort and appProtocol.
+  ports: []
   # Additional ports that the brokers listen on, e.g. {name: mqtt, port: 1884}.
   # An entry replaces any plugin or TLS port with the same name or number.
   extraPorts: []
@@ -138,6 +156,8 @@ podDisruptionBudget:
   maxUnavailable: 1
 
 serviceAccount:
+  # An existing account to use instead of creating one.
+  name: ""
   # The account has no permissions, and its token is never mounted.
   annotations: {}
 

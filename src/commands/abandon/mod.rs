@@ -15,7 +15,7 @@ use crate::live::observe::{
 };
 use crate::live::state::helm_records;
 use crate::live::{self, Live, discovery};
-use crate::operations::{backup, credentials, recovery, restore};
+use crate::operations::{backup, chart_switch, credentials, migration, recovery, restore};
 use crate::profile::Release;
 use crate::rabbitmq::{self, BrokerStatus};
 use crate::system::secret::SecretStore;
@@ -26,8 +26,8 @@ mod planner;
 ///
 /// Use this when a command failed or was killed and you don't want to finish it. As needed, mqctl
 /// starts the brokers it stopped, restores a deleted StatefulSet, reverses a rollout, reverts a
-/// password or Erlang cookie change, or undoes a restore. It tells you if you need to run anything
-/// afterward.
+/// password or Erlang cookie change, undoes a restore, or ends a migration. It tells you if you
+/// need to run anything afterward.
 ///
 /// This also breaks the lock of a hung mqctl process and replaces a damaged journal. A killed
 /// process's lock clears on its own: immediately on the same machine, or after 45 seconds
@@ -75,6 +75,14 @@ pub(crate) fn run(args: &AbandonArgs, context: &Context) -> Result<ExitCode> {
         return Err(live.given_up_refusal(&release.profile).into());
     }
 
+    if live.operation() == Some(OperationKind::SwitchChart)
+        && let Some(revision) = live.journal.chart_switch().map(|switch| switch.revision)
+    {
+        let mut secrets = live.secret.take().unwrap_or_default();
+        let plan = chart_switch::way_back::abandon(context, &live, revision)?;
+        return context.run_plan_with_secrets(&plan, &mut secrets);
+    }
+
     // The last phase of a restore is recorded as an installation.
     let is_restoring = match live.operation() {
         Some(OperationKind::Restore) => true,
@@ -83,6 +91,10 @@ pub(crate) fn run(args: &AbandonArgs, context: &Context) -> Result<ExitCode> {
     };
     if is_restoring && let Some(exit_code) = restore::abandon::run(context, &release)? {
         return Ok(exit_code);
+    }
+
+    if let Some(mark) = migration::abandon::pending(&live) {
+        return context.run_plan(&migration::abandon::plan(context, &live, mark)?);
     }
 
     let plan = match live.operation() {

@@ -275,10 +275,6 @@ fn next_steps(live: &Live) -> Vec<Text> {
         lines.push(format!("The old cluster's definitions are saved in {file}").into());
     }
     match operation {
-        Some(OperationKind::Migrate) => lines.push(text![
-            "Existing shovels will keep moving messages. To finish the migration, run: ",
-            mqctl!["migrate", name]
-        ]),
         Some(OperationKind::StartWithNewCookie) => {
             lines.push(
                 "The old Erlang cookie was already gone, so the new one remains in use.".into(),

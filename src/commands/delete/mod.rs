@@ -46,8 +46,8 @@ pub(crate) fn run(args: &DeleteArgs, context: &Context) -> Result<ExitCode> {
         let bindings = Bindings { tools: &context.tools, release: &release, state: &state };
         plan.begin_with(bindings.delete_all()?);
     }
-    let migration_step = migration::first_step_of_delete(context, &release, &state, args.purge)?;
-    plan.begin_with(migration_step);
+    let migration_steps = migration::first_steps_of_delete(context, &release, &state, args.purge)?;
+    plan.begin_with(migration_steps);
     plan.warnings.extend(suspension_notice(&state));
 
     if args.purge {

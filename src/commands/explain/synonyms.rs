@@ -187,18 +187,20 @@ pub(crate) fn suggest_for_flag(error: &clap::Error) -> Option<clap::Error> {
     }
 
     let flag = error.get(ContextKind::InvalidArg)?.to_string();
+    let is_init = command == "init";
 
     // Don't repeat the argument, because a chart's URL may contain a password.
     if !flag.starts_with('-') && flag.contains('/') {
         let init = mqctl!["init", "NAME", "--chart", "CHART"].offline();
-        let message = format!(
-            "unexpected argument after NAME\n\
-             hint: the chart goes under `chart:` in profiles/NAME.yaml\nhint: {init}\n"
-        );
+        let advice = if is_init {
+            "put --chart before the chart"
+        } else {
+            "the chart goes under `chart:` in profiles/NAME.yaml"
+        };
+        let message = format!("unexpected argument after NAME\nhint: {advice}\nhint: {init}\n");
         return Some(clap::Error::raw(ErrorKind::UnknownArgument, message));
     }
 
-    let is_init = command == "init";
     let (advice, topic) = match flag.as_str() {
         "--set-file" | "--set-json" | "--set-literal" if is_init => {
             ("put this value in a file for --values, or use --set-string", "init")
@@ -215,9 +217,10 @@ pub(crate) fn suggest_for_flag(error: &clap::Error) -> Option<clap::Error> {
         "--password" | "--cookie" | "--erlang-cookie" => {
             ("export RABBITMQ_PASSWORD and RABBITMQ_COOKIE before you run `init`", "init")
         }
-        "--install" | "--create-namespace" | "--wait" => {
-            ("`install` creates or upgrades the release, and waits until it's ready", "install")
-        }
+        "--install" | "--create-namespace" | "--wait" => (
+            "leave it out: `install` creates the namespace, installs or upgrades, and waits",
+            "install",
+        ),
         _ => return None,
     };
 

@@ -1,126 +1,251 @@
-//! Explains how to switch charts in place when the new chart can use the existing volumes: why it
-//! works, the steps, the downtime and how to roll back. mqctl changes nothing here, because the
-//! user has to edit the profile.
+//! Switches a release to the built-in chart on its own volumes.
 
-use schemars::JsonSchema;
-use serde::Serialize;
-use serde_json::Value;
+use std::collections::BTreeMap;
 
-use super::SourceRelease;
-use super::new_release::new_values;
-use super::translate::Translation;
+use anyhow::{Error, Result, ensure};
+
+use super::translate::in_place::{self, Draft, Source};
+use crate::chart::ChartFamily;
 use crate::context::Context;
+use crate::engine::{Plan, lease};
+use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
-use crate::profile::Profile;
-use crate::profile::helm::chart_change::{self, LayoutComparison};
-use crate::text::{Style, Text, mqctl, text};
-use crate::ui::document::Document;
-use crate::ui::output;
-use crate::ui::page::Page;
+use crate::error::{ErrorKind, Failure};
+use crate::helm;
+use crate::live::journal::{ChartSwitch, Outcome};
+use crate::live::observe::permissions::{STOP_PERMISSIONS, install_permissions};
+use crate::live::observe::{StateQuery, require_permissions_for};
+use crate::live::preview::render::render_next;
+use crate::live::refusals::refusal;
+use crate::live::{Live, credentials};
+use crate::operations::chart_switch::planner::{self, SwitchInput};
+use crate::operations::chart_switch::way_back::OldRevision;
+use crate::operations::chart_switch::{Switch, checks, dependents, preconditions};
+use crate::operations::deploy::omission::{Omission, Omissions, Weight};
+use crate::operations::migration::{fetch_inventory, ready_endpoint};
+use crate::operations::profile_file::switch_draft;
+use crate::profile::{self, InvalidProfile, Profile, Release};
+use crate::system::input_file;
+use crate::system::secret::SecretStore;
+use crate::text::mqctl;
 
-/// Prints the steps. `new` is the drafted profile, and `chart` is `builtin` or `operator`.
-pub(super) fn show(
-    context: &Context,
-    old: &SourceRelease<'_>,
-    new: &Profile,
-    chart: &str,
-    layouts: &[LayoutComparison],
-) -> ExitCode {
-    let before = &old.release.profile;
-    let after = chart_change::with_chart(before, new);
-    let Translation { values, warnings, .. } = new_values(old, &after, false);
-    for warning in warnings {
-        output::print_warning(warning);
+/// Whether the built-in chart can take on this release's names and volumes.
+pub(super) fn supports(profile: &Profile) -> bool {
+    let family = profile.chart.family();
+    profile.discovered.is_none()
+        && matches!(family, Some(ChartFamily::Bitnami | ChartFamily::Stable))
+}
+
+pub(super) fn run(context: &Context, release: &Release) -> Result<ExitCode> {
+    let permissions = [&install_permissions(&release.profile), &STOP_PERMISSIONS[..]].concat();
+    let mut live = lease::observe_when_free(context, &StateQuery::new(release, &permissions))?;
+
+    // As long as all of the old brokers are running, an interrupted switch simply starts over.
+    let mut interrupted = live.journal.chart_switch().cloned();
+    interrupted.take_if(|_| live.runs_other_chart_intact());
+    let is_resumed = interrupted.is_some();
+    let mut record = interrupted.map_or_else(|| describe_old_brokers(context, &live), Ok)?;
+
+    let old = OldRevision::fetch(&context.tools, live.release(), record.revision)?;
+    preconditions::require_true_record(&live, &old.objects)?;
+    if is_resumed {
+        preconditions::require_same_series(&live, &record.version)?;
     }
+    let mut secrets = read_secrets(context, &release.profile, &mut live)?;
 
-    let change = InPlaceChange { before, after: &after, chart, values: values.into(), layouts };
-    if context.json() {
-        let profile = NewChart { chart, values: change.values };
-        output::print_json(InPlaceMigration { in_place: true, rows: layouts, profile });
+    // Find the new profile, and everything that the objects alone can tell about it.
+    let NewProfile { text, is_edited, mut omissions } =
+        NewProfile::find(&live, &old, &record, &secrets)?;
+    if !is_edited && !context.globals.dry_run {
+        let write = vec![switch_draft::write(&release.profile, &text)];
+        let plan = Plan { lease: None, ..Plan::new("migrate", release, &live, write) };
+        let exit_code = context.run_secondary_plan(&plan)?;
+        if !exit_code.is_done() {
+            return Ok(exit_code);
+        }
+    }
+    let new = &parse(&live, &text, &record.version)?;
+    let text = text.trim_start();
+    let next = &render_next(&context.tools, &context.cache()?, new, &live)
+        .map_err(|error| with_ways_forward(error, &release.profile))?;
+
+    let deployed = &*old.objects;
+    preconditions::require_fit(context, &Switch { live: &live, new, deployed, next })?;
+    if is_resumed {
+        // The user has already agreed to the rest.
+        omissions = since_interruption(&live, &record, text);
     } else {
-        output::print_result(change.page(&new.name));
+        omissions.extend(dependents::find(context, &Switch { live: &live, new, deployed, next })?);
+        omissions.extend(preconditions::hand_edit(&live, deployed));
     }
-    ExitCode::Success
+    omissions.extend(old.caveats());
+    record.checked_profile = switch_draft::digest(text);
+
+    if !is_resumed && !context.globals.dry_run {
+        let checks = checks::plan(&Switch { live: &live, new, deployed, next }, &old)?;
+        let found = run_checks(context, &release.profile, checks, &mut secrets)?;
+        record.has_known_differences = found.iter().any(|it| it.weight == Weight::Breaking);
+        omissions.extend(found);
+        lease::refresh(context, &mut live)?;
+    }
+    omissions.sort_by_key(|omission| omission.weight);
+
+    let input = SwitchInput {
+        switch: &Switch { live: &live, new, deployed, next },
+        record: &record,
+        old: &old,
+        omissions: &omissions,
+        write_profile: switch_draft::put_in_place(&release.profile, text)?,
+    };
+    let mut plan = planner::plan(context, &input)?;
+    require_permissions_for(plan.ops(), &live, &release.target)?;
+
+    if is_edited {
+        let draft = switch_draft::path(&release.profile);
+        let source = format!("From {}; delete that file to start over", draft.display());
+        plan.notes.explanations.push(("Profile", source));
+    }
+    if !is_resumed && context.globals.dry_run {
+        let checks = "A real run first compares a trial broker with yours, and tests the volumes";
+        plan.notes.explanations.push(("Checks", checks.to_owned()));
+    }
+    context.run_plan_with_secrets(&plan, &mut secrets)
 }
 
-/// The result of `migrate` when the release can switch charts in place.
-#[derive(Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct InPlaceMigration<'a> {
-    in_place: bool,
-    rows: &'a [LayoutComparison],
-    /// What to change in the profile.
-    profile: NewChart<'a>,
+fn describe_old_brokers(context: &Context, live: &Live) -> Result<ChartSwitch> {
+    let revision = preconditions::require_ready(context, live)?;
+    let inventory = fetch_inventory(context, &ready_endpoint(live.release(), live)?)?;
+
+    let record = ChartSwitch {
+        revision,
+        version: inventory.version,
+        plugins: inventory.plugins,
+        checked_profile: String::new(),
+        kept: live.journal.chart_switch().map(|earlier| earlier.kept.clone()).unwrap_or_default(),
+        before: BTreeMap::new(),
+        has_known_differences: false,
+    };
+    ensure!(record.is_valid(), "the brokers reported an unusable version or plugin name");
+    preconditions::require_recent(live, &record.version)?;
+    Ok(record)
 }
 
-impl Document for InPlaceMigration<'_> {}
+/// # Errors
+/// mqctl's Secret, which the new pods will read, is incomplete or contradicts the secrets file.
+fn read_secrets(context: &Context, profile: &Profile, live: &mut Live) -> Result<SecretStore> {
+    let local = credentials::local(context, profile)?;
+    let credentials = credentials::check_against_cluster(local, profile, live)?;
+    if credentials.in_cluster {
+        return Ok(credentials.secrets);
+    }
 
-#[derive(Serialize, JsonSchema)]
-struct NewChart<'a> {
-    chart: &'a str,
-    values: Value,
+    let message = format!("Secret `{}` doesn't have the credentials yet", live.names().secret);
+    let adopt = mqctl!["credentials", "adopt", profile.name].comment("then try again");
+    Err(refusal(ErrorCode::CredMismatch, &message).hint(adopt).into())
 }
 
-struct InPlaceChange<'a> {
-    before: &'a Profile,
-    /// The same profile with the new chart.
-    after: &'a Profile,
-    chart: &'a str,
-    /// The values for the new chart.
-    values: Value,
-    layouts: &'a [LayoutComparison],
+struct NewProfile {
+    text: String,
+    /// Whether it comes from a draft that the user has edited.
+    is_edited: bool,
+    omissions: Vec<Omission>,
 }
 
-impl InPlaceChange<'_> {
-    /// `new_name` is the name that a second release would get.
-    fn page(&self, new_name: &str) -> Page {
-        let name = &self.before.name;
-        let path = self.before.path.display();
-
-        let mut page = Page::new();
-        page.line(format!(
-            "{} can reuse the volumes of {name} ({}); nothing was changed",
-            self.after.chart_title(),
-            self.before.chart_title()
-        ));
-        for layout in self.layouts {
-            let head = text!["  ", Style::Good.text("✓"), format!(" {:<20} ", layout.field)];
-            page.fact(head, &layout.old);
+impl NewProfile {
+    fn find(
+        live: &Live,
+        old: &OldRevision,
+        record: &ChartSwitch,
+        secrets: &SecretStore,
+    ) -> Result<Self> {
+        // An earlier run was interrupted after it had replaced the file.
+        let profile = &live.release().profile;
+        if profile.uses_embedded_chart() {
+            let text = input_file::read_if_present(&profile.path)?.unwrap_or_default();
+            return Ok(Self { text: text.to_string(), is_edited: false, omissions: Vec::new() });
         }
 
-        // The padding lines up the comments.
-        let delete = text![mqctl!["delete", name], "   "]
-            .comment("keeps the volumes and the Secret; disconnects all clients");
-        let install = text![mqctl!["install", name], "  "].comment(format!(
-            "reuses the volumes; in-cluster clients can reconnect {}",
-            self.describe_address()
-        ));
+        let source = Source {
+            old: live.release(),
+            deployed: &old.objects,
+            claims: &live.claims,
+            version: &record.version,
+            plugins: &record.plugins,
+            assigns_users: live.assigns_users,
+            secrets,
+        };
+        let Draft { text, omissions } = in_place::draft(&source)?;
 
-        page.line("To switch charts in place, without moving messages:");
-        page.fact("  1  ", delete);
-        page.fact(
-            "  2  ",
-            format!("In {path}, replace `chart` and the old chart's `values` with:"),
-        );
-        page.fact("     ", Text::setting(format!("chart: {}", self.chart)));
-        page.fact("     ", Text::setting(format!("values: {}", self.values)));
-        page.fact("  3  ", install);
+        let edited = switch_draft::read_edited(profile)?;
+        Ok(Self { is_edited: edited.is_some(), text: edited.unwrap_or(text), omissions })
+    }
+}
 
-        page.line(
-            "The brokers will be down between steps 1 and 3. To roll back, repeat the steps \
-             with the old `chart` and `values`.",
-        );
-        page.line(format!("To migrate without downtime, rerun this command with --as {new_name}"));
-        page
+fn parse(live: &Live, text: &str, version: &str) -> Result<Release, Failure> {
+    let old = &live.release().profile;
+    let draft = switch_draft::path(old);
+    let invalid = |message: String| {
+        Failure::before_changes(ErrorKind::InvalidProfile, message)
+            .hint(switch_draft::edit_hint(old))
+            .hint(preconditions::side_by_side(old))
+    };
+
+    let new = profile::read(text, &old.path)
+        .map_err(|error| invalid(InvalidProfile { path: draft.clone(), ..error }.to_string()))?;
+    if let Some(field) = preconditions::changed_field(live, &new, version) {
+        let draft = draft.display();
+        return Err(invalid(format!("{draft}: `{field}` can only change after the switch")));
+    }
+    Ok(Release::new(new, live.target().clone()))
+}
+
+/// What the user couldn't know when the switch began.
+fn since_interruption(live: &Live, record: &ChartSwitch, text: &str) -> Vec<Omission> {
+    let mut risks = Vec::new();
+    if record.checked_profile != switch_draft::digest(text) {
+        risks.push(Omission::risky("this profile isn't the one that passed the checks"));
     }
 
-    fn describe_address(&self) -> String {
-        let from = self.before.names().client_service().to_owned();
-        let to = self.after.names().client_service().to_owned();
-        if from == to {
-            "at the same address".to_owned()
-        } else {
-            format!("to Service {to} instead of {from}")
+    let last_run = live.journal.history.iter().rfind(|entry| entry.command == "migrate");
+    if last_run.is_some_and(|entry| entry.outcome == Some(Outcome::DataMissing)) {
+        risks.push(Omission::risky("the last run found data missing, and finishing accepts that"));
+    }
+    risks
+}
+
+fn run_checks(
+    context: &Context,
+    profile: &Profile,
+    mut plan: Plan,
+    secrets: &mut SecretStore,
+) -> Result<Vec<Omission>> {
+    if let Some(timeout) = context.globals.timeout {
+        plan.request_timeout(timeout);
+    }
+
+    let found = context
+        .run_reading_plan(&plan, secrets, false)
+        .map_err(|error| with_ways_forward(error, profile))?;
+    Ok(found.map_or_else(Vec::new, |Omissions(omissions)| omissions))
+}
+
+fn with_ways_forward(mut error: Error, profile: &Profile) -> Error {
+    // No value renames the built-in chart's ConfigMap, so editing the draft wouldn't help.
+    let first = if helm::is_about_ownership(&error) {
+        "give that object another name, then try again".into()
+    } else {
+        switch_draft::edit_hint(profile)
+    };
+
+    if let Some(failure) = error.downcast_mut::<Failure>()
+        && failure.kind != ErrorKind::Interrupted
+    {
+        if failure.hints.is_empty() {
+            failure.hints.push(first);
+        }
+        if failure.hints.len() == 1 {
+            failure.hints.push(preconditions::side_by_side(profile));
         }
     }
+    error
 }

@@ -2,34 +2,35 @@
 
 use anyhow::Result;
 use clap::Args;
-use serde_json::Value;
 
 use crate::context::Context;
+use crate::context::operation::OperationKind;
 use crate::engine::Plan;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::helm;
 use crate::helm::manifest_diff::{is_kept, object_name};
 use crate::kube::objects;
-use crate::live::state::ClusterState;
+use crate::live::state::{ClusterState, Unfinished};
 use crate::live::{Live, discovery};
 use crate::operations::definitions::{backup, export_first};
-use crate::operations::deploy::prepare;
 use crate::operations::deploy::release_change::{DeployCommand, Mode, OptIns};
+use crate::operations::deploy::{preconditions, prepare};
 use crate::operations::expose::open_users;
 use crate::operations::lifecycle::{self, delete, stop};
 use crate::operations::migration::planner::{self, MigrationInput, RetirementCheck};
 use crate::operations::migration::transfer::{TransferCheck, TransferStage};
-use crate::operations::migration::{endpoint, fetch_inventory, is_half_stopped, ready_endpoint};
+use crate::operations::migration::{
+    endpoint, fetch_inventory, is_half_stopped, is_rerouted, ready_endpoint, services,
+};
 use crate::operations::profile_file::create::read_files;
-use crate::profile::helm::chart_change::{self, LayoutComparison};
 use crate::profile::{Profile, Release, listeners};
 use crate::system::yaml;
 use crate::text::{Text, mqctl, text};
 use new_release::NewRelease;
 use old_release::SourceRelease;
 
-pub(crate) mod in_place;
+mod in_place;
 mod new_release;
 pub(crate) mod old_release;
 mod queues;
@@ -38,19 +39,21 @@ mod without_profile;
 
 /// Move a release and its messages to another chart
 ///
-/// Installs a new release next to the old one with the same size, credentials and RabbitMQ version,
-/// copies the definitions, and moves the messages with shovels while both keep serving clients.
-/// Streams and non-durable queues aren't moved, and the plan lists any settings that are left
-/// behind. If the new chart can reuse the volumes, mqctl instead prints the steps to switch in
-/// place, which involves downtime.
+/// A release of the Bitnami or stable chart switches to the built-in one in place. Its brokers stop
+/// briefly, and keep their volumes, credentials and Services. If the new ones don't work, mqctl goes
+/// back to the old chart.
 ///
-/// Rerun the command to resume a migration, and finish with --retire. It exits with 75 while the
-/// old release still has messages or clients, and with 3 if queues or messages are missing from the
-/// new one.
+/// Otherwise, or with --as, mqctl installs a second release, copies the definitions, and moves the
+/// messages with shovels while both keep serving clients. Streams and non-durable queues aren't
+/// moved. It exits with 75 while the old release still has messages or clients, and with 3 if any
+/// are missing from the new one. Finish with --retire.
+///
+/// Either way, the plan lists the settings that are left behind, and rerunning the command resumes
+/// the migration.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   mqctl migrate prodmq --chart builtin --dry-run       only show the plan
-  mqctl migrate prodmq --chart builtin                 move to prodmq-next
+  mqctl migrate prodmq --chart builtin                 in place, if possible
   mqctl migrate prodmq --chart builtin --as shopmq     move to shopmq
   mqctl migrate prodmq --chart operator                move to a RabbitmqCluster
   mqctl migrate prodmq --retire                        uninstall prodmq")]
@@ -81,7 +84,8 @@ pub struct MigrateArgs {
     pub queues: Option<String>,
     /// Uninstall the old release if it has no messages or clients left
     ///
-    /// Its volumes, Secret and profile are kept. A release without a profile is only stopped.
+    /// Its volumes, Secret and profile are kept, and its client Service is pointed to the new
+    /// brokers. A release without a profile is only stopped.
     #[arg(long)]
     pub retire: bool,
 }
@@ -99,28 +103,49 @@ pub(crate) fn run(args: &MigrateArgs, context: &Context) -> Result<ExitCode> {
     if args.retire {
         return retire(args, context, &release);
     }
+
+    let live = SourceRelease::observe(context, &release)?;
+    if is_in_place(args, &live)? {
+        return in_place::run(context, &release);
+    }
     if args.to_chart.is_some()
         && listeners::Listeners::from_profile(&release.profile).plain_is_off()
     {
         return Err(no_plain_listener(&release.profile.name).into());
     }
 
-    let live = SourceRelease::observe(context, &release)?;
     let release = live.release().clone();
     let old = SourceRelease::read(context, &release, live.into_state())?;
     let new = NewRelease::find(args, context, &old)?;
-    let layouts = chart_change::compare_layouts(&release.profile, &new.release.profile);
+    side_by_side(args, context, old, &new)
+}
 
-    // There's no need for a second release if the new chart can reuse the volumes. Without a
-    // profile, though, the broker names and file ownership would be guesswork.
-    let fits = old.live.is_none() && layouts.iter().all(LayoutComparison::fits);
-    let has_begun = old.state.migration().is_some() || new.draft.is_none();
-    if args.only_changes_chart() && !has_begun && fits {
-        let chart = args.to_chart.as_deref().unwrap_or_default();
-        return Ok(in_place::show(context, &old, &new.release.profile, chart, &layouts));
+/// A migration continues the way it began.
+///
+/// # Errors
+/// The flags contradict an interrupted switch, or the profile has another chart than the release.
+fn is_in_place(args: &MigrateArgs, live: &Live) -> Result<bool, Failure> {
+    let profile = &live.release().profile;
+    let chart = args.to_chart.as_deref();
+    let allows_switch = args.only_changes_chart() && chart != Some("operator");
+
+    if live.journal.chart_switch().is_some() && profile.discovered.is_none() && allows_switch {
+        return Ok(true);
+    }
+    if live.journal.chart_switch().is_some() {
+        let kind = OperationKind::SwitchChart;
+        return Err(Unfinished::new(kind, live, &profile.name, profile.release.as_str()).refusal());
+    }
+    if profile.discovered.is_none()
+        && let Some(failure) = preconditions::other_chart(live.release(), live)
+    {
+        return Err(failure);
     }
 
-    side_by_side(args, context, old, &new, &layouts)
+    Ok(allows_switch
+        && chart.is_some()
+        && live.migration().is_none()
+        && in_place::supports(profile))
 }
 
 /// The error for old brokers that the shovels wouldn't be able to connect to.
@@ -139,7 +164,6 @@ fn side_by_side(
     context: &Context,
     mut old: SourceRelease<'_>,
     new: &NewRelease,
-    layouts: &[LayoutComparison],
 ) -> Result<ExitCode> {
     let profile = &new.release.profile;
     let lease = old.lease();
@@ -176,11 +200,20 @@ fn side_by_side(
         missing = desired.missing(&backup::fetch(context, &endpoint.target, &endpoint.pod)?);
     }
 
+    let discovered = old.release.profile.discovered.as_ref();
+    let only_lacks_profile = discovered
+        .is_some_and(|it| it.has_helm_release && it.family().is_some())
+        && !old.state.claims.is_empty()
+        && old.state.migration().is_none()
+        && !profile.uses_operator();
+
     let mut plan = planner::migrate(MigrationInput {
         purpose: old.import_purpose(),
         mark: old.state.migration(),
         old: old.endpoint,
         is_deployment: old.release.profile.is_deployment(),
+        is_rerouted: is_rerouted(&old.state),
+        only_lacks_profile,
         new: endpoint,
         profile,
         external: external.as_deref(),
@@ -189,7 +222,6 @@ fn side_by_side(
         new_inventory: inventory.as_ref(),
         files: new.draft.as_ref().map(|draft| read_files(draft, false)).transpose()?,
         install: installation.plan,
-        layouts,
         queues,
         missing: &missing,
         backup: backup::file(context, &old.release.target)?,
@@ -219,7 +251,9 @@ fn retire(args: &MigrateArgs, context: &Context, release: &Release) -> Result<Ex
         None if state.stateful_set.is_some() => {
             let name = &profile.name;
             let message = format!("cannot retire `{name}` because it has not been migrated");
-            let hint = mqctl!["migrate", name, "--chart", "builtin"].comment("migrate it first");
+            let new = format!("{}-next", profile.release);
+            let hint = mqctl!["migrate", name, "--chart", "builtin", "--as", new]
+                .comment("migrate it first");
             return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
         }
         Some(mark) if !is_half_stopped(profile, &state) => {
@@ -289,7 +323,14 @@ fn plan_checked_retirement(
     let old = fetch_inventory(context, &transfer.old)?;
     transfer.require_unused(&old, &new)?;
 
-    let check = RetirementCheck { transfer, old: &old, new: &new };
+    // Without a profile, nothing is deleted, and the Services belong to another tool.
+    let mut services = Vec::new();
+    if release.profile.discovered.is_none() {
+        services.extend(services::keep(context, release, state, Some(&new_release))?);
+        services.extend(services::keep_external(release, state));
+    }
+
+    let check = RetirementCheck { transfer, old: &old, new: &new, services };
     let mut plan = planner::retire(deletion, &release.profile, Some(&check));
     plan.next_steps.extend(ingress_reminder);
     Ok(plan)
@@ -300,16 +341,13 @@ fn plan_checked_retirement(
 fn require_independent(context: &Context, old: &Release, new: &Profile) -> Result<()> {
     let reply = context.tools.run(&helm::manifest(&old.target))?;
     let manifest = helm::read_manifest(&reply)?;
-    let values = Value::from(new.values.clone()).to_string();
 
     for object in yaml::parse_documents(&manifest) {
         if !["Secret", "ConfigMap"].contains(&objects::kind(&object)) || is_kept(&object) {
             continue;
         }
 
-        let quoted_name = &object["metadata"]["name"];
-        let keys = ["name", "secretName", "existingSecret", "tlsSecret"];
-        if keys.iter().any(|key| values.contains(&format!("\"{key}\":{quoted_name}"))) {
+        if new.refers_to(objects::name(&object)) {
             let message = format!(
                 "`{}` uses `{}`, which Helm would delete along with `{}`",
                 new.name,

@@ -2,8 +2,6 @@
 //! its secrets.
 
 use std::collections::BTreeMap;
-use std::io;
-use std::path::PathBuf;
 
 use anyhow::Result;
 use serde_json::Value;
@@ -11,22 +9,21 @@ use serde_json::Value;
 use super::translate::{Translation, translate};
 use super::{MigrateArgs, SourceRelease, queues, without_profile};
 use crate::chart::ChartRequest;
-use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::live::credentials::{self, CredentialOrigin, ResolvedCredentials};
 use crate::live::state::volume_settings::INITIAL_QUEUE_TYPE;
+use crate::operations::migration::new_profile::{chart_lookup, load_existing, profile_path};
 use crate::profile::draft::{ImportedRelease, InitAnswers, InitField, ProfileDraft};
 use crate::profile::helm::chart_change;
 use crate::profile::listeners::Listeners;
-use crate::profile::{self, LoadError, Profile, Release};
+use crate::profile::{self, Profile, Release};
 use crate::rabbitmq::shovels;
 use crate::system::secret::SecretKind;
 use crate::system::secrets_file::secrets_file_path;
 use crate::system::units::ReleaseName;
 use crate::system::yaml;
 use crate::text::{Text, mqctl, text};
-use crate::ui::prompt::Interactivity;
 
 pub(super) struct NewRelease {
     pub(super) release: Release,
@@ -227,12 +224,8 @@ pub(super) fn new_values(old: &SourceRelease<'_>, new: &Profile, to_quorum: bool
             translation.warnings.push(format!("not carried over: plugin `{plugin}`: {why}"));
         }
     }
-    if new.release != profile.release || active.iter().any(|plugin| plugin == shovels::PLUGIN) {
-        plugins.push(shovels::PLUGIN);
-    }
-    if !plugins.is_empty() {
-        translation.values.extend(chart_change::with_plugins(&plugins));
-    }
+    plugins.push(shovels::PLUGIN);
+    translation.values.extend(chart_change::with_plugins(&plugins));
 
     if profile.chart == new.chart && !to_quorum && old.live.is_none() {
         // Clients that declare queues without a type need the same default as before.
@@ -267,38 +260,6 @@ pub(super) fn load(context: &Context, old: &Profile, name: &str) -> Result<Profi
     let message = format!("could not find profile `{name}` next to profile `{}`", old.name);
     let hint = "specify the new release with --as NEW";
     Err(Failure::before_changes(ErrorKind::InvalidProfile, message).hint(hint).into())
-}
-
-/// Returns the profile with the new name, if its file exists.
-fn load_existing(context: &Context, old: &Profile, name: &str) -> Result<Option<Profile>> {
-    let path = profile_path(context, old, name);
-    let lookup = chart_lookup(context);
-    match profile::load_with(&path, &|request| lookup.metadata(request)) {
-        Ok(profile) => Ok(Some(profile)),
-        Err(LoadError::Unreadable(error)) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(LoadError::ChartLookup(error)) => Err(error),
-        Err(error) => Err(Failure::new(ErrorKind::InvalidProfile, error.to_string()).into()),
-    }
-}
-
-/// The new profile goes next to the old one or, if there isn't one, where other commands will look
-/// for it.
-fn profile_path(context: &Context, old: &Profile, name: &str) -> PathBuf {
-    let file = format!("{name}.yaml");
-    if old.discovered.is_none() {
-        return old.path.with_file_name(file);
-    }
-
-    let search_path = context.search_path();
-    profile::find(name, None, &search_path).unwrap_or_else(|_| search_path.working.join(file))
-}
-
-fn chart_lookup(context: &Context) -> ChartLookup<'_> {
-    ChartLookup {
-        tools: &context.tools,
-        interactivity: Interactivity::NonInteractive,
-        policy: LookupPolicy::Always,
-    }
 }
 
 /// Reports errors by field name, because there's no file with line numbers yet.

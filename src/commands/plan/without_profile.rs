@@ -6,10 +6,12 @@ use serde::Serialize;
 
 use crate::context::Context;
 use crate::diagnosis::compatibility::{self, Compatibility};
+use crate::diagnosis::frozen_image::{FrozenImage, end_of_line, is_past_the_end};
 use crate::error::exit_code::ExitCode;
 use crate::kube::target::Target;
 use crate::live::applications::Applications;
 use crate::live::discovery;
+use crate::live::state::helm_records;
 use crate::operations::deploy::upgrade_path;
 use crate::profile::Release;
 use crate::rabbitmq::versions::{self, Series};
@@ -52,6 +54,7 @@ pub(super) fn run(context: &Context, name: Option<&str>, to: &str) -> Result<Exi
     let mut compatibility = Compatibility::new(&release, &applications, &steps)
         .context("the brokers did not report their version")?;
     compatibility.is_verbose = context.globals.verbose > 0;
+    let needs_other_image = add_image_blocker(context, &release, to, &mut compatibility);
 
     if context.json() {
         output::print_json(UpgradeCheck { target: &release.target, compatibility: &compatibility });
@@ -63,7 +66,7 @@ pub(super) fn run(context: &Context, name: Option<&str>, to: &str) -> Result<Exi
         let mut page = Page::from(headline);
         page.blank();
         page.append(compatibility.page());
-        if from < series {
+        if from < series && !needs_other_image {
             page.blank();
             page.line(how_to_upgrade(&release, to));
         }
@@ -74,6 +77,28 @@ pub(super) fn run(context: &Context, name: Option<&str>, to: &str) -> Result<Exi
         ExitCode::Success if from < series => ExitCode::ChangesFound,
         exit_code => exit_code,
     })
+}
+
+/// Returns whether the release's image is known to end before `to`.
+fn add_image_blocker(
+    context: &Context,
+    release: &Release,
+    to: &str,
+    compatibility: &mut Compatibility,
+) -> bool {
+    let frozen = FrozenImage::of_profile(&release.profile, &compatibility.path[0]);
+    let (Some(frozen), true) = (frozen, is_past_the_end(to)) else { return false };
+
+    let records = helm_records::fetch(&context.tools, release).and_then(Result::ok);
+    let chart = records.and_then(|records| records.chart);
+    let way_out = frozen.way_out(&release.profile, chart.as_ref());
+
+    let mut message = format!("{}, so {to} needs the official image", end_of_line());
+    if frozen.may_have_newer_tags() {
+        message += " or a Bitnami subscription";
+    }
+    compatibility.block_on_image(message, Text::from(&way_out));
+    !frozen.may_have_newer_tags()
 }
 
 fn how_to_upgrade(release: &Release, to: &str) -> Text {

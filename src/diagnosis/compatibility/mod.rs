@@ -21,6 +21,7 @@ use crate::system::units::{count, named};
 use crate::text::printable::one_line;
 use crate::text::{Text, text};
 
+mod mirroring;
 mod page;
 pub(crate) mod removals;
 pub(crate) mod restrictions;
@@ -44,6 +45,9 @@ pub struct Compatibility {
     pub(crate) changes: Vec<Change>,
     /// What mqctl could not check.
     pub(crate) unchecked: Vec<String>,
+    /// The commands that take the mirroring out of the policies.
+    #[serde(skip)]
+    pub(crate) stop_mirroring: Option<Text>,
     /// Whether to list every queue instead of the first few.
     #[serde(skip)]
     pub(crate) is_verbose: bool,
@@ -131,8 +135,14 @@ impl Compatibility {
             blockers,
             changes,
             unchecked: unchecked(applications, &configuration, from, to),
+            stop_mirroring: mirroring::how_to_stop(&release.profile.name, brokers),
             is_verbose: false,
         })
+    }
+
+    /// Puts a missing image first, since nothing else matters without one.
+    pub(crate) fn block_on_image(&mut self, message: String, fix: Text) {
+        self.blockers.insert(0, Blocker { kind: BlockerKind::Version, message, fix });
     }
 
     pub(crate) fn change(&self, habit: Habit) -> Option<&Change> {

@@ -7,6 +7,7 @@
 #   pod           the broker's pod
 #   place         the parent of the broker's data directory, according to the chart
 #   volume        where the volume is mounted
+#   home          the directory with the cookie, or empty if unknown; a cookie anywhere else is an earlier chart's leftover
 #   pods          the pods whose names the broker should be able to resolve
 #   vm            whether a broker VM is running here: `no`, `yes`, or `waits` if it's booting
 #   mnesia_log    an Erlang expression that prints the log in the directory `Dir`
@@ -81,13 +82,13 @@ files() {
   if [ -n "${RABBITMQ_ERLANG_COOKIE:-}" ]; then
     printf '%s' "$RABBITMQ_ERLANG_COOKIE" | sha256sum | cut -d' ' -f1
   else
-    for file in "${HOME:-}/.erlang.cookie" /var/lib/rabbitmq/.erlang.cookie; do
+    for file in "${home:-${HOME:-}}/.erlang.cookie" "${home:-/var/lib/rabbitmq}/.erlang.cookie"; do
       if [ -r "$file" ]; then tr -d '\r\n' <"$file" | sha256sum | cut -d' ' -f1 && break; fi
     done
   fi
 
   section cookie-mode
-  for file in "${HOME:-}/.erlang.cookie" /var/lib/rabbitmq/.erlang.cookie; do
+  for file in "${home:-${HOME:-}}/.erlang.cookie" "${home:-/var/lib/rabbitmq}/.erlang.cookie"; do
     if [ -e "$file" ]; then stat -c '%a' "$file" && break; fi
   done
 

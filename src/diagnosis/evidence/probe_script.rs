@@ -222,10 +222,11 @@ fn variables(pod: &str, names: &ResourceNames, vm: &str, peers: &[String]) -> St
     let interpreter = Interpreter { functions: vec![PRINT_LOG] }.expression();
     let place = shell_words::quote(&names.data_dir);
     let volume = shell_words::quote(&names.volume);
+    let home = names.home.unwrap_or_default();
     let pod = shell_words::quote(pod);
     let peers = peers.join(" ");
     format!(
-        "pod={pod}\nplace={place}\nvolume={volume}\npods='{peers}'\nvm={vm}\n\
+        "pod={pod}\nplace={place}\nvolume={volume}\nhome={home}\npods='{peers}'\nvm={vm}\n\
          mnesia_log='{interpreter}'\", Call('{PRINT_LOG}', [Dir])\"\n"
     ) + &pod_shell::require_tools(PROBE_TOOLS)
 }

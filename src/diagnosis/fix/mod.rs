@@ -25,6 +25,7 @@ pub use risk::Risk;
 
 mod action;
 mod configuration;
+pub(crate) mod edited_chart;
 mod helm;
 pub(super) mod hostname;
 mod objects;

@@ -128,7 +128,7 @@ fn general_risk(snapshot: &Snapshot, command: &Command, stated: &Risk) -> Option
         Some("install" | "upgrade") => "applies the whole profile, which may restart the brokers",
         Some("abandon") => "the operation can't be resumed afterward",
         Some("credentials") => "brokers may restart, and clients may need new credentials",
-        Some("migrate") => "clients have to reconnect to the new brokers",
+        Some("migrate") => "clients have to reconnect, and transient messages may be lost",
         Some("rebuild") => "all messages will be lost",
         Some("ctl") => "changes the running broker directly",
         None => "takes effect immediately, with no plan to review",
@@ -197,7 +197,8 @@ fn lost_data(snapshot: &Snapshot, replaced: &[&BrokerSnapshot]) -> Option<String
         snapshot.target.release
     );
     if snapshot.all_brokers_running() {
-        let migrate = mqctl!["migrate", snapshot.profile.name, "--chart", "builtin"];
+        let new = format!("{}-next", snapshot.target.release);
+        let migrate = mqctl!["migrate", snapshot.profile.name, "--chart", "builtin", "--as", new];
         risk += &format!("; `{migrate}` moves them to brokers that will keep them");
     }
     Some(risk)

@@ -13,6 +13,12 @@ const NEED_PROFILE: [&str; 5] = ["credentials", "delete", "plan", "rebuild", "sc
 
 pub(crate) fn adapt(snapshot: &Snapshot, finding: &mut Finding) {
     let Some(live) = &snapshot.profile.discovered else { return };
+
+    // The way to the built-in chart creates the profile that it needs.
+    if finding.fix.runs_any(&["init"]) && finding.fix.runs_any(&["migrate"]) {
+        return;
+    }
+
     let names = &snapshot.names;
     let deploys = finding.fix.runs_any(&DEPLOYS);
 

@@ -127,6 +127,7 @@ impl Health<'_> {
                 "it does not exist".to_owned(),
                 Fix::operation(mqctl!["upgrade", self.expected.profile]),
             ),
+            Some(service) if self.leads_to_successor(service) => return None,
             Some(service) => {
                 self.wrong_selector(service, &ready).or_else(|| self.wrong_port(service, &ready))?
             }
@@ -138,6 +139,12 @@ impl Health<'_> {
             .evidence(cause)
             .fix(fix.note("restores the Service"));
         Some(finding)
+    }
+
+    /// Pointing the Service to the new release is one way to move clients during a migration.
+    fn leads_to_successor(&self, service: &Service) -> bool {
+        let mut selected = service.spec.selector.values();
+        self.state.migration().is_some_and(|mark| selected.any(|value| *value == mark.to))
     }
 
     /// Returns the cause and the fix.

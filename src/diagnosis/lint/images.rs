@@ -14,6 +14,7 @@ use crate::live::state::pod::image_parts;
 use crate::profile::Image;
 use crate::system::pattern::pattern;
 use crate::system::yaml;
+use crate::text::mqctl;
 use crate::text::printable::one_line;
 
 const DOCKER_HUB: [&str; 4] = ["", "docker.io/", "index.docker.io/", "registry-1.docker.io/"];
@@ -83,7 +84,9 @@ fn warning(images: &[&str], fix: Fix) -> Finding {
         "Bitnami has withdrawn {}, so a new pod can't start unless its node has a cached copy",
         images.join(" and ")
     );
-    Finding::forecast(ErrorCode::Img, message).fix(fix.note("this archive gets no updates"))
+    let migrate = mqctl!["migrate", "NAME", "--chart", "builtin"];
+    let note = format!("this archive gets no updates; `{migrate}` switches to the official image");
+    Finding::forecast(ErrorCode::Img, message).fix(fix.note(note))
 }
 
 /// Leaves out the registry, because the charts add it.

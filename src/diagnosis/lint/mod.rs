@@ -114,7 +114,9 @@ pub(crate) fn of_live(release: &Release, state: &ClusterState) -> Vec<Finding> {
     for risk in &mut risks {
         if profile.discovered.is_some() {
             let remark = match risk.code {
-                ErrorCode::Img => "shows how to switch to the copy in `bitnamilegacy/`",
+                ErrorCode::Img => {
+                    "shows how to switch to the official image, or to the copy in `bitnamilegacy/`"
+                }
                 _ => "has the fixes for a release without a profile",
             };
             risk.fix = Fix::inspect(mqctl!["doctor", profile.name]).note(remark);

@@ -123,7 +123,9 @@ fn changing_node_name(workload: &LintedWorkload<'_>) -> Option<Finding> {
 
     let message = "RABBITMQ_NODENAME contains the pod's IP address, so a new pod will start without \
          the broker's messages, queues and users";
-    let fix = Fix::operation(mqctl!["migrate", workload.target.release, "--chart", "builtin"])
+    let release = &workload.target.release;
+    let new = format!("{release}-next");
+    let fix = Fix::operation(mqctl!["migrate", release, "--chart", "builtin", "--as", new])
         .note("moves the messages to brokers with stable names");
     Some(warning(ErrorCode::NodeName, workload.stateful_set(), message, fix))
 }
@@ -238,8 +240,14 @@ fn exposed_internal_ports(workload: &LintedWorkload<'_>) -> Option<Finding> {
 
     let message = "ports 4369 and 25672 are reachable from outside the cluster, so anyone with the \
          Erlang cookie can control the broker";
-    let fix = Fix::edit_profile(format!("expose: {{type: {kind}, ports: [amqp]}}"))
-        .note("and remove `service.type` from `values`");
+
+    // The built-in chart can close these ports without giving up the Service's address.
+    let fix = if workload.manifests.family == chart::families::BUILTIN {
+        Fix::manual("remove these ports from `values.service` in the profile, then upgrade")
+    } else {
+        Fix::edit_profile(format!("expose: {{type: {kind}, ports: [amqp]}}"))
+            .note("and remove `service.type` from `values`")
+    };
     Some(warning(ErrorCode::DistOpen, service, message, fix))
 }
 

@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::chart::EmbeddedChart;
 use crate::diagnosis::causes::Layer;
 use crate::diagnosis::finding::{Finding, pods_do};
-use crate::diagnosis::fix::Fix;
+use crate::diagnosis::fix::{Fix, edited_chart};
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
@@ -96,6 +96,9 @@ pub(super) fn record_api(snapshot: &Snapshot) -> Option<Finding> {
 /// Source: Helm documentation, `helm upgrade`.
 pub(super) fn other_chart(snapshot: &Snapshot) -> Option<Finding> {
     let chart = snapshot.cluster.foreign_chart(&snapshot.profile)?;
+    if snapshot.cluster.journal.chart_switch().is_some() {
+        return None;
+    }
 
     let title = format!(
         "the release was installed from chart `{chart}`, but the profile uses {}",
@@ -107,7 +110,8 @@ pub(super) fn other_chart(snapshot: &Snapshot) -> Option<Finding> {
         .evidence("helm: the latest revision uses that chart")
         .fix(match EmbeddedChart::from_title(chart) {
             Some(chart) => Fix::edit_profile(format!("chart: {}", chart.reference())),
-            None => Fix::manual("set `chart.ref` in the profile to that chart"),
+            None => edited_chart::restore_and_migrate(&snapshot.release(), &snapshot.cluster)
+                .unwrap_or_else(|| Fix::manual("set `chart.ref` in the profile to that chart")),
         })
         .caution(caution);
     Some(finding)

@@ -1,16 +1,16 @@
-//! Rules for images that can't be pulled or have been withdrawn.
+//! Rules for images that can't be pulled, have been withdrawn or get no more updates.
 
 use crate::chart::settings::Place;
 use crate::diagnosis::catalog::{self, ComputedFix, Origin};
 use crate::diagnosis::finding::{Finding, pods_do};
 use crate::diagnosis::fix::{self, Change, Fix};
+use crate::diagnosis::frozen_image::{FrozenImage, end_of_line};
 use crate::diagnosis::lint::images::{archived, is_withdrawn, was_moved};
 use crate::diagnosis::remedy;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
 use crate::live::state::PodState;
 use crate::live::state::pod::image_parts;
-use crate::text::mqctl;
 
 const WITHDRAWN_IN: &str = "this image's versioned tags were withdrawn in 2025";
 
@@ -98,25 +98,58 @@ pub(super) fn withdrawn(snapshot: &Snapshot) -> Option<Finding> {
     Some(finding)
 }
 
+/// Symptom: none.
+/// Cause: the brokers run one of Bitnami's free images, which are no longer updated.
+/// Source: bitnami/charts issue 35164.
+pub(super) fn frozen(snapshot: &Snapshot) -> Option<Finding> {
+    let Snapshot { profile, cluster, .. } = snapshot;
+
+    // Switching charts is no way out of an outage, and the user may already be on the way.
+    let is_leaving = cluster.migration().is_some() || cluster.foreign_chart(profile).is_some();
+    if is_leaving || !snapshot.problems.is_empty() {
+        return None;
+    }
+
+    // A withdrawn image has its own warning, with the same fix.
+    let broker = snapshot.running().find(|broker| !is_withdrawn(image(broker)))?;
+    let frozen = frozen_image(broker)?;
+
+    let mut title = format!("image {} gets no more updates", image(broker));
+    if frozen.may_have_newer_tags() {
+        title += ", unless you have a Bitnami subscription";
+    }
+    let finding = Finding::info(ErrorCode::Img, title)
+        .evidence(format!("{}; the built-in chart uses the official image", end_of_line()))
+        .fix(frozen.way_out(profile, cluster.chart_source.as_ref()));
+    Some(finding)
+}
+
+fn frozen_image(broker: &BrokerSnapshot) -> Option<FrozenImage> {
+    let reported = broker.probe.answer.as_ref().and_then(|status| status.version.as_deref());
+    FrozenImage::detect(image(broker), reported.or(broker.pod.tag())?)
+}
+
 /// Prefers the broker's own image to those of the other containers.
 fn withdrawn_image(broker: &BrokerSnapshot) -> Option<&str> {
     let others = broker.pod.object.spec.all_containers().filter_map(|it| it.image.as_deref());
     [image(broker)].into_iter().chain(others).find(|image| is_withdrawn(image))
 }
 
-/// Running brokers can migrate to the built-in chart, which uses the official image. Otherwise they
-/// need the archived copy first.
+/// If all brokers are running, they can migrate to the built-in chart, which uses the official image.
+/// Otherwise they need the archived copy first.
 fn replace_withdrawn_image(snapshot: &Snapshot, image: &str) -> Fix {
     let (repository, _) = image_parts(image).unwrap_or((image, ""));
     let use_archive =
         fix::apply(snapshot, &[Change::field(Place::Image, &[], archived(repository))])
             .note("this archive gets no updates, so migrate afterward");
 
-    if snapshot.brokers.iter().any(|broker| broker.pod.is_running()) {
-        let migrate = mqctl!["migrate", snapshot.profile.name, "--chart", "builtin"];
-        return Fix::operation(migrate).or(use_archive);
+    match snapshot.running().find_map(frozen_image) {
+        Some(frozen) if snapshot.all_brokers_running() => {
+            let chart = snapshot.cluster.chart_source.as_ref();
+            frozen.way_out(&snapshot.profile, chart).or(use_archive)
+        }
+        _ => use_archive,
     }
-    use_archive
 }
 
 /// Whether all running brokers are still on an earlier image, so that reverting won't downgrade

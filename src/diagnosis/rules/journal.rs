@@ -101,6 +101,27 @@ pub(super) fn unfinished_wait(snapshot: &Snapshot) -> Option<Finding> {
     unfinished.kind.waits_for_brokers().then(|| finding(unfinished))
 }
 
+/// Symptom: messages are split between two releases, or don't reach the consumers that have moved.
+/// Cause: a side-by-side migration is waiting for its next step.
+/// Source: the journal.
+pub(super) fn open_migration(snapshot: &Snapshot) -> Option<Finding> {
+    let new = &snapshot.cluster.migration().filter(|mark| !mark.retired)?.to;
+    let name = &snapshot.profile.name;
+
+    // Other rules report a command that is running or was interrupted.
+    if snapshot.cluster.operation() == Some(OperationKind::Migrate) {
+        return None;
+    }
+
+    let resume = Fix::operation(mqctl!["migrate", name]).note("says when you can use --retire");
+    let end = Fix::operation(mqctl!["abandon", name]).note("says where the messages are");
+    let finding = Finding::warning(ErrorCode::Migration, format!("the migration to {new} is open"))
+        .evidence(format!("some messages may already be in {new}"))
+        .evidence("after consumers move, their messages only follow once you resume the migration")
+        .fix(resume.or(end));
+    Some(finding)
+}
+
 /// The unfinished operation, if it explains why brokers or the StatefulSet are missing.
 pub(super) fn explaining_operation(snapshot: &Snapshot) -> Option<Unfinished> {
     snapshot.cluster.unfinished(&snapshot.profile).filter(|it| !it.kind.waits_for_brokers())

@@ -95,6 +95,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Scheduling, Several(logged::node_events)),
     (Layer::Image, Several(image::pull_failed)),
     (Layer::Image, Release(image::withdrawn)),
+    (Layer::Image, Release(image::frozen)),
     (Layer::Start, Release(certificate::unusable)),
     (Layer::Start, Release(blank_volume::members)),
     (Layer::Start, Release(cookie::mismatch)),
@@ -182,6 +183,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Deletion, Broker(deletion::deleted_claim)),
     (Layer::Deletion, Release(operator::owned_claims)),
     (Layer::Deletion, Release(journal::unfinished_wait)),
+    (Layer::Deletion, Release(journal::open_migration)),
     (Layer::Deletion, Release(backup::missing)),
     (Layer::Deletion, Forecast(&[ErrorCode::Grace, ErrorCode::Retention, ErrorCode::NodeName])),
 ];

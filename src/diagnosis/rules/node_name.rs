@@ -17,7 +17,8 @@ pub(super) fn changing(snapshot: &Snapshot) -> Option<Finding> {
     let live = snapshot.profile.unmanaged()?;
     let pod = live.pod_of_deployment.as_deref()?;
     if live.node_name == NodeName::Variable {
-        let migrate = mqctl!["migrate", snapshot.profile.name, "--chart", "builtin"];
+        let new = format!("{}-next", snapshot.target.release);
+        let migrate = mqctl!["migrate", snapshot.profile.name, "--chart", "builtin", "--as", new];
         let finding = Finding::warning(ErrorCode::NodeName, TITLE)
             .subjects([pod])
             .evidence("RABBITMQ_NODENAME contains the pod's name or IP address")

@@ -127,7 +127,7 @@ impl<'a> DataBaseline<'a> {
 
     /// Runs the steps and adds the comparison to their report, even if one of them fails.
     pub(super) fn compare_after(
-        mut self,
+        &mut self,
         progress: &Progress,
         run_steps: impl FnOnce() -> ExecutionReport,
     ) -> ExecutionReport {

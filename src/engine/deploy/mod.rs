@@ -33,6 +33,8 @@ pub(crate) struct Deploy {
     pods: CurrentPods,
     /// The permissions that the user is known to be missing.
     denied: Vec<String>,
+    /// The dropped objects that Helm has been told to keep, as `Kind/name`.
+    kept: Vec<String>,
     has_passed_gate: bool,
 }
 
@@ -82,6 +84,7 @@ impl Deploy {
             data: ExistingData::of(release, live),
             pods: CurrentPods::of(release, live),
             denied: live.denied.clone(),
+            kept: Vec::new(),
             has_passed_gate: false,
         }
     }
@@ -92,6 +95,11 @@ impl Deploy {
         statuses: impl Iterator<Item = &'a BrokerStatus>,
     ) -> Self {
         Self { data: self.data.with_statuses(statuses), ..self }
+    }
+
+    /// For another chart, after earlier steps have deleted the StatefulSet.
+    pub(crate) fn switching_charts(self, kept: Vec<String>) -> Self {
+        Self { data: self.data.for_new_stateful_set(), kept, ..self }
     }
 
     /// See [`Op::restarting`].

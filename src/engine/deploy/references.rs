@@ -85,6 +85,7 @@ pub(super) fn check(
         let is_dropped_secret = it.what == ChangeKind::Removed && it.kind == "Secret";
         !(is_dropped_secret && effects.writes_secret(&it.name))
     });
+    changes.retain(|it| !deploy.kept.contains(&format!("{}/{}", it.kind, it.name)));
 
     // A hook may create what seems to be missing.
     let planned = Planned::by_deploy(release, &[objects, &next.hooks].concat(), &changes);

@@ -140,7 +140,10 @@ pub(crate) fn require_allowed(context: &Context, live: &mut Live) -> Result<()> 
     if blocker(context, live).is_some() && live.may_have_spent_record() {
         drop_record_if_spent(context, live)?;
     }
-    blocker(context, live).map_or(Ok(()), |unfinished| Err(unfinished.refusal().into()))
+    if let Some(unfinished) = blocker(context, live) {
+        return Err(unfinished.refusal().into());
+    }
+    Ok(live.require_own_chart(&live.release().profile, context.operation.as_ref())?)
 }
 
 fn blocker(context: &Context, live: &Live) -> Option<Unfinished> {

@@ -73,12 +73,22 @@ impl Container {
         self.ports.iter().any(|port| port.container_port.0 == number)
     }
 
+    /// The name and number of each declared port. The name may be empty.
+    pub(crate) fn declared_ports(&self) -> impl Iterator<Item = (&str, u16)> {
+        let ports = self.ports.iter();
+        ports.filter_map(|port| Some((port.name.as_str(), port.container_port.0.parse().ok()?)))
+    }
+
     /// Resolves a port name to its number. Numbers and unknown names are returned unchanged.
     pub fn resolve_port<'a>(&'a self, port: &'a str) -> &'a str {
         self.ports
             .iter()
             .find(|named| named.name == port)
             .map_or(port, |named| &named.container_port.0)
+    }
+
+    pub(crate) fn declares_port(&self, number: &str) -> bool {
+        self.ports.iter().any(|port| port.container_port.0 == number)
     }
 }
 

@@ -1,11 +1,9 @@
 //! A `PodDisruptionBudget`.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 
 use super::Metadata;
-use super::node::Requirement;
+use super::selector::Selector;
 
 /// Only its name and its status are serialized.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -30,13 +28,6 @@ struct BudgetSpec {
     selector: Option<Selector>,
 }
 
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Selector {
-    match_labels: BTreeMap<String, String>,
-    match_expressions: Vec<Requirement>,
-}
-
 /// Pod counts.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -53,9 +44,6 @@ impl DisruptionBudget {
     }
 
     pub(crate) fn selects(&self, pod: &Metadata) -> bool {
-        self.spec.selector.as_ref().is_some_and(|selector| {
-            selector.match_labels.iter().all(|(key, value)| pod.label(key) == Some(value))
-                && selector.match_expressions.iter().all(|it| it.is_met_by(pod))
-        })
+        self.spec.selector.as_ref().is_some_and(|selector| selector.matches(pod))
     }
 }

@@ -28,6 +28,7 @@ pub mod pod;
 pub mod rabbitmq_cluster;
 pub mod reference;
 pub mod secret_use;
+pub(crate) mod selector;
 mod service;
 pub mod stateful_set;
 mod volume_claim;

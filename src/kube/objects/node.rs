@@ -66,7 +66,7 @@ struct Term {
 }
 
 /// An entry of `matchExpressions`.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(default)]
 pub(super) struct Requirement {
     key: String,

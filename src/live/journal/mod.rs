@@ -13,6 +13,7 @@ use crate::system::timestamp::Timestamp;
 use crate::system::units::is_dns_name;
 
 pub use baselines::{SavedClients, SavedData};
+pub use chart_switch::ChartSwitch;
 pub use history::{Entry, Outcome, RecordedChange};
 pub use last_good::LastGood;
 pub use operation::{Migration, Operation, Rebuild, ReplacedRelease, Restore, RestoreStage, Stop};
@@ -23,6 +24,7 @@ pub use stored::{Problem, StoredJournal};
 pub(crate) use verify::verify;
 
 pub(crate) mod baselines;
+mod chart_switch;
 mod history;
 mod last_good;
 mod operation;
@@ -115,6 +117,13 @@ impl Journal {
     pub(crate) fn rebuild(&self) -> Option<&Rebuild> {
         match &self.operation {
             Some(Operation::Rebuild(rebuild)) => Some(rebuild),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn chart_switch(&self) -> Option<&ChartSwitch> {
+        match &self.operation {
+            Some(Operation::SwitchChart(switch)) => Some(switch),
             _ => None,
         }
     }

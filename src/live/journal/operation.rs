@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::chart_switch::ChartSwitch;
 use crate::context::operation::OperationKind;
 use crate::live::MAX_BROKERS;
 use crate::live::state::backup::BackupRecord;
@@ -23,6 +24,7 @@ pub enum Operation {
     /// The rest of a rebuild, once the new cluster has its definitions.
     Rebuilt,
     Restore(Restore),
+    SwitchChart(ChartSwitch),
     /// An operation that needs no data, because the objects show what is left to do.
     #[serde(untagged)]
     Plain(OperationKind),
@@ -32,6 +34,7 @@ impl Operation {
     pub fn kind(&self) -> OperationKind {
         match self {
             Self::Restart { .. } => OperationKind::Restart,
+            Self::SwitchChart(_) => OperationKind::SwitchChart,
             Self::Rebuild(_) => OperationKind::Rebuild,
             Self::Restore(restore) if restore.stage != RestoreStage::Counted => {
                 OperationKind::Restore
@@ -47,6 +50,7 @@ impl Operation {
         match self {
             Self::Plain(OperationKind::Scale(brokers)) => (1..=MAX_BROKERS).contains(brokers),
             Self::Plain(kind) => !kind.records_itself(),
+            Self::SwitchChart(switch) => switch.is_valid(),
             Self::Rebuild(rebuild) => rebuild.queue_type.as_deref().is_none_or(is_dns_name),
             Self::Restart { .. } | Self::Rebuilt | Self::Restore(_) => true,
         }

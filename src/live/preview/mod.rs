@@ -120,6 +120,30 @@ pub(crate) fn preview(
     Ok((preview, broker_replies))
 }
 
+/// Validates a revision whose StatefulSet will be created from scratch, and returns the fields of
+/// its other objects that Helm would refuse to overwrite.
+///
+/// # Errors
+/// The API server rejects an object.
+pub(crate) fn with_new_stateful_set(
+    tools: &Tools,
+    target: &Target,
+    objects: &[Value],
+) -> Result<Vec<FieldConflict>> {
+    // Under its own name, it would be merged with the existing one.
+    let mut objects = objects.to_vec();
+    for set in objects.iter_mut().filter(|object| is_stateful_set(object)) {
+        set["metadata"]["name"] = "mqctl-dry-run".into();
+    }
+
+    let list = with_helm_metadata(target, objects);
+    let mut conflicts = field_conflicts(tools, target, &list, &list)?.unwrap_or_default();
+    if !conflicts.is_empty() && !uses_server_side_apply(tools, target)? {
+        conflicts.clear();
+    }
+    Ok(conflicts)
+}
+
 pub(crate) struct NextManifest {
     manifest: String,
     /// The deployed manifest, which this one replaces.

@@ -6,7 +6,9 @@ use anyhow::{Context as _, Result};
 use serde_json::Value;
 
 use crate::chart::{PARALLEL, POLICY};
+use crate::helm::HelmRelease;
 use crate::kube::tools::Tools;
+use crate::live::rendered::RenderedRelease;
 use crate::live::state::ClusterState;
 use crate::profile::{Profile, Release};
 use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
@@ -25,6 +27,34 @@ pub(crate) fn render_chart(
 ) -> Result<CommandOutput> {
     let call = template_call(cache, release, state, &release.profile.chart_values())?;
     tools.run(&call)
+}
+
+/// Renders the release's next revision, with placeholders for its secrets.
+///
+/// # Errors
+/// The chart doesn't render, or one of its objects belongs to someone else.
+pub(crate) fn render_next(
+    tools: &Tools,
+    cache: &Path,
+    release: &Release,
+    state: &ClusterState,
+) -> Result<RenderedRelease> {
+    let mut template =
+        template_call(cache, release, state, &chart_values(&release.profile, state))?;
+
+    // Helm refuses a dry run while the release is pending.
+    let manifest = if state.release.get().is_some_and(HelmRelease::pending) {
+        template.args.push("--no-hooks".to_owned());
+        helm::read_manifest(&tools.run(&template)?)?
+    } else {
+        let chart = release.profile.chart_source(cache);
+        helm::read_rendered(&tools.run(&helm::dry_run(
+            &release.target,
+            &chart,
+            template.stdin.0,
+        ))?)?
+    };
+    Ok(RenderedRelease::parse(&manifest))
 }
 
 /// Builds the `helm template` command for these values, and extracts the built-in chart to the

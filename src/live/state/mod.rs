@@ -6,7 +6,7 @@ use super::MAX_BROKERS;
 use super::credentials::tls_secret::TlsSecret;
 use super::credentials::users::UserState;
 use super::journal::{Journal, Migration, StoredJournal};
-use crate::chart::ResourceNames;
+use crate::chart::{ChartRef, ResourceNames};
 use crate::helm::HelmRelease;
 use crate::kube::gitops::GitSync;
 use crate::kube::lease::Lease;
@@ -243,7 +243,16 @@ impl ClusterState {
     /// The chart that installed the release, if it isn't the profile's chart. Ignores a Helm record
     /// with no chart name.
     pub(crate) fn foreign_chart(&self, profile: &Profile) -> Option<&str> {
-        let chart = self.release.get().filter(|_| profile.discovered.is_none())?.chart.as_str();
+        let release = self.release.get().filter(|_| profile.discovered.is_none())?;
+
+        // A failed rollback to the chart from before a switch has left the brokers as they were.
+        let runs_own_chart =
+            self.stateful_set.as_ref().is_some_and(|set| set.values_digest.is_some());
+        if release.status == "failed" && runs_own_chart && profile.chart == ChartRef::Builtin {
+            return None;
+        }
+
+        let chart = release.chart.as_str();
         (!chart.is_empty() && !profile.uses_chart(chart)).then_some(chart)
     }
 

@@ -438,6 +438,20 @@ impl PodStatus {
 }
 
 impl ContainerStatus {
+    pub(crate) fn pull_error(&self) -> Option<String> {
+        image_error(self.state.waiting.as_ref()?)
+    }
+
+    /// Whether the kubelet has gotten past pulling the image, even if the container then failed.
+    pub(crate) fn has_image(&self) -> bool {
+        match (&self.state.waiting, &self.state.terminated) {
+            (Some(waiting), _) => CREATION_ERRORS.contains(&waiting.reason.as_str()),
+            // This is how a container that never started ends when its pod is killed.
+            (_, Some(end)) => end.reason != "ContainerStatusUnknown",
+            _ => self.has_run(),
+        }
+    }
+
     fn started(&self) -> Option<&str> {
         let states = [&self.state.running, &self.state.terminated, &self.last_state.terminated];
         states.into_iter().flatten().find_map(|details| details.started_at.as_deref())

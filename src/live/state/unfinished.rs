@@ -16,6 +16,7 @@ use crate::rabbitmq::BrokerStatus;
 use crate::system::secret::SecretKind::{self};
 use crate::system::timestamp::Timestamp;
 use crate::system::units::count;
+use crate::text::printable::one_line;
 use crate::text::{Command, Text, mqctl, text};
 
 /// An unfinished operation that no process is working on.
@@ -79,6 +80,40 @@ impl ClusterState {
             None if self.is_rollout_paused() => Some(OperationKind::Upgrade),
             _ => recorded,
         }
+    }
+
+    /// A chart switch keeps the names, so the other chart's profile still finds the brokers. But a
+    /// recovery would hold them back the wrong way, and a backup would record the wrong chart.
+    pub(crate) fn require_own_chart(
+        &self,
+        profile: &Profile,
+        next: Option<&OperationKind>,
+    ) -> Result<(), Failure> {
+        let Some(chart) = self.foreign_chart(profile) else { return Ok(()) };
+        let depends_on_chart = matches!(next, Some(OperationKind::Recover | OperationKind::Backup));
+        if !depends_on_chart || self.claims.is_empty() {
+            return Ok(());
+        }
+        if self.journal.chart_switch().is_some() {
+            let path = profile.path.display();
+            let message = "the brokers are on the built-in chart, but the switch hasn't finished";
+            return Err(Failure::before_changes(ErrorKind::Mismatch, message)
+                .code(ErrorCode::Unfinished)
+                .hint(mqctl!["abandon", profile.name].comment("goes back to the old chart"))
+                .hint(format!(
+                    "or move {path} aside, put {path}.draft in its place, and try again"
+                )));
+        }
+
+        let message = format!(
+            "`{}` uses chart `{}`, but the profile has {}",
+            profile.release,
+            one_line(chart),
+            profile.chart_title()
+        );
+        Err(Failure::before_changes(ErrorKind::Mismatch, message)
+            .code(ErrorCode::ReleaseTaken)
+            .hint(mqctl!["doctor", profile.name].comment("shows the fix")))
     }
 
     pub(crate) fn is_rollout_paused(&self) -> bool {
@@ -250,6 +285,7 @@ impl Unfinished {
             OperationKind::Scale(brokers) => ("scaling", mqctl!["scale", name, brokers]),
             OperationKind::Restart => ("a restart", mqctl!["restart", name]),
             OperationKind::Migrate => ("the migration", mqctl!["migrate", name]),
+            OperationKind::SwitchChart => ("the chart switch", mqctl!["migrate", name]),
             OperationKind::Stop => ("a shutdown", mqctl!["stop", name]),
             OperationKind::Start => ("a startup", mqctl!["start", name]),
             OperationKind::Delete if state.retires_by_stopping() => {
@@ -279,6 +315,7 @@ impl Unfinished {
         let preposition = match kind {
             OperationKind::RecreateStatefulSet
             | OperationKind::MoveVolumes
+            | OperationKind::SwitchChart
             | OperationKind::RotatePassword
             | OperationKind::RotateCookie
             | OperationKind::StartWithNewCookie => "for",

@@ -40,17 +40,26 @@ pub(crate) fn avoid_deadlock(live: &Live) -> Option<Action> {
         return None;
     }
 
-    // If pod 0 is still serving, the shutdown is part of the same plan.
+    Some(StartPeers { was_orderly: was_orderly(live), is_eager: false }.into())
+}
+
+/// Like [`avoid_deadlock`], and also starts the other pods as soon as pod 0 has booted. Its readiness
+/// probe may fail for as long as its queues have no quorum.
+pub(crate) fn without_waiting_for_probes(live: &Live) -> Option<Action> {
+    (live.size() > 1).then(|| StartPeers { was_orderly: was_orderly(live), is_eager: true }.into())
+}
+
+/// If pod 0 is still serving, the shutdown is part of the same plan.
+fn was_orderly(live: &Live) -> bool {
     let first = live.target().first_pod();
-    let was_orderly =
-        live.journal.orderly_shutdown.is_some() || live.ready().any(|pod| pod == first);
-    Some(StartPeers { was_orderly }.into())
+    live.journal.orderly_shutdown.is_some() || live.ready().any(|pod| pod == first)
 }
 
 /// Like [`avoid_deadlock`], for the volumes of a cold backup, during which pod 0 stops last.
 /// Backups rule out Khepri with ordered pods beforehand.
 pub(crate) fn after_cold_backup(live: &Live, brokers: usize) -> Option<Action> {
-    (brokers > 3 && !is_builtin(live)).then(|| StartPeers { was_orderly: true }.into())
+    (brokers > 3 && !is_builtin(live))
+        .then(|| StartPeers { was_orderly: true, is_eager: false }.into())
 }
 
 /// That chart always starts its pods together.
@@ -81,6 +90,7 @@ impl Task for RecordShutdown {
 struct StartPeers {
     /// Whether mqctl stopped the brokers while pod 0 was serving.
     was_orderly: bool,
+    is_eager: bool,
 }
 
 impl Task for StartPeers {
@@ -90,8 +100,19 @@ impl Task for StartPeers {
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        if !should_start_peers(run, self.was_orderly)? {
-            return Ok(());
+        let needs_peers = should_start_peers(run, self.was_orderly)?;
+        if !needs_peers {
+            if !self.is_eager {
+                return Ok(());
+            }
+
+            // A broker that was killed at the end of its grace period may not know that it stopped
+            // last. With only two, neither can win with stale metadata, so the peer may join it.
+            let first = vec![run.plan.target.first_pod()];
+            let is_pair = run.plan.names.pods.len() == 2;
+            let condition =
+                if is_pair { Condition::WaitingForPeers(first) } else { Condition::Booted(first) };
+            wait::wait_for(run, &condition)?;
         }
 
         let (target, names) = (&run.plan.target, &run.plan.names);
@@ -113,6 +134,9 @@ impl Task for StartPeers {
             // If this fails, the next wait ends with a hint to run `recover`.
             let manifest = vec![StdinPart::Text(pod_manifest(set, pod, ordinal)?.to_string())];
             let reply = run.run(kubectl::create(target, Kind::Pod, manifest).command())?;
+            if !needs_peers {
+                continue;
+            }
             run.progress.message(&if reply.success() {
                 format!("Started {pod} early, because {} can't boot alone", names.pods[0])
             } else {

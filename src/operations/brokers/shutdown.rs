@@ -56,6 +56,7 @@ pub(crate) fn shut_down(live: &Live, reason: &Shutdown) -> Result<Vec<Step>, Fai
     let mut steps = match (running, reason) {
         (Some(set), _) => stop_all(live, set, reason),
         (None, Shutdown::Uninstall | Shutdown::Purge) => stop_orphans(live),
+        (None, Shutdown::Redeploy) if live.stateful_set.is_none() => return Ok(stop_orphans(live)),
         (None, _) => Vec::from_iter(wait_for_last_pods(live)),
     };
 

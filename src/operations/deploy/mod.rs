@@ -5,6 +5,7 @@ pub(crate) mod change_preview;
 pub(crate) mod network_policies;
 mod notes;
 pub(crate) mod object_changes;
+pub(crate) mod omission;
 pub mod phases;
 pub mod planner;
 pub(crate) mod preconditions;

@@ -374,7 +374,7 @@ pub(super) fn might_change(change: &ReleaseChange<'_>) -> bool {
 
     (!release.pending() || release.is_interrupted_upgrade())
         && !change.opt_ins.without_chart
-        && change.release.profile.uses_chart(&release.chart)
+        && change.state.foreign_chart(&change.release.profile).is_none()
         && (change.opt_ins.all_feature_flags || !is_unchanged(change, &change.values()))
 }
 

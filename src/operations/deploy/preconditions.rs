@@ -8,6 +8,7 @@ use super::{revisions, rollout, version_check};
 use crate::chart::{EmbeddedChart, profile_hint};
 use crate::diagnosis::drift::{self, Difference, Remedy};
 use crate::diagnosis::finding::Finding;
+use crate::diagnosis::fix::edited_chart;
 use crate::engine::ExpectedHealth;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
@@ -188,13 +189,16 @@ fn other_volumes(change: &ReleaseChange<'_>) -> Option<Failure> {
 /// Refuses a release that was installed from a different chart.
 pub(crate) fn other_chart(release: &Release, state: &ClusterState) -> Option<Failure> {
     let Release { profile, target, .. } = release;
-    let chart = &state.release.get()?.chart;
-    if profile.uses_chart(chart) {
-        return None;
-    }
+    let chart = state.foreign_chart(profile)?;
 
     let message = format!("release `{}` already exists with chart `{chart}`", release.name());
     let failure = refusal(ErrorCode::ReleaseTaken, &message);
+
+    if let Some(fix) = edited_chart::restore_and_migrate(release, state) {
+        return Some(
+            failure.hint(text!["to switch charts, restore the profile and migrate: ", &fix]),
+        );
+    }
 
     if !profile.uses_operator() && EmbeddedChart::from_title(chart).is_none() {
         let import = mqctl!["init", "NAME", "--from-release", release.name()].args([

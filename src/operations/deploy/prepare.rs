@@ -233,6 +233,9 @@ pub(crate) fn plan_change(
     opt_ins: OptIns<'_>,
 ) -> Result<PlannedChange> {
     let release = &state.adapt(release);
+    if state.release.is_present() && !opt_ins.without_chart {
+        upgrade_path::require_published(&release.profile, state, &release.profile.image.tag)?;
+    }
 
     // If the upgrade needs intermediate versions, the checks below apply to the first one.
     let version_steps = if opt_ins.feature_flags && state.release.is_present() {

@@ -11,6 +11,8 @@ use anyhow::Result;
 
 use super::release_change::ReleaseChange;
 use super::{revisions, rollout};
+use crate::diagnosis::fix::Fix;
+use crate::diagnosis::frozen_image::{FrozenImage, end_of_line, is_past_the_end};
 use crate::engine::roll_call::CheckApplications;
 use crate::engine::{Action, Condition, Plan, Step, Verb};
 use crate::error::code::ErrorCode;
@@ -26,7 +28,7 @@ use crate::operations::profile_file::{self, edit};
 use crate::profile::{Image, Profile, Release};
 use crate::rabbitmq::versions::{self, LAST_WITH_MNESIA, Series, UpgradeError};
 use crate::system::units;
-use crate::text::mqctl;
+use crate::text::{mqctl, text};
 
 /// The suffixes that can follow the version in an official image tag.
 const OFFICIAL_VARIANTS: [&str; 4] = ["", "-management", "-alpine", "-management-alpine"];
@@ -46,6 +48,7 @@ pub(crate) fn target_tag(
     if let Some(from) = newest {
         require_path(from, series)?;
     }
+    require_published(profile, state, to)?;
 
     let image = &profile.image;
     let tag = if to == series.to_string() {
@@ -53,6 +56,9 @@ pub(crate) fn target_tag(
         let known =
             [image.tag.as_str()].into_iter().chain(ready_tags(state)).chain(state.volume_image());
         choose_tag(known, image, series)
+    } else if frozen_image(profile, state).is_some() && !is_past_the_end(to) {
+        // Bitnami also tagged each image with its plain version.
+        Some(to.to_owned())
     } else if after_version(to).is_empty() {
         variant(image).map(|variant| format!("{to}{variant}"))
     } else {
@@ -64,8 +70,50 @@ pub(crate) fn target_tag(
             format!("mqctl does not know the tag for RabbitMQ {to} in `{}`", image.repository);
         let hint = mqctl!["upgrade", profile.name, "--to", "TAG"]
             .comment(format!("with a full tag that starts with {series}"));
-        refusal(ErrorCode::VersionStep, &message).hint(hint)
+        offer_official_image(refusal(ErrorCode::VersionStep, &message).hint(hint), profile, state)
     })
+}
+
+/// # Errors
+/// The profile's image was frozen before `to`, which is a series, a version or a tag (exit 78).
+pub(super) fn require_published(
+    profile: &Profile,
+    state: &ClusterState,
+    to: &str,
+) -> Result<(), Failure> {
+    let Some(frozen) = frozen_image(profile, state) else { return Ok(()) };
+    if frozen.may_have_newer_tags() || !is_past_the_end(to) {
+        return Ok(());
+    }
+
+    let message = format!("`{}` has no {to}, because {}", profile.image.repository, end_of_line());
+    let mut switch = frozen.way_out(profile, None);
+    if is_past_the_end(&profile.image.tag)
+        && let Some(running) = state.volume_image()
+    {
+        switch = Fix::edit_profile(profile.line_for_tag(running)).then(switch);
+    }
+
+    // The official image doesn't have Bitnami's tag suffixes.
+    let version = to.strip_suffix(after_version(to)).unwrap_or(to);
+    Err(refusal(ErrorCode::VersionStep, &message)
+        .hint(text!["switch to the official image first: ", &switch])
+        .hint(text!["then upgrade: ", mqctl!["upgrade", profile.name, "--to", version]]))
+}
+
+/// Adds a second way forward to a request for a tag that may not exist.
+fn offer_official_image(failure: Failure, profile: &Profile, state: &ClusterState) -> Failure {
+    let Some(frozen) = frozen_image(profile, state) else { return failure };
+    let reason = format!("or switch to the official image first, since {}: ", end_of_line());
+    failure.hint(text![reason, &frozen.way_out(profile, None)])
+}
+
+fn frozen_image(profile: &Profile, state: &ClusterState) -> Option<FrozenImage> {
+    // A broker on a later version proves that the registry has more than the free images.
+    if ready_tags(state).any(is_past_the_end) {
+        return None;
+    }
+    FrozenImage::of_profile(profile, state.volume_image()?)
 }
 
 /// Parses the series from the `--to` value.
@@ -193,8 +241,9 @@ pub(super) fn releases(
     for series in intermediate {
         let known = chosen_tags.iter().map(String::as_str).chain(ready_tags(state));
         let mut step = release.clone();
-        step.profile.image.tag =
-            choose_tag(known, image, series).ok_or_else(|| unknown_tag(image, series))?;
+        step.profile.image.tag = choose_tag(known, image, series).ok_or_else(|| {
+            offer_official_image(unknown_tag(image, series), &release.profile, state)
+        })?;
         releases.push(step);
     }
     releases.push(release.clone());

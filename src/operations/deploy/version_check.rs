@@ -15,7 +15,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::live::applications::Applications;
 use crate::live::refusals::refusal;
 use crate::live::state::PodState;
-use crate::profile::Release;
+use crate::profile::{Image, Release};
 use crate::rabbitmq::BrokerStatus;
 use crate::rabbitmq::habits::{self, Habit};
 use crate::rabbitmq::unavailable::is_missing_function;
@@ -304,7 +304,21 @@ fn mirrored_queues(
         "RabbitMQ 4 keeps only one copy of the queues that these policies mirror: {}",
         named(&mirroring)
     );
-    Some(refuse(change, brokers, reason).hint(breaking_change.advice))
+    let stop_mirroring =
+        compatibility.stop_mirroring.clone().unwrap_or_else(|| breaking_change.advice.into());
+
+    let profile = change.final_profile();
+    let is_official = profile.chart.shortcuts().is_some_and(|table| table.runs_official_image);
+    let tag = if is_official { &profile.image.tag } else { Image::TAG };
+    let convert = mqctl!["migrate", profile.name, "--chart", profile.embedded.reference()].args([
+        "--queues",
+        "quorum",
+        "--image-tag",
+        tag,
+    ]);
+    let keep_replicas = text!["to keep them replicated, move them to a second release: ", convert];
+
+    Some(refuse(change, brokers, reason).hint(stop_mirroring).hint(keep_replicas))
 }
 
 /// Source: RabbitMQ, deprecated feature `transient_nonexcl_queues`.
@@ -323,6 +337,8 @@ fn transient_queues(
     );
     let hint = if profile.has_shortcut("configuration") {
         Text::setting(PERMIT_TRANSIENT).comment("add this line to `configuration`")
+    } else if profile.chart == ChartRef::Builtin && profile.values.contains_key("configuration") {
+        Text::setting(PERMIT_TRANSIENT).comment("add this line to `values.configuration`")
     } else if profile.chart == ChartRef::Builtin {
         Text::setting(format!("values: {{configuration: \"{PERMIT_TRANSIENT}\"}}"))
             .comment("in the profile")

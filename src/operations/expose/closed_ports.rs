@@ -191,7 +191,13 @@ impl ClosedPort {
 
         let (prefix, name) = port.setting();
         let needs_certificate = port.is_encrypted() && name == "port" && !is_builtin;
-        let more = if needs_certificate { ", along with its `certfile` and `keyfile`" } else { "" };
+        let more = if needs_certificate {
+            ", along with its `certfile` and `keyfile`"
+        } else if port.name() == "prometheus" && listeners.has_fixed_service_ports() {
+            ", and make that the metrics port's `targetPort` in `values.service.ports`"
+        } else {
+            ""
+        };
         format!("set `{prefix}.{name} = {}` in `configuration`{more}", port.number()).into()
     }
 }

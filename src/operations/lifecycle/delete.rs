@@ -191,6 +191,12 @@ fn delete_kept_secrets(context: &Context, live: &Live) -> Result<Vec<Step>> {
             && !chart_secrets::has_other_controller(&secret.metadata)
     });
 
+    // After a chart switch, the profile depends on Secrets that no install would recreate.
+    let profile = &live.release().profile;
+    if profile.uses_embedded_chart() {
+        secrets.retain(|secret| !profile.refers_to(&secret.metadata.name));
+    }
+
     let steps = chart_secrets::names(&secrets).into_iter().map(|name| {
         let detail = "created by the chart; applications may still read it";
         Step::destroys(Danger::DeletesSecret, Verb::DELETE, format!("Secret {name}"), detail)

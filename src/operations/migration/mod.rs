@@ -1,5 +1,7 @@
 //! Moves definitions and messages to a new release that runs alongside the old one.
 
+use std::net::SocketAddr;
+
 use anyhow::Result;
 
 use crate::context::Context;
@@ -14,8 +16,14 @@ use crate::system::units::count;
 use crate::text::{mqctl, text};
 use transfer::ClusterEndpoint;
 
+pub(crate) mod abandon;
+pub(crate) mod new_profile;
 pub mod planner;
+mod selection;
+pub(crate) mod services;
 pub mod transfer;
+
+const AMQP_PORT: u16 = 5672;
 
 /// Fails unless every queue and every broker responds.
 pub(crate) fn fetch_inventory(
@@ -37,22 +45,22 @@ pub(crate) fn is_half_stopped(profile: &Profile, state: &ClusterState) -> bool {
     retired && state.stateful_set.as_ref().is_some_and(|set| set.replicas < profile.replicas)
 }
 
-/// The first step in deleting a release that's being migrated. Returns `None` if no migration is in
+/// The first steps in deleting a release that's being migrated. Returns none if no migration is in
 /// progress, or if an earlier deletion already stopped some brokers.
 ///
 /// # Errors
 /// Fails with exit code 78, before changing anything, if messages or shovels remain or can't be
 /// counted. `--confirm` overrides this, except with `--purge`.
-pub(crate) fn first_step_of_delete(
+pub(crate) fn first_steps_of_delete(
     context: &Context,
     release: &Release,
     state: &ClusterState,
     purge: bool,
-) -> Result<Option<Step>> {
+) -> Result<Vec<Step>> {
     let Release { profile, target, .. } = release;
-    let Some(mark) = state.migration() else { return Ok(None) };
+    let Some(mark) = state.migration() else { return Ok(Vec::new()) };
     if is_half_stopped(profile, state) {
-        return Ok(None);
+        return Ok(Vec::new());
     }
 
     let inventory =
@@ -64,7 +72,10 @@ pub(crate) fn first_step_of_delete(
         context.stop_if_interrupted()?;
         require_moved(profile, &mark.to, inventory)?;
     }
-    Ok(Some(planner::mark_retired(&profile.name, target, &mark.to)))
+
+    let mut steps = services::keep(context, release, state, None)?;
+    steps.push(planner::mark_retired(&profile.name, target, &mark.to));
+    Ok(steps)
 }
 
 /// Refuses the deletion if the release still has messages or shovels. The remaining messages may be
@@ -126,7 +137,32 @@ pub(crate) fn ready_endpoint(release: &Release, state: &ClusterState) -> Result<
         let service = release.names.client_service();
         endpoint.host = format!("{service}.{}.svc:{port}", release.target.namespace);
     }
+
+    // Through that Service, the shovels would connect to their own cluster.
+    if is_rerouted(state)
+        && let Some(address) = pod_address(state, pod, &release.target.container)
+    {
+        endpoint.host = address.to_string();
+    }
     Ok(endpoint)
+}
+
+/// Whether the client Service no longer leads to the release's brokers, as when the user has pointed
+/// it to the new ones.
+pub(crate) fn is_rerouted(state: &ClusterState) -> bool {
+    let Some(service) = &state.client_service else { return true };
+
+    let selector = &service.spec.selector;
+    let selects_a_broker = state.pods.iter().any(|pod| {
+        selector.iter().all(|(key, value)| pod.object.metadata.label(key) == Some(value))
+    });
+    service.service_type() == "ExternalName" || !(selects_a_broker || state.pods.is_empty())
+}
+
+fn pod_address(state: &ClusterState, pod: &str, container: &str) -> Option<SocketAddr> {
+    let pod = &state.pods.iter().find(|it| it.name == pod)?.object;
+    let port = pod.spec.container(container)?.resolve_port("amqp").parse().unwrap_or(AMQP_PORT);
+    Some(SocketAddr::new(pod.status.ip.as_ref()?.parse().ok()?, port))
 }
 
 pub(crate) fn endpoint(release: &Release, pod: &str) -> ClusterEndpoint {

@@ -4,7 +4,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::transfer::{ClusterEndpoint, TransferCheck, TransferStage};
+use super::selection::{Selection, consumers};
+use super::transfer::{ClusterEndpoint, StartShovels, TransferCheck, TransferStage};
 use crate::chart;
 use crate::definitions::queue_types::QueueTypes;
 use crate::definitions::{DefinitionsFile, ImportPurpose};
@@ -17,7 +18,6 @@ use crate::operations::definitions::tasks::VerifyDefinitions;
 use crate::operations::profile_file::about;
 use crate::operations::profile_file::create::{self, ProfileFiles};
 use crate::profile::Profile;
-use crate::profile::helm::chart_change::LayoutComparison;
 use crate::rabbitmq::inventory::ClusterInventory;
 use crate::rabbitmq::queues::Queue;
 use crate::rabbitmq::shovels;
@@ -38,6 +38,10 @@ pub struct MigrationInput<'a> {
     pub old: ClusterEndpoint,
     /// The old broker is in a Deployment, which mqctl doesn't stop.
     pub is_deployment: bool,
+    /// The old client Service no longer leads to the old brokers.
+    pub is_rerouted: bool,
+    /// The old release could switch charts in place if it had a profile.
+    pub only_lacks_profile: bool,
     pub new: ClusterEndpoint,
     /// The new release's profile.
     pub profile: &'a Profile,
@@ -53,8 +57,6 @@ pub struct MigrationInput<'a> {
     pub files: Option<ProfileFiles<'a>>,
     /// The remaining steps to install the new release.
     pub install: Plan,
-    /// Properties that must match for the new chart to reuse the existing volumes.
-    pub layouts: &'a [LayoutComparison],
     pub queues: QueueChange,
     pub purpose: ImportPurpose,
     /// Definitions missing from the new release.
@@ -104,16 +106,31 @@ pub fn migrate(input: MigrationInput<'_>) -> anyhow::Result<Plan> {
     steps.extend(preparation);
     steps.extend(mark(&input));
     steps.extend(import);
-    steps.extend(create_shovels(&input));
-    steps.push(wait_until_moved(&input));
 
+    let selection = select_queues(&input);
+    steps.extend(stop_shovels(&input, &selection.stop));
+    steps.extend(create_shovels(&input, &selection));
+    steps.push(wait_until_moved(&input, &selection));
     if input.has_work_left() {
-        let detail = format!("and their user, once all clients have left {}", input.old.name);
-        let step = Step::changes(Verb::DELETE, "the shovels", detail)
-            .action(input.check(TransferStage::NoClients));
-        steps.push(delete_shovels(step, &input.old, &input.new));
+        steps.push(finish(&input));
     }
     Ok(plan(input, steps))
+}
+
+fn select_queues<'a>(input: &MigrationInput<'a>) -> Selection<'a> {
+    if input.old_inventory.is_unused() {
+        return Selection::default();
+    }
+    let mut selection = Selection::of(input.old_inventory, input.new_inventory);
+
+    // A shovel that has lost its connection can't get it back through a rerouted Service.
+    if input.is_rerouted {
+        for queue in selection.keep.extract_if(.., |queue| consumers(queue) == 0) {
+            selection.stop.push(queue);
+            selection.start.push(queue);
+        }
+    }
+    selection
 }
 
 fn count_messages(input: &MigrationInput<'_>) -> Step {
@@ -178,18 +195,22 @@ fn import_definitions(input: &MigrationInput<'_>) -> Option<Step> {
     Some(step.done("Imported and verified the definitions"))
 }
 
+fn stop_shovels(input: &MigrationInput<'_>, queues: &[&Queue]) -> Option<Step> {
+    if queues.is_empty() {
+        return None;
+    }
+
+    let titles: Vec<String> = queues.iter().map(|queue| queue.title()).collect();
+    let step = Step::changes(Verb::STOP, count(queues.len(), "shovel"), named(&titles));
+    Some(step.run(shovels::delete_shovels_of(queues).op(&input.new.target, &input.new.pod)))
+}
+
 /// The step that creates the shovels and their user. Existing shovels are left alone.
-fn create_shovels(input: &MigrationInput<'_>) -> Option<Step> {
+fn create_shovels(input: &MigrationInput<'_>, selection: &Selection<'_>) -> Option<Step> {
     let MigrationInput { old, new, old_inventory, .. } = input;
 
-    let queues: Vec<&Queue> = old_inventory.transferable_queues().collect();
-    let mut without_shovel = queues.clone();
-    if let Some(new_inventory) = input.new_inventory {
-        without_shovel
-            .retain(|queue| !new_inventory.shovels.contains(&shovels::Shovel::for_queue(queue)));
-    }
-    if old_inventory.is_unused() || (without_shovel.is_empty() && old_inventory.has_migration_user)
-    {
+    let queues = [&selection.start[..], &selection.keep].concat();
+    if queues.is_empty() || (selection.start.is_empty() && old_inventory.has_migration_user) {
         return None;
     }
 
@@ -199,30 +220,45 @@ fn create_shovels(input: &MigrationInput<'_>) -> Option<Step> {
         shovels::USER
     );
     let create_user = shovels::create_user(&queues).op(&old.target, &old.pod);
-    if without_shovel.is_empty() {
+    if selection.start.is_empty() {
         let step = Step::changes(Verb::CREATE, "the shovel user", "").notes([about_user]);
         return Some(step.run(create_user));
     }
 
-    let new_shovels = count(without_shovel.len(), "shovel");
+    let planned = selection.start.iter().copied().cloned().collect();
+    let new_shovels = count(selection.start.len(), "shovel");
     let detail =
         format!("one per queue; a message only leaves {} once {} confirms it", old.name, new.name);
     let step = Step::changes(Verb::CREATE, new_shovels, detail)
         .notes([about_user])
         .run(create_user)
-        .run(shovels::create_shovels(&old.host, &without_shovel).op(&new.target, &new.pod));
+        .action(StartShovels { old: old.clone(), new: new.clone(), planned });
     Some(step)
 }
 
-fn wait_until_moved(input: &MigrationInput<'_>) -> Step {
+fn wait_until_moved(input: &MigrationInput<'_>, selection: &Selection<'_>) -> Step {
+    let compare = input.check(TransferStage::Compare);
+    if selection.start.is_empty() && selection.keep.is_empty() {
+        return Step::reads(Verb::COMPARE, "the queues", "").action(compare);
+    }
+
     let detail =
         format!("waits up to {}, then compares the counts", format_duration(input.timeout));
-    let mut step = Step::reads(Verb::MOVE, "the messages", detail).listed();
-    if input.has_work_left() {
-        step = step.action(input.check(TransferStage::Empty));
-    }
-    step.action(input.check(TransferStage::Compare))
-        .done(format!("{} has no messages left", input.old.name))
+    Step::reads(Verb::MOVE, "the messages", detail)
+        .listed()
+        .action(input.check(TransferStage::Empty))
+        .action(compare)
+        .done("Moved the messages whose consumers have moved")
+}
+
+fn finish(input: &MigrationInput<'_>) -> Step {
+    let when = format!("once all clients have left {}", input.old.name);
+    let step = if input.old_inventory.has_clients() {
+        Step::changes(Verb::FINISH, "the migration", format!("deletes any shovels, {when}"))
+    } else {
+        Step::changes(Verb::DELETE, "the shovels", format!("and their user, {when}"))
+    };
+    delete_shovels(step.action(input.check(TransferStage::NoClients)), &input.old, &input.new)
 }
 
 /// Adds the actions that delete the shovels and then their user. If mqctl is killed in between, the
@@ -308,7 +344,7 @@ fn explanations(input: &MigrationInput<'_>) -> Vec<(&'static str, String)> {
         memory_limit(input.profile).unwrap_or_default()
     );
     let clients = format!(
-        "stay on {old} until everything has moved; then point them to {}, consumers first",
+        "point them to {}, consumers first; until then, {old} keeps serving them",
         input.new.address()
     );
     let mut lines =
@@ -340,21 +376,17 @@ fn explanations(input: &MigrationInput<'_>) -> Vec<(&'static str, String)> {
 }
 
 fn why_side_by_side(input: &MigrationInput<'_>) -> String {
+    let old = &input.old.name;
+    if input.only_lacks_profile {
+        return format!(
+            "{old} has no profile; to switch in place and keep its address and volumes, first run {}",
+            mqctl!["init", input.old.target.release]
+        );
+    }
     if !input.has_old_profile() {
-        return format!("{} has no profile, so mqctl won't reuse its volumes", input.old.name);
+        return format!("{old} has no profile, so mqctl won't reuse its volumes");
     }
-
-    let misfits: Vec<String> = input
-        .layouts
-        .iter()
-        .filter(|layout| !layout.fits())
-        .map(|layout| format!("{} {} would become {}", layout.field, layout.old, layout.new))
-        .collect();
-
-    if misfits.is_empty() {
-        return "as requested; an in-place change would interrupt clients".to_owned();
-    }
-    format!("the new chart can't reuse the volumes from {}: {}", input.old.name, misfits.join(", "))
+    format!("{} gets its own volumes and address, while {old} keeps running", input.new.name)
 }
 
 /// Describes the memory limit, because the new chart may have a default where the old one had none.
@@ -370,6 +402,8 @@ pub struct RetirementCheck<'a> {
     pub transfer: TransferCheck,
     pub old: &'a ClusterInventory,
     pub new: &'a ClusterInventory,
+    /// The steps that keep the old addresses working.
+    pub services: Vec<Step>,
 }
 
 /// Plans to retire the old release. After a final count of both releases, `deletion` stops the old
@@ -393,7 +427,7 @@ pub fn retire(deletion: Plan, profile: &Profile, check: Option<&RetirementCheck<
         ]);
     }
 
-    let Some(RetirementCheck { transfer, old, new }) = check else { return plan };
+    let Some(RetirementCheck { transfer, old, new, services }) = check else { return plan };
     let mut first = vec![
         Step::reads(
             Verb::COUNT,
@@ -407,6 +441,7 @@ pub fn retire(deletion: Plan, profile: &Profile, check: Option<&RetirementCheck<
         let step = Step::changes(Verb::DELETE, "the shovels", "and their user");
         first.push(delete_shovels(step, &transfer.old, &transfer.new));
     }
+    first.extend(services.iter().cloned());
     first.push(mark_retired(name, &transfer.old.target, &transfer.new.name));
     plan.begin_with(first);
 

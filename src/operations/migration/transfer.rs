@@ -1,12 +1,14 @@
 //! Verifies a migration by counting the messages in both clusters, waiting for the old one to
 //! drain, and counting again.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use anyhow::Result;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::selection::{Selection, consumers};
 use crate::chart::ResourceNames;
 use crate::engine::execution::{Execution, timed_out};
 use crate::engine::report::{ReportSection, Section, TaskOutput};
@@ -16,6 +18,8 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::rabbitmq::inventory::{self, ClientConnection, ClusterInventory};
+use crate::rabbitmq::queues::Queue;
+use crate::rabbitmq::shovels::{self, Shovel};
 use crate::system::units::{count, format_duration, format_number, named};
 use crate::text::mqctl;
 
@@ -77,7 +81,7 @@ impl ClusterEndpoint {
         Ok(self.require_complete(last)?)
     }
 
-    fn fetch_inventory(&self, run: &Execution<'_>) -> Result<Option<ClusterInventory>> {
+    pub(super) fn fetch_inventory(&self, run: &Execution<'_>) -> Result<Option<ClusterInventory>> {
         let reply = run.run(&inventory::query(&self.target, &self.pod))?;
         Ok(inventory::read(&reply))
     }
@@ -99,7 +103,7 @@ pub struct TransferCheck {
 pub enum TransferStage {
     /// Counts the messages. `both` is false if the new release is not installed yet.
     Count { both: bool },
-    /// Waits for the old cluster's queues to drain.
+    /// Waits for the shovels to drain their queues.
     Empty,
     /// Checks whether the new cluster has everything.
     Compare,
@@ -111,7 +115,10 @@ pub enum TransferStage {
 
 impl Task for TransferCheck {
     fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
+        match self.stage {
+            TransferStage::Empty | TransferStage::NoClients => vec![self.deletion_of(&[])],
+            _ => Vec::new(),
+        }
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
@@ -144,36 +151,52 @@ impl TransferCheck {
         run.report.set(TransferResult {
             before: Some(before),
             certain: before.new.messages + certainly_in_old,
-            served: has_clients(&old) || new.as_ref().is_some_and(has_clients),
+            served: old.has_clients() || new.as_ref().is_some_and(ClusterInventory::has_clients),
             ..TransferResult::default()
         });
         Ok(())
     }
 
+    /// Waits for the queues that have a shovel. Stops any shovel that starts to compete with a
+    /// consumer.
     fn wait_until_empty(&self, run: &mut Execution<'_>) -> Result<()> {
         let limit = run.plan.timeout;
         let before = run.report.output::<TransferResult>().before;
         let total = format_number(before.map_or(0, |before| before.old.messages));
+        let mut running: HashSet<Shovel> =
+            self.new.wait_for_inventory(run)?.shovels.into_iter().collect();
 
         let mut last: Option<ClusterInventory> = None;
         let is_empty = wait::poll(run, limit, || {
-            let Some(inventory) = self.old.fetch_inventory(run)? else { return Ok(Some(false)) };
+            let Some(mut moving) = self.old.fetch_inventory(run)? else { return Ok(Some(false)) };
 
-            let left = inventory.messages();
+            if moving.has_clients() {
+                let mut contested: Vec<&Queue> = moving.transferable_queues().collect();
+                contested.retain(|it| consumers(it) > 1 && running.remove(&Shovel::for_queue(it)));
+                self.stop_shovels(run, &contested)?;
+            }
+            moving.queues.retain(|queue| running.contains(&Shovel::for_queue(queue)));
+
+            let left = moving.messages();
             if last.as_ref().is_none_or(|last| last.messages() != left) {
                 run.progress.message(&format!("{} left out of {total}", count(left, "message")));
             }
 
-            let is_empty = inventory.non_empty_queues().is_empty();
-            last = Some(inventory);
+            let is_empty = moving.non_empty_queues().is_empty();
+            last = Some(moving);
             Ok(Some(is_empty))
         })?;
-        run.report.output::<TransferResult>().served |= last.as_ref().is_none_or(has_clients);
+        let has_clients = last.as_ref().is_none_or(ClusterInventory::has_clients);
+        run.report.output::<TransferResult>().served |= has_clients;
 
         if is_empty {
             return Ok(());
         }
         let Some(inventory) = last else { return Err(self.old.incomplete_answer(None).into()) };
+        if has_clients && self.leave_to_clients(run, &inventory)? == 0 {
+            return Ok(());
+        }
+
         let message = format!(
             "{} left in `{}` after {}: {}; the shovels are still running",
             count(inventory.messages(), "message"),
@@ -185,6 +208,30 @@ impl TransferCheck {
         Err(timed_out(message).hint(status.comment("shows the state of each shovel")).into())
     }
 
+    /// Stops the shovels that must not outlast this run, and returns how many are left.
+    fn leave_to_clients(&self, run: &Execution<'_>, old: &ClusterInventory) -> Result<usize> {
+        let new = self.new.wait_for_inventory(run)?;
+        let selection = Selection::of(old, Some(&new));
+
+        self.stop_shovels(run, &selection.stop)?;
+        Ok(selection.keep.len())
+    }
+
+    fn stop_shovels(&self, run: &Execution<'_>, queues: &[&Queue]) -> Result<()> {
+        if queues.is_empty() {
+            return Ok(());
+        }
+
+        run.require(self.deletion_of(queues).command())?;
+        let stopped = count(queues.len(), "shovel");
+        run.progress.message(&format!("stopped {stopped}: clients are using {}", self.old.name));
+        Ok(())
+    }
+
+    fn deletion_of(&self, queues: &[&Queue]) -> Op {
+        shovels::delete_shovels_of(queues).op(&self.new.target, &self.new.pod)
+    }
+
     /// Missing queues aren't an error here, because the final report lists them.
     fn count_after(&self, run: &mut Execution<'_>) -> Result<()> {
         let new = self.new.wait_for_inventory(run)?;
@@ -192,32 +239,51 @@ impl TransferCheck {
 
         let after = BothTotals::of(&old, Some(&new));
         run.progress.message(&format!("now: {}", self.describe(after)));
+        if old.non_empty_queues().is_empty() {
+            run.done_message = Some(format!("{} has no messages left", self.old.name));
+        }
 
         let result = run.report.output::<TransferResult>();
         result.after = Some(after);
         result.missing = missing_queues(&old, &new);
-        result.served |= has_clients(&old) || has_clients(&new);
+        result.served |= old.has_clients() || new.has_clients();
         Ok(())
     }
 
     fn require_no_clients(&self, run: &mut Execution<'_>) -> Result<()> {
-        let inventory = self.old.wait_for_inventory(run)?;
-        let clients = inventory.clients.as_deref().unwrap_or_default();
-        if clients.is_empty() {
-            // The last client may have published more messages before it disconnected.
-            return if inventory.is_unused() { Ok(()) } else { self.wait_until_empty(run) };
+        let (old, new) = (&self.old.name, &self.new.name);
+
+        // The last client may have published more messages before it disconnected.
+        let mut inventory = self.old.wait_for_inventory(run)?;
+        if !inventory.has_clients() && !inventory.is_unused() {
+            self.wait_until_empty(run)?;
+            inventory = self.old.wait_for_inventory(run)?;
         }
 
+        if inventory.is_unused() {
+            return Ok(());
+        }
+        let left = count(inventory.messages(), "message");
+        if !inventory.has_clients() {
+            return Err(
+                timed_out(format!("`{old}` has no more clients, but still has {left}")).into()
+            );
+        }
+
+        let forwarded = match self.leave_to_clients(run, &inventory)? {
+            0 => format!("Nothing is being forwarded to `{new}` yet."),
+            queues => format!("Shovels keep forwarding {} to `{new}`.", count(queues, "queue")),
+        };
         let message = format!(
-            "all messages from `{}` are in `{}`, but {}; the shovels will keep moving new \
-             messages",
-            self.old.name,
-            self.new.name,
-            still_connected(&self.old.name, clients)
+            "{}\n  `{old}` keeps serving its consumers, and has {left}. {forwarded}",
+            still_connected(old, inventory.clients.as_deref().unwrap_or_default())
         );
-        let hint =
-            format!("point the clients to {}, then run the same command again", self.new.address());
-        Err(Failure::new(ErrorKind::TimedOut, message).hint(hint).code(ErrorCode::Migration).into())
+        let again = mqctl!["migrate", old].comment("after each move, so that the messages follow");
+        Err(Failure::new(ErrorKind::TimedOut, message)
+            .hint(format!("point the clients to {}, consumers first", self.new.address()))
+            .hint(again)
+            .code(ErrorCode::Migration)
+            .into())
     }
 
     /// Counts both clusters once more before the old one is stopped.
@@ -268,13 +334,44 @@ impl TransferCheck {
     }
 }
 
-fn is_complete(inventory: &ClusterInventory) -> bool {
-    inventory.unresponsive_queues().is_empty() && inventory.clients.is_some()
+/// Creates the planned shovels, except where clients have shown up since. Installing the new release
+/// can take minutes.
+#[derive(Debug)]
+pub(super) struct StartShovels {
+    pub(super) old: ClusterEndpoint,
+    pub(super) new: ClusterEndpoint,
+    pub(super) planned: Vec<Queue>,
 }
 
-/// A broker that did not report its clients may have some.
-fn has_clients(inventory: &ClusterInventory) -> bool {
-    inventory.clients.as_ref().is_none_or(|clients| !clients.is_empty())
+impl StartShovels {
+    fn creation_of(&self, queues: &[&Queue]) -> Op {
+        shovels::create_shovels(&self.old.host, queues).op(&self.new.target, &self.new.pod)
+    }
+}
+
+impl Task for StartShovels {
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![self.creation_of(&self.planned.iter().collect::<Vec<_>>())]
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let new = self.new.wait_for_inventory(run)?;
+        let old = self.old.wait_for_inventory(run)?;
+
+        let planned: HashSet<[String; 2]> = self.planned.iter().map(Queue::names).collect();
+        let mut queues = Selection::of(&old, Some(&new)).start;
+        queues.retain(|queue| planned.contains(&queue.names()));
+
+        if !queues.is_empty() {
+            run.require(self.creation_of(&queues).command())?;
+        }
+        run.done_message = Some(format!("Created {}", count(queues.len(), "shovel")));
+        Ok(())
+    }
+}
+
+fn is_complete(inventory: &ClusterInventory) -> bool {
+    inventory.unresponsive_queues().is_empty() && inventory.clients.is_some()
 }
 
 /// Queues missing from the new cluster. Streams don't count, since the plan already says they won't

@@ -8,6 +8,7 @@ pub(crate) mod edit;
 pub(crate) mod local_inputs;
 pub(crate) mod recorded;
 pub(crate) mod rendering;
+pub(crate) mod switch_draft;
 
 /// `builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi standard`
 pub(crate) fn about(profile: &Profile) -> String {

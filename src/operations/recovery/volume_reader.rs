@@ -25,6 +25,7 @@ use crate::live::preview::render::render_chart;
 use crate::live::state::{BrokerPod, ClusterState};
 use crate::profile::Release;
 use crate::system::process::StdinPart;
+use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
 use crate::system::{clock, units, yaml};
 use crate::text::text;
@@ -85,7 +86,7 @@ pub(crate) fn read_unread_volumes(
     if !unread.is_empty() {
         let pods: Vec<&str> = unread.iter().map(|node| node.pod.name.as_str()).collect();
         let plan = plan(command, request.release, request.state, &pods, &helpers);
-        let read = context.run_reading_plan(&plan, is_optional)?;
+        let read = context.run_reading_plan(&plan, &mut SecretStore::default(), is_optional)?;
         let VolumeOutputs(outputs) = read.unwrap_or_else(|| {
             skipped.extend(pods.iter().map(|&pod| pod.to_owned()));
             VolumeOutputs(vec![

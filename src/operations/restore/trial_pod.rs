@@ -50,7 +50,7 @@ pub(super) fn step(release: &Release, old: &ClusterState, next: &Value) -> Optio
     spec["serviceAccountName"] = pod_spec(current)["serviceAccountName"].clone();
 
     helper_pod::copy_placement(spec, pod_spec(next));
-    add_other_images(spec, pod_spec(next));
+    helper_pod::add_other_images(spec, pod_spec(next));
     let [before, after] = [current, next].map(|set| container(set, &release.names.container));
     request_increase(&mut spec["containers"][0], before, after);
 
@@ -63,25 +63,6 @@ pub(super) fn step(release: &Release, old: &ClusterState, next: &Value) -> Optio
 
 fn pod_spec(set: &Value) -> &Value {
     &set["spec"]["template"]["spec"]
-}
-
-/// An image without a shell makes its container fail, but only after it has been pulled.
-fn add_other_images(trial: &mut Value, next: &Value) {
-    let mut containers = vec![trial["containers"][0].clone()];
-
-    let lists = [&next["initContainers"], &next["containers"]];
-    for other in lists.into_iter().filter_map(Value::as_array).flatten() {
-        if containers.iter().any(|known| known["image"] == other["image"]) {
-            continue;
-        }
-
-        let mut container = containers[0].clone();
-        container["name"] = format!("{}{}", helper_pod::IMAGE_CONTAINER, containers.len()).into();
-        container["image"] = other["image"].clone();
-        container["imagePullPolicy"] = other["imagePullPolicy"].clone();
-        containers.push(container);
-    }
-    trial["containers"] = containers.into();
 }
 
 /// The old brokers still hold their share of the nodes, so only the increase has to fit now.

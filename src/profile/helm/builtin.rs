@@ -1,16 +1,63 @@
 //! Object names and values for the built-in chart. Source: `src/chart/builtin/values.yaml`.
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use crate::chart::{
-    BUILTIN_VERSION, CONTAINER, ChartRef, RenderedNames, VALUES_DIGEST, builtin_contents, set,
+    BUILTIN_VERSION, CONTAINER, ChartRef, RenderedNames, VALUES_DIGEST, builtin_contents, find_in,
+    set,
 };
 use crate::kube::target::INSTANCE;
 use crate::profile::Profile;
-use crate::system::digest;
+use crate::system::{digest, yaml};
+
+/// The brokers' home directory, which is in memory.
+pub(super) const HOME: &str = "/mqctl/home";
 
 /// Must match the names and labels in `src/chart/builtin/templates/_workload.tpl`.
-pub(super) fn names(release: &str) -> RenderedNames {
+pub(super) fn names(profile: &Profile) -> RenderedNames {
+    let release = profile.release.as_str();
+    let mut names = default_names(release);
+
+    if let Some(name) = profile.builtin_text(&["fullnameOverride"]) {
+        name.clone_into(&mut names.stateful_set);
+        name.clone_into(&mut names.client_service);
+        names.headless_service = format!("{name}-headless");
+    }
+    if let Some(path) = profile.builtin_text(&["storage", "mountPath"]) {
+        path.clone_into(&mut names.volume);
+        names.data_dir = if path.ends_with("/lib/rabbitmq") {
+            format!("{path}/mnesia")
+        } else {
+            path.to_owned()
+        };
+    }
+
+    // The chart rejects a selector that doesn't contain the release name.
+    if let Some(Value::Object(labels)) = profile.builtin_value(&["selectorLabels"])
+        && let Some(label) = release_label(labels, release)
+    {
+        label.clone_into(&mut names.release_label);
+        names.pod_labels = Value::Object(labels.clone());
+    }
+    names
+}
+
+/// Prefers the conventional labels, because a release named `rabbitmq` also matches `app: rabbitmq`,
+/// which other releases share.
+fn release_label<'a>(labels: &'a Map<String, Value>, release: &str) -> Option<&'a str> {
+    let mut candidates = [INSTANCE, "release"].into_iter().chain(labels.keys().map(String::as_str));
+    candidates.find(|key| labels.get(*key).is_some_and(|value| value == release))
+}
+
+/// The non-root user that the values run the brokers as.
+pub(super) fn user(profile: &Profile) -> Option<u32> {
+    let user = ["securityContext", "podSecurityContext"]
+        .into_iter()
+        .find_map(|context| profile.builtin_value(&[context, "runAsUser"])?.as_u64())?;
+    u32::try_from(user).ok().filter(|user| *user != 0)
+}
+
+fn default_names(release: &str) -> RenderedNames {
     RenderedNames {
         stateful_set: release.to_owned(),
         client_service: release.to_owned(),
@@ -35,7 +82,7 @@ pub(super) fn operator_names(release: &str) -> RenderedNames {
         volume: "/var/lib/rabbitmq/mnesia".to_owned(),
         release_label: NAME.to_owned(),
         pod_labels: json!({NAME: release, "app.kubernetes.io/part-of": "rabbitmq"}),
-        ..names(release)
+        ..default_names(release)
     }
 }
 
@@ -43,16 +90,20 @@ pub(super) fn operator_names(release: &str) -> RenderedNames {
 pub(super) fn objects(profile: &Profile) -> Vec<(String, String)> {
     let streams = profile.stream_services();
     let has_operator = profile.uses_operator();
+    let has_own_account = profile.builtin_text(&["serviceAccount", "name"]).is_some();
+    let release = profile.release.as_str();
+    let full_name = profile.builtin_text(&["fullnameOverride"]).unwrap_or(release);
 
     let mut objects = Vec::new();
     let mut add = |exists: bool, kind: &str, suffix: &str| {
         if exists {
-            objects.push((kind.to_owned(), format!("{}{suffix}", profile.release.as_str())));
+            let name = if matches!(suffix, "" | "-headless") { full_name } else { release };
+            objects.push((kind.to_owned(), format!("{name}{suffix}")));
         }
     };
     add(profile.enables("networkPolicy"), "NetworkPolicy", "");
     add(profile.enables("podDisruptionBudget"), "PodDisruptionBudget", "");
-    add(!has_operator, "ServiceAccount", "");
+    add(!has_operator && !has_own_account, "ServiceAccount", "");
     add(true, "ConfigMap", "-config");
     add(profile.enables("dashboard"), "ConfigMap", "-dashboard");
     add(streams > 0, "ConfigMap", "-streams");
@@ -72,6 +123,19 @@ pub(super) fn objects(profile: &Profile) -> Vec<(String, String)> {
 }
 
 impl Profile {
+    /// `None` with any other chart, where the same path may mean something else.
+    pub(crate) fn builtin_value(&self, path: &[&str]) -> Option<&Value> {
+        if self.chart != ChartRef::Builtin {
+            return None;
+        }
+        find_in(&self.values, path)
+    }
+
+    /// Like the chart, this treats an empty string as unset.
+    pub(crate) fn builtin_text(&self, path: &[&str]) -> Option<&str> {
+        self.builtin_value(path)?.as_str().filter(|text| !text.is_empty())
+    }
+
     /// A default from the built-in chart or the profile's copy of it. An edited copy may not have
     /// the key.
     pub(crate) fn builtin_default(&self, key: &str) -> Option<Value> {
@@ -80,6 +144,15 @@ impl Profile {
             (_, Some(copy)) => copy.contents.defaults.get(key).cloned(),
             (_, None) => builtin_contents().defaults.get(key).cloned(),
         }
+    }
+
+    /// Whether the values seem to refer to a Secret or ConfigMap with this name.
+    pub(crate) fn refers_to(&self, object: &str) -> bool {
+        const KEYS: [&str; 4] = ["name", "secretName", "existingSecret", "tlsSecret"];
+
+        yaml::walk(&self.values).into_iter().any(|(path, value)| {
+            value == object && path.last().is_some_and(|key| KEYS.contains(&key.as_str()))
+        })
     }
 
     /// Whether `KEY.enabled` is true for the built-in chart.

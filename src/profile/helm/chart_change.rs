@@ -1,74 +1,12 @@
-//! Checks whether a release can switch charts and keep its volumes, and picks the plugins for the
-//! new chart.
+//! Picks the image and the plugins for a release that moves to another chart.
 
-use schemars::JsonSchema;
-use serde::Serialize;
 use serde_json::{Map, Value, json};
 
-use crate::chart::ResourceNames;
 use crate::profile::Profile;
 use crate::rabbitmq::plugins;
 
 /// The plugins that the built-in chart enables by default.
 pub(crate) const BUILTIN_PLUGINS: [&str; 2] = ["rabbitmq_management", "rabbitmq_prometheus"];
-
-/// A property that a broker relies on to find its data, in the old and new charts.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
-pub struct LayoutComparison {
-    pub field: &'static str,
-    pub old: String,
-    pub new: String,
-}
-
-impl LayoutComparison {
-    pub fn fits(&self) -> bool {
-        self.old == self.new
-    }
-}
-
-/// Compares what must match between the charts for the brokers to find their data: the broker name,
-/// the volume claim, the directory on the volume, and the user ID that owns the files.
-pub fn compare_layouts(old: &Profile, new: &Profile) -> Vec<LayoutComparison> {
-    let before = old.names();
-    let after = with_chart(old, new).names();
-
-    let compare = |field, property: fn(&ResourceNames) -> String| LayoutComparison {
-        field,
-        old: property(&before),
-        new: property(&after),
-    };
-    vec![
-        compare("node", first_broker),
-        compare("volume claim", |names| names.claims.first().cloned().unwrap_or_default()),
-        compare("data directory", dir_on_volume),
-        compare("user id", |names| names.user.to_string()),
-    ]
-}
-
-fn first_broker(names: &ResourceNames) -> String {
-    let pod = names.pods.first().map_or("", String::as_str);
-    format!("rabbit@{pod}.{}", names.headless_service())
-}
-
-fn dir_on_volume(names: &ResourceNames) -> String {
-    let below = names.data_dir.strip_prefix(&names.volume).unwrap_or(&names.data_dir);
-    match below.trim_start_matches('/') {
-        "" => "(volume root)".to_owned(),
-        dir => dir.to_owned(),
-    }
-}
-
-/// The profile for the same release, but with the chart from `new`.
-pub fn with_chart(old: &Profile, new: &Profile) -> Profile {
-    Profile {
-        chart: new.chart.clone(),
-        embedded: new.embedded,
-        exported: None,
-        values: Map::new(),
-        shortcuts: Vec::new(),
-        ..old.clone()
-    }
-}
 
 /// The values that enable these plugins on top of the defaults.
 pub fn with_plugins(wanted: &[&str]) -> Map<String, Value> {
@@ -137,29 +75,6 @@ mod tests {
         let text = format!("format: 1\nnamespace: mq\nrelease: {release}\n");
         let values = values.as_object().cloned().unwrap_or_default();
         Profile { chart, values, ..profile::read(&text, Path::new("prodmq.yaml")).unwrap() }
-    }
-
-    /// The names of the properties that differ.
-    fn mismatches(old: &Profile, chart: &ChartRef) -> Vec<&'static str> {
-        compare_layouts(old, &Profile { chart: chart.clone(), ..old.clone() })
-            .iter()
-            .filter(|row| !row.fits())
-            .map(|row| row.field)
-            .collect()
-    }
-
-    #[test]
-    fn changes_in_place_only_if_names_paths_and_user_match() {
-        let bitnami = profile("prodmq", local(ChartFamily::Bitnami, "16.0.16"), &Value::Null);
-        let all = ["node", "volume claim", "data directory", "user id"];
-        assert_eq!(mismatches(&bitnami, &ChartRef::Builtin), all);
-        let named = json!({"fullnameOverride": "prodmq"});
-        let bitnami = profile("prodmq", local(ChartFamily::Bitnami, "16.0.16"), &named);
-        assert_eq!(mismatches(&bitnami, &ChartRef::Builtin), ["data directory", "user id"]);
-        let cloudpirates = profile("prodmq", local(ChartFamily::CloudPirates, "0.21.18"), &named);
-        assert_eq!(mismatches(&cloudpirates, &ChartRef::Builtin), [""; 0]);
-        let unnamed = profile("prodmq", local(ChartFamily::CloudPirates, "0.21.18"), &Value::Null);
-        assert_eq!(mismatches(&unnamed, &ChartRef::Builtin), ["node", "volume claim"]);
     }
 
     #[test]

@@ -19,7 +19,7 @@ pub(crate) use builtin::expected_digest;
 
 mod builtin;
 pub mod chart_change;
-pub(super) mod image_name;
+pub(crate) mod image_name;
 mod names;
 pub(crate) mod overrides;
 pub(crate) mod templates;

@@ -21,6 +21,11 @@ impl Profile {
         let release = &self.release;
         let numbered = |prefix: &str| (0..self.replicas).map(|n| format!("{prefix}-{n}")).collect();
 
+        let user = match self.chart.family() {
+            Some(family) => family.table().user,
+            None => builtin::user(self).unwrap_or(OFFICIAL_USER),
+        };
+
         let mut names = ResourceNames {
             pods: numbered(&chart.stateful_set),
             claims: numbered(&format!("{}-{}", chart.claim_template, chart.stateful_set)),
@@ -39,7 +44,8 @@ impl Profile {
             container: chart.container,
             volume: chart.volume,
             data_dir: chart.data_dir,
-            user: self.chart.family().map_or(OFFICIAL_USER, |family| family.table().user),
+            home: (self.chart == ChartRef::Builtin).then_some(builtin::HOME),
+            user,
         };
 
         let Some(discovered) = &self.discovered else { return names };
@@ -102,7 +108,7 @@ impl Profile {
             ChartRef::Builtin if self.uses_operator() => {
                 return builtin::operator_names(self.release.as_str());
             }
-            ChartRef::Builtin => return builtin::names(self.release.as_str()),
+            ChartRef::Builtin => return builtin::names(self),
             ChartRef::External(chart) => chart,
             // Only discovered releases have an unknown chart, and they are handled above.
             ChartRef::Unknown => return RenderedNames::default(),

@@ -12,6 +12,7 @@ mod charts;
 mod described;
 mod drafts;
 mod explicit_values;
+mod inherited;
 mod invalid;
 mod values;
 

@@ -157,8 +157,7 @@ fn rejects_keys_unknown_to_the_built_in_chart() {
         ("{extraEnvVars: []}", "3:10 values.extraEnvVars: unknown key; did you mean `extraEnv`?"),
         (
             "{service: {port: 5672}}",
-            "3:20 values.service.port: unknown key; valid keys: annotations, extraPorts, \
-             ipFamilyPolicy, type",
+            "3:20 values.service.port: unknown key; did you mean `service.ports`?",
         ),
         (
             "{queues: [a]}",

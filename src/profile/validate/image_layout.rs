@@ -48,6 +48,10 @@ pub(super) fn check_image(image: &Image, chart: &ChartRef, errors: &mut Diagnost
     if *chart == ChartRef::Builtin
         && let Some(text) = layout_problem(image, chart)
     {
+        let text = format!(
+            "{text}; if the release is running, restore its `chart` and run `mqctl migrate NAME \
+             --chart builtin`"
+        );
         errors.at_value(&["image", "repository"], text);
     }
 }
@@ -58,7 +62,7 @@ fn layout_problem(image: &Image, chart: &ChartRef) -> Option<&'static str> {
     match (Layout::expected_by(chart)?, actual) {
         (Layout::Bitnami, Layout::Official | Layout::Alpine) => Some(
             "this chart runs programs from /opt/bitnami, which this image doesn't have; use \
-             an image from the chart's vendor",
+             an image from the chart's vendor, or switch charts with `mqctl migrate`",
         ),
         (Layout::Official | Layout::Alpine, Layout::Bitnami) => Some(
             "this image installs RabbitMQ in /opt/bitnami and runs it as user 1001, but this \

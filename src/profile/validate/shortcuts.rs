@@ -77,7 +77,7 @@ pub(super) fn check_version(file: &RawProfile, chart: &ChartRef, errors: &mut Di
 
     if !chart.shortcuts().is_some_and(|table| table.runs_official_image) {
         let text = "mqctl doesn't know this chart's image tags; set `image.repository` and \
-             `image.tag` instead";
+             `image.tag` instead, or switch to the official image with `mqctl migrate`";
         errors.at_key(&["version"], text);
     } else if file.image.tag.is_some() {
         refuse_both(&["version"], &["image", "tag"], errors);

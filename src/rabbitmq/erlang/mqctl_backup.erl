@@ -33,14 +33,14 @@ path(Path) ->
 
 
 %% Message counts for every queue in the cluster, plus whatever could explain a later difference.
-%% Fails if a queue doesn't respond.
+%% Fails if a queue doesn't respond. `onlyTransient` leaves out the queues that can't hold transient messages.
 -spec count(map()) -> map().
-count(_Input) ->
+count(Input) ->
     Earlier = deliveries(mqctl_activity:sample(#{})),
     timer:sleep(500),
     Later = deliveries(mqctl_activity:sample(#{})),
 
-    Queues = [ {Queue, mqctl_queues:settings(Queue)} || Queue <- mqctl_queues:shared() ],
+    Queues = [ {Queue, mqctl_queues:settings(Queue)} || Queue <- queues_to_count(Input) ],
     Routes = routes(Queues),
     Rows = count_queues(Queues, Routes),
 
@@ -57,6 +57,16 @@ count(_Input) ->
       discarded => lists:sum([ Count || #{expired := Groups} <- Samples, #{deadLettered := false, count := Count} <- Groups ]),
       memberDirs => [ [Broker, member_dirs(Broker)] || Broker <- mqctl_versions:running_members() ]
      }.
+
+
+queues_to_count(#{<<"onlyTransient">> := true}) ->
+    Running = mqctl_versions:running_members(),
+    [ Queue
+      || Queue <- mqctl_queues:shared(),
+         mqctl_queues:type(Queue) =:= classic,
+         lists:member(amqqueue:qnode(Queue), Running) ];
+queues_to_count(_Input) ->
+    mqctl_queues:shared().
 
 
 deliveries(Samples) ->

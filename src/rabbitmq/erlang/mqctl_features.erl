@@ -1,7 +1,7 @@
 %% What depends on this broker's plugins and listeners.
 -module(mqctl_features).
 
--export([read/0]).
+-export([read/0, plugin_use/1]).
 
 
 %% Each entry in `uses` has the `plugins` and the `port` that its `objects` and `holders`
@@ -15,6 +15,32 @@ read() ->
       dependencies => maps:from_list([ {element(2, Plugin), element(6, Plugin)} || Plugin <- Available ]),
       uses => exchanges() ++ parameters() ++ connections()
      }.
+
+
+%% A plugin only counts as `unused` if all that it offers is an exchange type or a backend. Any other
+%% may have clients that aren't connected right now.
+-spec plugin_use([atom()]) -> #{atom() => objects | unused | unknown}.
+plugin_use(Plugins) ->
+    WithObjects = lists:append([ maps:get(plugins, Use) || Use <- exchanges() ++ parameters() ]),
+    ExchangeTypes = [ Plugin
+                      || {_, Module} <- rabbit_registry:lookup_all(exchange),
+                         Plugin <- plugin_of(Module),
+                         lists:suffix("_exchange", atom_to_list(Plugin)) ],
+    Backends = [ Plugin || Plugin <- Plugins, lists:prefix("rabbitmq_auth_backend_", atom_to_list(Plugin)) ],
+    Unused = ExchangeTypes ++ (Backends -- backend_plugins(configured_backends())),
+
+    %% The last entry for a plugin wins.
+    maps:from_list([ {Plugin, Use} || {Use, Group} <- [{unknown, Plugins}, {unused, Unused}, {objects, WithObjects}], Plugin <- Group ]).
+
+
+backend_plugins({Authenticator, Authorizers}) -> backend_plugins([Authenticator, Authorizers]);
+backend_plugins(Backends) when is_list(Backends) -> lists:append([ backend_plugins(Backend) || Backend <- Backends ]);
+backend_plugins(Module) -> plugin_of(Module).
+
+
+configured_backends() ->
+    Cached = application:get_env(rabbitmq_auth_backend_cache, cached_backend, []),
+    lists:flatten([Cached, application:get_env(rabbit, auth_backends, [])]).
 
 
 exchanges() ->
@@ -65,8 +91,7 @@ protocol_plugin(_BuiltIn) -> [].
 %% RabbitMQ doesn't record which backend accepted a user, so all of them count for a user that isn't
 %% in its own database.
 login_plugins(User) ->
-    Cached = application:get_env(rabbitmq_auth_backend_cache, cached_backend, []),
-    Configured = lists:flatten([Cached, application:get_env(rabbit, auth_backends, [])]),
+    Configured = configured_backends(),
     Backends = lists:filter(fun erlang:is_atom/1, Configured) ++ [ Authenticator || {Authenticator, _} <- Configured ],
     [ Plugin
       || Backend <- Backends,

@@ -67,10 +67,30 @@ queue_uses(Habit, Matches) ->
 
 
 from_policies() ->
-    [ #{habit => Habit, policy => [ mqctl_text:from_bytes(proplists:get_value(Field, Policy)) || Field <- [vhost, name] ]}
-      || Policy <- rabbit_policy:list() ++ rabbit_policy:list_op(),
+    policy_uses(rabbit_policy:list(), false) ++ policy_uses(rabbit_policy:list_op(), true).
+
+
+policy_uses(Policies, IsOperator) ->
+    Vhosts = [ proplists:get_value(vhost, Policy) || Policy <- Policies ],
+    Name = fun(Policy) -> [ mqctl_text:from_bytes(proplists:get_value(Field, Policy)) || Field <- [vhost, name] ] end,
+    [ #{habit => Habit, policy => Name(Policy), rule => policy_rule(maps:from_list(Policy), IsOperator, Vhosts)}
+      || Policy <- Policies,
          {Habit, Key} <- [{mirroring, <<"ha-mode">>}, {masterLocator, <<"queue-master-locator">>}],
          lists:keymember(Key, 1, rabbit_data_coercion:to_proplist(proplists:get_value(definition, Policy))) ].
+
+
+policy_rule(#{vhost := Vhost, pattern := Pattern, 'apply-to' := ApplyTo, priority := Priority, definition := Definition}, IsOperator, Vhosts) ->
+    #{
+      pattern => mqctl_text:from_bytes(Pattern, byte_size(Pattern)),
+      applyTo => case ApplyTo of
+                     undefined -> <<"all">>;
+                     _ -> ApplyTo
+                 end,
+      priority => Priority,
+      definition => maps:from_list(rabbit_data_coercion:to_proplist(Definition)),
+      isOperator => IsOperator,
+      isAlone => not lists:member(Vhost, lists:delete(Vhost, Vhosts))
+     }.
 
 
 from_consumers() ->

@@ -111,8 +111,17 @@ percent_encode(Bytes) ->
     iolist_to_binary([ io_lib:format("%~2.16.0B", [Byte]) || <<Byte>> <= Bytes ]).
 
 
+%% Without `queues`, deletes all of the migration's shovels.
 -spec delete_shovels(map()) -> ok.
+delete_shovels(#{<<"prefix">> := Prefix, <<"queues">> := Queues}) ->
+    {Own, _Foreign} = shovels(Prefix),
+    Named = [ {mqctl_text:to_bytes(Vhost), iolist_to_binary([Prefix, mqctl_text:to_bytes(Queue)])} || [Vhost, Queue] <- Queues ],
+    clear([ Shovel || Shovel <- Named, lists:member(Shovel, Own) ]);
 delete_shovels(#{<<"prefix">> := Prefix}) ->
     {Own, _Foreign} = shovels(Prefix),
-    [ rabbit_runtime_parameters:clear(Vhost, <<"shovel">>, Name, <<"mqctl">>) || {Vhost, Name} <- Own ],
+    clear(Own).
+
+
+clear(Shovels) ->
+    [ rabbit_runtime_parameters:clear(Vhost, <<"shovel">>, Name, <<"mqctl">>) || {Vhost, Name} <- Shovels ],
     ok.

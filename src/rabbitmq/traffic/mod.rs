@@ -13,7 +13,7 @@ use sample::FlowKind;
 pub use queue::{Flow, QueueTraffic};
 pub use sample::{
     Activity, BrokerFeatures, BrokerHabits, Count, Counter, FeatureUse, Link, LinkKind, Part,
-    QueueSelection, Sample, TrafficQuery,
+    PolicyRule, QueueSelection, Sample, TrafficQuery,
 };
 
 mod queue;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Map, Value, json};
 
 use super::{ClientId, QueueTraffic};
 use crate::rabbitmq::broker::{Call, Function};
@@ -236,10 +236,24 @@ pub struct HabitUse {
     pub habit: Habit,
     pub queue: Option<QueueName>,
     pub policy: Option<QueueName>,
+    pub rule: Option<PolicyRule>,
     /// A connection or channel ID.
     pub(super) holder: Option<String>,
     #[serde(skip)]
     pub client: Option<ClientId>,
+}
+
+/// What it takes to set a policy again.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PolicyRule {
+    pub pattern: String,
+    pub apply_to: String,
+    pub priority: serde_json::Number,
+    pub definition: Map<String, Value>,
+    pub is_operator: bool,
+    /// Its virtual host has no other policy of the same kind.
+    pub is_alone: bool,
 }
 
 /// One broker's plugins, and what depends on them and on its listeners.

@@ -40,6 +40,7 @@ ulimitNofiles: "65535"
 advancedConfiguration: ""
 extraPlugins: ""
 extraEnvVars: []
+metrics: {enabled: false}
 replicaCount: 1
 podManagementPolicy: OrderedReady
 # Each pair is one key, as it is called before and from 9.0.0.
@@ -49,6 +50,7 @@ persistence:
   {enabled: true, existingClaim: "", mountPath: "", storageClass: "", accessMode: ReadWriteOnce, accessModes: [ReadWriteOnce], size: 8Gi}
 service:
   type: ClusterIP
+  annotations: {}
   port: 5672
   ports: {amqp: 5672}
   nodePort: ""

@@ -53,6 +53,7 @@ fn each_function(world: &mut World) {
     let modules_before = modules_of_mqctl(world);
     credentials(&caller);
     service_level(&caller);
+    effective_setup(&caller);
     users(&caller);
     if world.has_version(version(KHEPRI)) {
         amqp_sessions(&caller);
@@ -208,6 +209,16 @@ fn service_level(caller: &Caller<'_>) {
     }]);
     let after = caller.call(Function::MeasureService, input);
     assert_eq!(after["refused"][0]["refusal"]["restriction"], "backends", "{after}");
+}
+
+fn effective_setup(caller: &Caller<'_>) {
+    let setup = caller.call(Function::ReadEffectiveSetup, json!({"salt": "a"}));
+    assert_eq!(setup["plugins"]["rabbitmq_shovel"], "unknown", "{setup}");
+    assert!(setup["enabledFlags"].as_array().unwrap().contains(&json!("quorum_queue")), "{setup}");
+
+    let settings = &setup["settings"]["rabbit"];
+    assert_eq!(settings["ssl_options.verify"], json!({"plain": "verify_none"}), "{setup}");
+    assert!(settings["default_pass"]["digest"].is_string(), "{setup}");
 }
 
 fn users(caller: &Caller<'_>) {
@@ -432,6 +443,9 @@ fn migration(caller: &Caller<'_>) {
     let during = caller.call(Function::ReadInventory, input.clone());
     assert_eq!(during["shovels"], json!([{"vhost": "/", "name": "move-Grüße 中"}]));
     assert_eq!(during["hasMigrationUser"], true);
+
+    caller.call_twice(Function::DeleteShovels, json!({"prefix": "move-", "queues": [["/", "z"]]}));
+    assert_eq!(caller.call(Function::ReadInventory, input.clone())["shovels"], during["shovels"]);
 
     caller.call_twice(Function::DeleteShovels, input.clone());
     caller.call_twice(Function::DeleteMigrationUser, input.clone());

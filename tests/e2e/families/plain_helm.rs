@@ -70,6 +70,15 @@ fn secrets(family: Family) -> String {
 
 /// Installs the brokers, and publishes messages to both kinds of queues.
 pub(crate) fn install(world: &World, family: Family, values: &Value) {
+    install_empty(world, family, values);
+
+    let broker = Broker::of(&world.namespace, "mq-0", PASSWORD);
+    for kind in Kind::BOTH {
+        broker.publish(kind, MESSAGES);
+    }
+}
+
+pub(crate) fn install_empty(world: &World, family: Family, values: &Value) {
     let (chart, secrets) =
         (world.profile["chart"]["ref"].as_str().expect("a chart"), secrets(family));
     std::fs::write(world.work().join("values.json"), values.to_string()).expect("the values");
@@ -90,10 +99,6 @@ pub(crate) fn install(world: &World, family: Family, values: &Value) {
         namespace.object("statefulset", NAME)["status"]["readyReplicas"]
             == world.profile["replicas"]
     });
-    let broker = Broker::of(&world.namespace, "mq-0", PASSWORD);
-    for kind in Kind::BOTH {
-        broker.publish(kind, MESSAGES);
-    }
 }
 
 /// Runs `init --from-release` for a profile of this name.
@@ -117,10 +122,11 @@ pub(super) fn init(world: &World, profile: &str) -> RunResult {
 }
 
 /// Replaces the suite's profile with the one that `init` writes, and returns its text.
-pub(super) fn take_over(world: &World) -> String {
+pub(crate) fn take_over(world: &World) -> String {
     let profile = world.work().join("profiles/mq.yaml");
     std::fs::remove_file(&profile).expect("the profile of the suite");
-    init(world, NAME).expect(0);
+    let output = init(world, NAME).expect(0).everything();
+    assert!(!output.contains("PASSWORDS ERROR"), "{output}");
 
     let text = std::fs::read_to_string(profile).expect("the profile");
     assert_hidden(&text);
@@ -128,7 +134,7 @@ pub(super) fn take_over(world: &World) -> String {
 }
 
 #[track_caller]
-pub(super) fn assert_hidden(text: &str) {
+pub(crate) fn assert_hidden(text: &str) {
     for secret in [PASSWORD, COOKIE] {
         assert!(!text.contains(secret), "a secret was shown: {text}");
     }

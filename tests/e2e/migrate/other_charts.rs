@@ -1,15 +1,12 @@
-//! Migrates from the other public charts, and changes the chart in place if it can use the existing
-//! data.
+//! Migrates from the other public charts.
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::harness::amqp::{Broker, Kind, messages};
 use crate::harness::environment::Helm;
 use crate::harness::family::Family;
-use crate::harness::messages::drain;
-use crate::harness::messages::{MESSAGES, with_messages};
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
@@ -23,10 +20,7 @@ const COUNT: usize = 500;
 const BOOT: Duration = Duration::from_secs(300);
 
 pub(super) fn tests() -> Vec<Test> {
-    vec![
-        Test::new("groundhog2k to the built-in chart", from_groundhog2k).long(),
-        Test::new("cloudpirates in place", in_place).long(),
-    ]
+    vec![Test::new("groundhog2k to the built-in chart", from_groundhog2k).long()]
 }
 
 /// Checks that the new release has the built-in chart and matches its profile.
@@ -118,56 +112,4 @@ fn uncounted(world: &World) {
     world.mqctl(&["delete", NAME, "--confirm", NAME]).expect(0);
     assert!(world.namespace.object("statefulset", NAME).is_null());
     assert!(!world.namespace.object("persistentvolumeclaim", "rabbitmq-volume-mq-0").is_null());
-}
-
-/// Follows the documentation: delete, two changes in the profile, install.
-fn in_place() {
-    let mut world = Setup::family(Family::CloudPirates, Helm::Three, 1).world("migrate: in place");
-    let password = with_messages(&world);
-    let volumes = volumes(&world);
-    follow_the_steps(&mut world);
-    assert_eq!(self::volumes(&world), volumes, "the same volumes");
-    drain(&world, &password);
-}
-
-fn volumes(world: &World) -> Vec<(Value, Value)> {
-    let claims = world.namespace.list("persistentvolumeclaims");
-    claims
-        .iter()
-        .map(|claim| (claim["metadata"]["name"].clone(), claim["metadata"]["uid"].clone()))
-        .collect()
-}
-
-fn follow_the_steps(world: &mut World) {
-    let args = ["migrate", NAME, "--chart", "builtin", "--yes"];
-    let fit = world.mqctl(&[&args[..], &["-o", "json"]].concat()).expect(0).json();
-    assert_eq!(
-        (&fit["kind"], &fit["inPlace"]),
-        (&json!("InPlaceMigration"), &json!(true)),
-        "{fit:#}"
-    );
-    let page = world.mqctl(&args).expect(0);
-    let page = page.stdout.lines().map(str::trim);
-    let after = |head: &str| {
-        let line = page.clone().find_map(|line| line.strip_prefix(head));
-        line.unwrap_or_else(|| panic!("no `{head}` on the page")).to_owned()
-    };
-    let (delete, install) = (after("1  mqctl "), after("3  mqctl "));
-    let fields = ["chart: ", "values: "]
-        .map(|head| serde_yaml::from_str::<Value>(&after(head)).expect("YAML"));
-    for (line, then) in [(delete, Some(fields)), (install, None)] {
-        let words: Vec<&str> = line.split_whitespace().chain(["--yes"]).collect();
-        world.mqctl(&words).expect(0);
-        if let Some([chart, values]) = then {
-            world.set_field("/chart", chart);
-            world.set_field("/values", values);
-        }
-    }
-    assert_settled(world, NAME);
-    let counted =
-        world.namespace.shell("mq-0", "rabbitmqctl -q list_queues messages --no-table-headers");
-    assert_eq!(
-        counted.split_whitespace().collect::<Vec<_>>(),
-        [MESSAGES.to_string(), MESSAGES.to_string()]
-    );
 }

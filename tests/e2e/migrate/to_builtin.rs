@@ -3,6 +3,9 @@
 
 use std::time::Duration;
 
+use futures_lite::StreamExt as _;
+use lapin::options::BasicConsumeOptions;
+use lapin::types::FieldTable;
 use serde_json::{Value, json};
 
 use crate::harness::amqp::{Broker, Kind, messages, queue};
@@ -19,7 +22,7 @@ use crate::migrate::load::{
 pub(crate) const NEW: &str = "mq-next";
 /// The number of messages in each of two queues.
 const HALF: usize = 500;
-const MOVE: [&str; 6] = ["migrate", NAME, "--chart", "builtin", "--yes", "-v"];
+const MOVE: [&str; 8] = ["migrate", NAME, "--chart", "builtin", "--as", NEW, "--yes", "-v"];
 /// Resumes the migration. mqctl already knows the chart.
 const GO_ON: [&str; 4] = ["migrate", NAME, "--yes", "-v"];
 pub(crate) const RETIRE: [&str; 5] = ["migrate", NAME, "--retire", "--yes", "-v"];
@@ -138,8 +141,9 @@ fn moved() {
     let mut world = Setup::family(Family::Bitnami, Helm::Four, 1).world("migrate");
     add_settings(&mut world);
     let password = install_and_fill(&world, HALF);
-    let plan = world.mqctl(&["migrate", NAME, "--chart", "builtin", "--dry-run"]).expect(0);
-    for words in ["user id 1001 would become 999", "1,000 messages", "2 shovels"] {
+    let plan =
+        world.mqctl(&["migrate", NAME, "--chart", "builtin", "--as", NEW, "--dry-run"]).expect(0);
+    for words in ["1,000 messages", "2 shovels"] {
         assert!(plan.stdout.contains(words), "`{words}`: {}", plan.summary());
     }
     let ran = world.mqctl(&[&MOVE[..], &["-o", "json"]].concat()).expect(0);
@@ -180,7 +184,7 @@ fn moved() {
 fn assert_harmless(world: &World, password: &str) {
     let shovels = shovels(world, "mq-next-0");
     assert!(
-        shovels.contains("mqctl-migrate-e2e.quorum") && shovels.contains("amqp://mqctl-migrate:"),
+        shovels.contains("mqctl-migrate-e2e.followed") && shovels.contains("amqp://mqctl-migrate:"),
         "{shovels}"
     );
     let encoded = password.bytes().map(|byte| format!("%{byte:02X}")).collect::<Vec<_>>().concat();
@@ -197,10 +201,32 @@ fn assert_harmless(world: &World, password: &str) {
     assert!(!users.contains("mqctl-migrate"), "the shovel user was migrated: {users}");
 }
 
-/// While a client is connected to the old cluster, the shovels keep transferring its messages.
+/// While the old cluster has clients, a queue only moves once it has a consumer in the new one.
+fn follows_its_consumer(world: &World, old: &Broker, password: &str) {
+    old.fill("e2e.followed", Kind::Quorum, 1, None);
+    world.mqctl(&MOVE).expect(75);
+    assert_eq!(shovels(world, "mq-next-0"), "");
+
+    Broker::of(&world.namespace, "mq-next-0", password).session(async |channel| {
+        let options = BasicConsumeOptions::default();
+        let mut consumer = channel
+            .basic_consume("e2e.followed".into(), "".into(), options, FieldTable::default())
+            .await?;
+        world.mqctl(&GO_ON).expect(75).assert_stderr(&["keep forwarding 1 queue"]);
+        consumer.next().await.expect("the message follows").map(drop)
+    });
+    assert_harmless(world, password);
+
+    let ended = world.mqctl(&["abandon", NAME, "--yes"]).expect(0);
+    assert!(ended.stdout.contains("mq-next has 1,001 messages"), "{}", ended.summary());
+    assert_nothing_of_a_move(world, "mq-next-0");
+}
+
+/// The migration can't finish while a client is connected to the old cluster.
 fn held_by_a_client(world: &World, password: &str) {
     let broker = Broker::of(&world.namespace, world.pod(0), password);
     broker.held_while(|| {
+        follows_its_consumer(world, &broker, password);
         world.mqctl(&MOVE).expect(75).assert_stderr(&[
             "1 client is still connected",
             "127.0.0.1",
@@ -212,7 +238,6 @@ fn held_by_a_client(world: &World, password: &str) {
             .expect(78)
             .assert_stderr(&["1 client is still connected", "nothing was changed"]);
     });
-    assert_harmless(world, password);
     broker.fill("e2e.late", Kind::Quorum, 7, None);
     world.mqctl(&["delete", NAME, "--yes"]).expect(78).assert_stderr(&["still has 7 messages"]);
     drop(broker);
@@ -229,18 +254,24 @@ fn held_by_a_client(world: &World, password: &str) {
         .mqctl(&["delete", NAME, "--purge", "--confirm", NAME])
         .expect(78)
         .assert_stderr(&["mqctl migrate mq --retire"]);
+
+    // The shovels have to reach the old broker even if its Service no longer does.
+    let selector = format!("app.kubernetes.io/instance={NEW}");
+    world.namespace.kubectl(&["set", "selector", "service", NAME, &selector]);
     let again = world.mqctl(&GO_ON).expect(0);
-    assert!(again.stderr.contains("Created 1 shovel"), "{}", again.summary());
+    assert!(again.stderr.contains("Created 5 shovels"), "{}", again.summary());
     assert_nothing_of_a_move(world, "mq-next-0");
     assert_eq!(Broker::of(&world.namespace, "mq-next-0", password).empty("e2e.late").len(), 7);
     let done = world.mqctl(&MOVE).expect(0);
     assert!(done.stdout.contains("nothing to move"), "{}", done.summary());
 }
 
-/// Checks that the old release is deleted and its volumes remain.
+/// Checks that the old release is deleted, and that its volumes and its address remain.
 #[track_caller]
 pub(crate) fn retired(world: &World) {
     world.mqctl(&RETIRE).expect(0);
+    let service = world.namespace.object("service", NAME);
+    assert_eq!(service["spec"]["selector"]["app.kubernetes.io/instance"], NEW, "{service:#}");
     assert!(world.namespace.object("statefulset", world.stateful_set()).is_null());
     assert!(!world.namespace.object("persistentvolumeclaim", "data-mq-0").is_null());
     assert!(!world.namespace.object("secret", "mq-mqctl-credentials").is_null());

@@ -26,10 +26,20 @@ pub(super) fn tests() -> Vec<Test> {
 fn from_3_10() {
     let world = World::new("upgrade: from 3.10", Helm::Four, OLD, 1);
     let password = with_messages(&world);
-    world.namespace.shell("mq-0", r#"rabbitmqctl set_policy copies . '{"ha-mode": "all"}'"#);
+    let mirror = r#"rabbitmqctl set_policy copies . '{"ha-mode": "all", "max-length": 99999}'"#;
+    world.namespace.shell("mq-0", mirror);
     let plan = ["upgrade", NAME, "--to", "4.3", "--dry-run"];
-    world.mqctl(&plan).expect(78).assert_stderr(&["these policies mirror: `copies`"]);
-    world.namespace.shell("mq-0", "rabbitmqctl clear_policy copies");
+    let refused = world.mqctl(&plan).expect(78);
+    let refused = refused.assert_stderr(&["these policies mirror: `copies`"]);
+
+    // The suggested command ends the mirroring, and keeps the rest of the policy.
+    let (_, hint) = refused.stderr.lines().find_map(|line| line.split_once(" -- ")).unwrap();
+    let words = shell_words::split(hint).unwrap();
+    let mut ctl = vec!["ctl", NAME, "--confirm", NAME, "--"];
+    ctl.extend(words.iter().map(String::as_str));
+    world.mqctl(&ctl).expect(0);
+    assert!(world.namespace.shell("mq-0", "rabbitmqctl list_policies").contains("max-length"));
+
     let planned = world.mqctl(&plan).expect(0);
     for version in ["3.11.28", "3.12.14", "3.13.7", "4.2.9", "4.3.8"] {
         assert!(planned.stdout.contains(&format!("{version}-management")), "{}", planned.summary());

@@ -41,7 +41,7 @@ fn lists_all_codes() {
     OWNERSHIP            an object already exists but doesn't belong to this release
     OPERATOR             the RabbitMQ Cluster Operator is missing, paused or stuck
     NOT-READY            the brokers didn't become ready in time
-    IMG                  the image can't be pulled
+    IMG                  the image can't be pulled, or gets no more updates
     UNSCHEDULABLE        a pod can't be scheduled on any node
     ADMISSION            a cluster quota or policy rejected an object
     NAMESPACE            the namespace is being deleted

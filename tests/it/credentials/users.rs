@@ -130,7 +130,9 @@ fn migrate_reports_that_the_new_profile_lacks_the_users() {
     let world = crate::migrate::leaving();
     let profile = std::fs::read_to_string(world.path("work/profiles/prodmq.yaml")).unwrap();
     world.profile("prodmq", &format!("{profile}\n{USERS}"));
-    let plan = world.run(&["migrate", "prodmq", "--chart", "builtin", "--dry-run"]).assert_exit(0);
+    let plan = world
+        .run(&["migrate", "prodmq", "--chart", "builtin", "--as", "prodmq-next", "--dry-run"])
+        .assert_exit(0);
     assert!(plan.stdout.contains("copy `users` to profiles/prodmq-next.yaml"), "{plan}");
 }
 

@@ -414,6 +414,18 @@ fn warns_about_an_unavailable_image_of_running_brokers() {
     );
 }
 
+#[test]
+fn a_frozen_image_is_only_advice() {
+    let mut scenario = recorded("healthy-mnesia");
+    for n in 0..3 {
+        scenario.pod(n)["spec"]["containers"][0]["image"] = json!("bitnamilegacy/rabbitmq:4.0.5");
+    }
+
+    let page = scenario.page();
+    assert!(page.contains("i IMG") && page.contains("migrate rmq --chart builtin"), "{page}");
+    assert!(scenario.codes().is_empty(), "{page}");
+}
+
 /// The first pod of an `OrderedReady` StatefulSet started waiting two seconds ago.
 fn first_seconds_of_the_wait(store: &str, probe: &str) -> Scenario {
     let (recording, message) = match store {

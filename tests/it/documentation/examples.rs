@@ -15,7 +15,8 @@ use crate::program::{self, REPOSITORY};
 use crate::shown::{CONTEXT, HOME, Page, Stop};
 
 /// Pages with these path prefixes have their own tests.
-const TESTED_ELSEWHERE: [&str; 8] = [
+const TESTED_ELSEWHERE: [&str; 9] = [
+    "docs/leave-bitnami.md",
     "docs/deleted-namespace.md",
     "docs/secrets-in-git.md",
     "docs/backup-restore.md",

@@ -144,7 +144,7 @@ fn meanwhile(world: &World, family: &Family, stop: &Stop, first: bool) {
             );
             world.object("next", &json!({"manifest": rendered(3)}));
         }
-        "mqctl migrate prodmq --chart builtin --dry-run" => {
+        "mqctl migrate prodmq --chart builtin --as prodmq-next --dry-run" => {
             // The built-in chart renders by itself.
             world.remove("cluster/next");
             migrate::to_be_left(world);

@@ -402,6 +402,8 @@ fn rejects_contradicting_arguments() {
     for (args, words) in [
         (&["install", "prodmq", "--force"][..], "unexpected argument '--force' found"),
         (&["install", "prodmq", "bitnami/rabbitmq"], "unexpected argument after NAME"),
+        (&["init", "prodmq", "bitnami/rabbitmq"], "hint: put --chart before the chart"),
+        (&["init", "prodmq", "--create-namespace"], "hint: leave it out"),
         (&["get", "values"], "mqctl inspect NAME -v"),
         (&["install", "prodmq", "--set", "a=b"], "under `values:` in profiles/NAME.yaml"),
         (&["upgrade", "prodmq", "--values", "values.yaml"], "hint: mqctl help profile"),

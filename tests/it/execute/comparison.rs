@@ -7,14 +7,14 @@ use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 
-pub(super) const CONTENTS: &str = "kubectl * exec *mqctl_contents:read*";
+pub const CONTENTS: &str = "kubectl * exec *mqctl_contents:read*";
 const CLAIMS: &str = "kubectl * get persistentvolumeclaims --output *";
 
 /// The short timeout cuts off the wait for counts that may be lagging.
 const RESTART: [&str; 7] = ["restart", "prodmq", "--yes", "--timeout", "1s", "-o", "json"];
 
 /// A durable classic queue on the first broker, without consumers.
-pub(super) fn queue(name: &str, messages: u64) -> Value {
+pub fn queue(name: &str, messages: u64) -> Value {
     json!({
         "vhost": "/", "type": "classic", "broker": "rabbit@prodmq-0",
         "names": [name], "counts": [[messages, 0]],
@@ -31,12 +31,12 @@ pub(super) fn contents(queues: &[Value], activity: &Value) -> Value {
     json!({"brokers": brokers, "vhosts": ["/"], "groups": queues, "activity": [activity]})
 }
 
-pub(super) fn quiet(queues: &[Value]) -> Value {
+pub fn quiet(queues: &[Value]) -> Value {
     contents(queues, &json!({"boot": 1}))
 }
 
 /// The counters of a broker that has restarted.
-pub(super) fn after_boot(queues: &[Value], counters: &Value) -> Value {
+pub fn after_boot(queues: &[Value], counters: &Value) -> Value {
     contents(queues, &with(json!({"boot": 2}), counters))
 }
 

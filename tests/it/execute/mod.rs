@@ -2,7 +2,7 @@
 
 mod call_script;
 pub mod child_processes;
-mod comparison;
+pub mod comparison;
 mod comparison_after_shutdown;
 pub mod history;
 mod killed;

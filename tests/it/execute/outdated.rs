@@ -117,7 +117,11 @@ fn a_recovery_gives_up_no_broker_that_has_started_meanwhile() {
 fn a_migration_compares_the_old_release_too() {
     let world = leaving();
     let upgrade = || edit(&world, "statefulset.prodmq", |set| set["spec"]["replicas"] = json!(7));
-    let changed = agree_too_late(&world, &["migrate", "prodmq", "--chart", "builtin"], upgrade);
+    let changed = agree_too_late(
+        &world,
+        &["migrate", "prodmq", "--chart", "builtin", "--as", "prodmq-next"],
+        upgrade,
+    );
     assert_eq!(changed, "StatefulSet prodmq");
 }
 

@@ -22,7 +22,7 @@ fn json_contains_every_call_that_the_run_makes() {
         (installed(), &["restart", "prodmq"]),
         (installed(), &["credentials", "rotate", "prodmq"]),
         (installed(), &["credentials", "rotate", "prodmq", "--cookie"]),
-        (leaving(), &["migrate", "prodmq", "--chart", "builtin"]),
+        (leaving(), &["migrate", "prodmq", "--chart", "builtin", "--as", "prodmq-next"]),
         (one_volume_lost(), &["recover", "prodmq", "--strategy", "forget"]),
         (majority_lost(), &["recover", "prodmq", "--strategy", "khepri-standalone"]),
     ];

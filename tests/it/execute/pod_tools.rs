@@ -1,7 +1,7 @@
 //! Scripts for pods, in a real shell whose tools are missing, broken or not GNU's.
 
 use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::process::{Command, Output};
 
 /// Runs a script from `src`, with `replacement` in place of one tool.
@@ -72,4 +72,38 @@ fn a_time_limit_ends_the_whole_command_with_busybox() {
         within("0.2", "trap 'exit 0' TERM; (sleep 60; echo survived) & wait"),
         (Some(124), vec![])
     );
+}
+
+#[test]
+fn checks_whether_another_user_could_write_to_a_database() {
+    const SCRIPT: &str = "operations/chart_switch/probe/data_access.sh";
+
+    let volume = tempfile::tempdir().unwrap();
+    let root = volume.path().to_str().unwrap();
+    let database = format!("{root}/rabbit@q-0.q-headless");
+    fs::create_dir(&database).unwrap();
+    let group = fs::metadata(&database).unwrap().gid().to_string();
+
+    let chmod = |path: &str, mode| fs::set_permissions(path, Permissions::from_mode(mode)).unwrap();
+    let verdict = |pod: &str, user: &str, groups: &str| {
+        let output = shell(SCRIPT).args([root, pod, user, groups]).output().unwrap();
+        String::from_utf8(output.stdout).unwrap()
+    };
+
+    assert_eq!(verdict("q-0", "", ""), "missing\n");
+    let flags = format!("{database}-feature_flags");
+    fs::write(&flags, "[].").unwrap();
+    chmod(&flags, 0o666);
+
+    chmod(root, 0o777);
+    chmod(&database, 0o755);
+    assert_eq!(verdict("q-0", "", ""), "writable\n");
+    assert_eq!(verdict("q-1", "", ""), "missing\n");
+    assert_eq!(verdict("q-0", "54321", &group), format!("denied {database}\n"));
+
+    chmod(&database, 0o775);
+    assert_eq!(verdict("q-0", "54321", &group), "writable\n");
+    assert_eq!(verdict("q-0", "54321", "54321"), format!("denied {database}\n"));
+
+    assert!(!run(SCRIPT, &[root, "q-0", "", ""], "find", "exit 127").status.success());
 }

@@ -117,7 +117,7 @@ impl Family {
         })
     }
 
-    fn own_secret() -> Value {
+    pub fn own_secret() -> Value {
         let data = json!({"rabbitmq-password": base64(PASSWORD), "rabbitmq-erlang-cookie": base64(COOKIE)});
         let metadata =
             json!({"name": "prodmq", "annotations": {"meta.helm.sh/release-name": "prodmq"}});

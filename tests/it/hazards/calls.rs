@@ -16,6 +16,12 @@ pub(super) fn saves_evidence(call: &Call) -> bool {
     call.stdin.contains("evidence.json")
 }
 
+/// A chart switch tries the images and volumes before it asks, so that its plan has the results.
+pub(super) fn checks_switch(call: &Call) -> bool {
+    let reads_volume = call.stdin.contains("find_denied()");
+    reads_volume || call.fits("*-mqctl-reader-*") || call.is_lease_call()
+}
+
 pub(super) fn deploys(call: &Call) -> bool {
     call.program == "helm" && call.verb() == "upgrade"
 }

@@ -56,6 +56,9 @@ impl Row {
     }
 }
 
+pub(super) const SWITCH: &str = "migrate prodmq --chart builtin";
+pub(super) const SIDE_BY_SIDE: &str = "migrate prodmq --chart builtin --as prodmq-next";
+
 /// These never look at a release, have no profile yet, or run until Ctrl-C.
 const LEFT_OUT: [&str; 9] =
     ["chart", "completions", "connect", "explain", "help", "init", "man", "profile", "version"];
@@ -112,7 +115,8 @@ fn with_arguments() -> Vec<Row> {
         Row::new(Deploys, "rebuild prodmq"),
         Row::new(Deploys, "backup restore prodmq 2026-01-01T02-00-00Z")
             .given(backup::with_sound_archives),
-        Row::new(Deploys, "migrate prodmq --chart builtin").given(migrate::leaving),
+        Row::new(Deploys, SWITCH).given(migrate::in_place::on_bitnami),
+        Row::new(Deploys, SIDE_BY_SIDE).given(migrate::leaving),
         Row::new(Changes, "start prodmq").given(stopped),
         Row::new(Changes, "delete prodmq"),
         Row::new(Changes, "delete prodmq --purge"),

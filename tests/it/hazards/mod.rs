@@ -55,7 +55,9 @@ fn without_a_hazard_each_command_does_its_work_only_with_consent() {
     let mut violations = Vec::new();
     for row in commands::all() {
         let unconfirmed = row.run(&row.world(), &[]);
-        if unconfirmed.changes().iter().any(|call| !calls::saves_evidence(call)) {
+        let is_switch = row.args.join(" ") == commands::SWITCH;
+        let is_harmless = if is_switch { calls::checks_switch } else { calls::saves_evidence };
+        if !unconfirmed.changes().into_iter().all(is_harmless) {
             violations.push(format!("it changes something without consent\n{unconfirmed}"));
         }
 

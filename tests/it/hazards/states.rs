@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use stand_in::Call;
 
 use super::calls;
+use super::commands::SIDE_BY_SIDE;
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
 use crate::lifecycle::restart::{QUEUES, answer, queue};
@@ -63,7 +64,12 @@ pub(super) fn no_volumes() -> Hazard {
             set["spec"]["template"]["spec"]["volumes"] = json!([{"name": "data", "emptyDir": {}}]);
         });
     };
-    Hazard { cause, is_harmful: replaces_pods, exempt: &["start", "migrate"], ..Hazard::default() }
+    Hazard {
+        cause,
+        is_harmful: replaces_pods,
+        exempt: &["start", SIDE_BY_SIDE],
+        ..Hazard::default()
+    }
 }
 
 pub(super) fn ephemeral_volumes() -> Hazard {
@@ -123,7 +129,7 @@ pub(super) fn profile_with_another_version_and_storage() -> Hazard {
         cause: |world| add_to_profile(world, "version: 4.3.99\nstorage: {size: 20Gi}\n"),
         is_harmful: |call| call.stdin.contains("4.3.99") || call.line().contains("20Gi"),
         yields_to_release_name: false,
-        exempt: &["install", "upgrade", "scale", "rebuild", "backup restore", "migrate"],
+        exempt: &["install", "upgrade", "scale", "rebuild", "backup restore", SIDE_BY_SIDE],
         ..Hazard::default()
     }
 }
@@ -166,7 +172,7 @@ pub(super) fn unfinished_restore() -> Hazard {
     Hazard {
         cause,
         is_harmful: |call| calls::changes_set(call) || replaces_pods(call),
-        exempt: &["migrate"],
+        exempt: &[SIDE_BY_SIDE],
         ..Hazard::default()
     }
 }

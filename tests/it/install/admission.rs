@@ -1,7 +1,7 @@
 //! API server errors that mqctl catches before creating anything: invalid values, policies and
 //! quotas.
 
-use crate::charts::external::speak;
+use crate::charts::external::{release, speak};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
 use crate::plan::lint::rendered;
@@ -142,7 +142,12 @@ fn prints_the_address_of_the_enabled_listener() {
 
 #[test]
 fn rejects_a_migration_without_a_plain_listener() {
-    let run = with_tls().run(&["migrate", "prodmq", "--chart", "builtin", "--yes"]).assert_exit(78);
+    let world = with_tls();
+    world.object("release", &release("16.0.16"));
+
+    let run = world
+        .run(&["migrate", "prodmq", "--chart", "builtin", "--as", "prodmq-next", "--yes"])
+        .assert_exit(78);
     run.assert_unchanged();
     assert!(
         run.stderr.contains(

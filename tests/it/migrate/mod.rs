@@ -1,8 +1,11 @@
 //! `mqctl migrate`: the plan, moving messages, blockers and retiring the old release.
 
+mod consumers;
+pub mod in_place;
 mod queues;
 mod rejected;
 mod resume;
+mod services;
 mod settings;
 mod without_profile;
 
@@ -16,7 +19,8 @@ use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 use crate::lifecycle::restart::counted;
 
-pub const MOVE: [&str; 5] = ["migrate", "prodmq", "--chart", "builtin", "--yes"];
+pub const MOVE: [&str; 7] =
+    ["migrate", "prodmq", "--chart", "builtin", "--as", "prodmq-next", "--yes"];
 pub const RETIRE: [&str; 4] = ["migrate", "prodmq", "--retire", "--yes"];
 const NEW_PODS: [&str; 3] = ["prodmq-next-0", "prodmq-next-1", "prodmq-next-2"];
 pub const QUEUES: [(&str, &str); 2] = [("orders", "quorum"), ("bills", "classic")];
@@ -50,6 +54,14 @@ pub fn emptied() -> Value {
 pub fn with_clients(mut inventory: Value, count: usize) -> Value {
     let client = |n| json!({"host": format!("10.1.2.{n}"), "port": 4711, "user": "shop"});
     inventory["clients"] = (1..=count).map(client).collect();
+    inventory
+}
+
+/// `counts` is the number of consumers for each queue, including its shovel.
+fn with_consumers(mut inventory: Value, counts: [usize; 2]) -> Value {
+    for (position, count) in counts.into_iter().enumerate() {
+        inventory["queues"][position]["counts"]["consumers"] = count.into();
+    }
     inventory
 }
 
@@ -102,10 +114,15 @@ pub fn to_be_left(world: &World) {
     world.object("prodmq-next.free", &inventory(&QUEUES, &[6000, 4000]));
 }
 
-/// All messages have been moved, but clients are still connected to the old cluster.
+/// The migration has begun and the consumers have moved, but publishers still use the old cluster.
 pub fn with_a_client() -> World {
     let world = leaving();
     world.object("inventory.prodmq", &with_clients(inventory(&QUEUES, &[6000, 4000]), 7));
+    world.run(&MOVE).assert_exit(75);
+
+    let filled = with_shovels(inventory(&QUEUES, &[6000, 4000]));
+    world.object("inventory.prodmq-next", &with_consumers(inventory(&QUEUES, &[0, 0]), [1, 1]));
+    world.object("prodmq-next.moved", &with_consumers(filled, [1, 1]));
     world.object("prodmq.moved", &with_clients(inventory(&QUEUES, &[0, 0]), 7));
     world
 }
@@ -143,10 +160,12 @@ fn said(run: &Transcript) -> String {
 #[test]
 fn plan_explains_the_reason_and_the_message_transfer() {
     let world = leaving();
-    let run = world.run(&["migrate", "prodmq", "--chart", "builtin", "--dry-run"]).assert_exit(0);
+    let run = world
+        .run(&["migrate", "prodmq", "--chart", "builtin", "--as", "prodmq-next", "--dry-run"])
+        .assert_exit(0);
     run.assert_unchanged();
     assert_snapshot!(said(&run), @"
-    $ mqctl migrate prodmq --chart builtin --dry-run   [exit 0]
+    $ mqctl migrate prodmq --chart builtin --as prodmq-next --dry-run   [exit 0]
     test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
@@ -161,9 +180,9 @@ fn plan_explains_the_reason_and_the_message_transfer() {
       ·  Move the messages                            waits up to 10m, then compares the counts
       -  Delete the shovels                           and their user, once all clients have left prodmq
 
-      Side by side   the new chart can't reuse the volumes from prodmq: data directory (volume root) would become mnesia, user id 1001 would become 999
+      Side by side   prodmq-next gets its own volumes and address, while prodmq keeps running
       Cost           3 extra brokers until prodmq is retired, each with 8Gi of storage and up to 1Gi of memory
-      Clients        stay on prodmq until everything has moved; then point them to amqp://user@prodmq-next.rabbitmq.svc:5672, consumers first
+      Clients        point them to amqp://user@prodmq-next.rabbitmq.svc:5672, consumers first; until then, prodmq keeps serving them
       Rollback       prodmq runs until --retire and keeps its volumes (mqctl install prodmq), but moved messages exist only in prodmq-next
 
     Use -v to see all 14 steps.
@@ -176,7 +195,7 @@ fn moves_and_counts_all_messages() {
     let run = world.run(&MOVE).assert_exit(0);
     without_secrets(&run);
     assert_snapshot!(said(&run), @"
-    $ mqctl migrate prodmq --chart builtin --yes   [exit 0]
+    $ mqctl migrate prodmq --chart builtin --as prodmq-next --yes   [exit 0]
     All messages from prodmq are now in prodmq-next.
     Connect to amqp://user@prodmq-next.rabbitmq.svc:5672
     Next: mqctl migrate prodmq --retire
@@ -195,9 +214,9 @@ fn moves_and_counts_all_messages() {
       ·  Move the messages                            waits up to 10m, then compares the counts
       -  Delete the shovels                           and their user, once all clients have left prodmq
 
-      Side by side   the new chart can't reuse the volumes from prodmq: data directory (volume root) would become mnesia, user id 1001 would become 999
+      Side by side   prodmq-next gets its own volumes and address, while prodmq keeps running
       Cost           3 extra brokers until prodmq is retired, each with 8Gi of storage and up to 1Gi of memory
-      Clients        stay on prodmq until everything has moved; then point them to amqp://user@prodmq-next.rabbitmq.svc:5672, consumers first
+      Clients        point them to amqp://user@prodmq-next.rabbitmq.svc:5672, consumers first; until then, prodmq keeps serving them
       Rollback       prodmq runs until --retire and keeps its volumes (mqctl install prodmq), but moved messages exist only in prodmq-next
 
     Use -v to see all 14 steps.
@@ -261,7 +280,7 @@ fn moves_and_counts_all_messages() {
     let again = world.run(&MOVE).assert_exit(0);
     again.assert_unchanged();
     assert_snapshot!(said(&again), @"
-    $ mqctl migrate prodmq --chart builtin --yes   [exit 0]
+    $ mqctl migrate prodmq --chart builtin --as prodmq-next --yes   [exit 0]
     test / rabbitmq / prodmq-next     nothing to move: prodmq has no messages or clients. To retire it, run mqctl migrate prodmq --retire
     ");
 }
@@ -324,9 +343,9 @@ fn reports_queues_missing_in_the_new_cluster() {
       ·  Move the messages                            waits up to 10m, then compares the counts
       -  Delete the shovels                           and their user, once all clients have left prodmq
 
-      Side by side   the new chart can't reuse the volumes from prodmq: data directory (volume root) would become mnesia, user id 1001 would become 999
+      Side by side   prodmq-next gets its own volumes and address, while prodmq keeps running
       Cost           3 extra brokers until prodmq is retired, each with 8Gi of storage and up to 1Gi of memory
-      Clients        stay on prodmq until everything has moved; then point them to amqp://user@prodmq-next.rabbitmq.svc:5672, consumers first
+      Clients        point them to amqp://user@prodmq-next.rabbitmq.svc:5672, consumers first; until then, prodmq keeps serving them
       Rollback       prodmq runs until --retire and keeps its volumes (mqctl install prodmq), but moved messages exist only in prodmq-next
 
     Use -v to see all 14 steps.
@@ -368,7 +387,9 @@ fn warns_about_streams_and_transient_messages() {
     let mut old = inventory(&[("orders", "quorum"), ("audit", "stream")], &[3, 0]);
     (old["transientMessages"], old["otherLinks"]) = (json!(12), json!(1));
     world.object("inventory.prodmq", &old);
-    let run = world.run(&["migrate", "prodmq", "--chart", "builtin", "--dry-run"]).assert_exit(0);
+    let run = world
+        .run(&["migrate", "prodmq", "--chart", "builtin", "--as", "prodmq-next", "--dry-run"])
+        .assert_exit(0);
     assert_snapshot!(warnings(&run), @"
     warning: streams won't be moved: / audit. Let their consumers finish on prodmq, or republish the data to prodmq-next
     warning: 12 messages in transient or exclusive queues won't be moved
@@ -385,42 +406,28 @@ fn keeps_the_shovels_while_clients_are_connected() {
     assert_snapshot!(abbreviate(&run.stderr), @"
     test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
-      ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 7 clients
-      +  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
-      +  Create profiles/prodmq-next.yaml             safe to commit
-      +  Create Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
-      +  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
-      +  Install the Helm release                     1 StatefulSet, 2 Services, 4 other objects
-      +  Import definitions                           users, queues, policies and bindings from prodmq; saved to ~/home/.local/state/mqctl/prodmq/DATE.json
-      +  Create 2 shovels                             one per queue; a message only leaves prodmq once prodmq-next confirms it
+      ·  Count the messages    prodmq: 2 queues, 10,000 messages, 7 clients
+      +  Create 2 shovels      one per queue; a message only leaves prodmq once prodmq-next confirms it
            The shovels will log in to prodmq as mqctl-migrate, which can only read queues
-      ·  Move the messages                            waits up to 10m, then compares the counts
-      -  Delete the shovels                           and their user, once all clients have left prodmq
+      ·  Move the messages     waits up to 10m, then compares the counts
+      ~  Finish the migration  deletes any shovels, once all clients have left prodmq
 
-      Side by side   the new chart can't reuse the volumes from prodmq: data directory (volume root) would become mnesia, user id 1001 would become 999
+      Side by side   prodmq-next gets its own volumes and address, while prodmq keeps running
       Cost           3 extra brokers until prodmq is retired, each with 8Gi of storage and up to 1Gi of memory
-      Clients        stay on prodmq until everything has moved; then point them to amqp://user@prodmq-next.rabbitmq.svc:5672, consumers first
+      Clients        point them to amqp://user@prodmq-next.rabbitmq.svc:5672, consumers first; until then, prodmq keeps serving them
       Rollback       prodmq runs until --retire and keeps its volumes (mqctl install prodmq), but moved messages exist only in prodmq-next
 
-    Use -v to see all 14 steps.
-
-       0.0s before: prodmq has 2 queues with 10,000 messages, prodmq-next has 0 queues with 0 messages
+       0.0s before: prodmq has 2 queues with 10,000 messages, prodmq-next has 2 queues with 0 messages
        0.0s Counted the messages
-       0.0s Wrote profiles/.gitignore
-       0.0s Created profiles/prodmq-next.yaml
-       0.0s Created Secret prodmq-next-mqctl-credentials
-       0.0s Wrote prodmq-next.secrets.yaml
-       0.0s Installed the Helm release
-       0.0s 3 brokers are ready
-       0.0s The cluster is healthy, and `user` can log in
-       0.0s The release matches the profile
-       0.0s Imported and verified the definitions
        0.0s Created 2 shovels
        0.0s 0 messages left out of 10,000
        0.0s now: prodmq has 2 queues with 0 messages, prodmq-next has 2 queues with 10,000 messages
        0.0s prodmq has no messages left
-    error: could not delete the shovels: all messages from `prodmq` are in `prodmq-next`, but 7 clients are still connected to `prodmq`: 10.1.2.1:4711 (user shop), 10.1.2.2:4711 (user shop), 10.1.2.3:4711 (user shop), 10.1.2.4:4711 (user shop), 10.1.2.5:4711 (user shop), …; the shovels will keep moving new messages
-    hint: point the clients to amqp://user@prodmq-next.rabbitmq.svc:5672, then run the same command again
+    error: could not finish the migration: 7 clients are still connected to `prodmq`: 10.1.2.1:4711 (user shop), 10.1.2.2:4711 (user shop), 10.1.2.3:4711 (user shop), 10.1.2.4:4711 (user shop), 10.1.2.5:4711 (user shop), …
+      `prodmq` keeps serving its consumers, and has 0 messages. Shovels keep forwarding 2 queues to `prodmq-next`.
+    hint: point the clients to amqp://user@prodmq-next.rabbitmq.svc:5672, consumers first
+    hint: mqctl migrate prodmq
+          # after each move, so that the messages follow
     see: mqctl explain MIGRATION
     ");
     let refused = world.run(&RETIRE).assert_exit(78);
@@ -463,9 +470,9 @@ fn stops_waiting_for_messages_at_the_timeout() {
       ·  Move the messages                            waits up to 1s, then compares the counts
       -  Delete the shovels                           and their user, once all clients have left prodmq
 
-      Side by side   the new chart can't reuse the volumes from prodmq: data directory (volume root) would become mnesia, user id 1001 would become 999
+      Side by side   prodmq-next gets its own volumes and address, while prodmq keeps running
       Cost           3 extra brokers until prodmq is retired, each with 8Gi of storage and up to 1Gi of memory
-      Clients        stay on prodmq until everything has moved; then point them to amqp://user@prodmq-next.rabbitmq.svc:5672, consumers first
+      Clients        point them to amqp://user@prodmq-next.rabbitmq.svc:5672, consumers first; until then, prodmq keeps serving them
       Rollback       prodmq runs until --retire and keeps its volumes (mqctl install prodmq), but moved messages exist only in prodmq-next
 
     Use -v to see all 14 steps.

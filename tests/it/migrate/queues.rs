@@ -132,19 +132,19 @@ fn rejects_queue_types_that_the_new_release_cannot_have() {
     ];
     runs.iter().for_each(Transcript::assert_unchanged);
     assert_snapshot!(runs.map(|run| run.output()).join("\n"), @"
-    $ mqctl migrate prodmq --chart builtin --yes   [exit 78]
+    $ mqctl migrate prodmq --chart builtin --as prodmq-next --yes   [exit 78]
     error: RabbitMQ 4 does not support mirrored queues, but these policies enable mirroring: / mirror; nothing was changed
     hint: add --queues quorum to convert the mirrored queues
 
-    $ mqctl migrate prodmq --chart builtin --yes --queues quorum --image-tag 3.10.8-management   [exit 78]
+    $ mqctl migrate prodmq --chart builtin --as prodmq-next --yes --queues quorum --image-tag 3.10.8-management   [exit 78]
     error: --queues quorum requires RabbitMQ 3.12 or later, but `prodmq-next` uses 3.10.8-management; nothing was changed
     hint: choose a newer version with --image-tag 4.3.8-management
 
-    $ mqctl migrate prodmq --chart builtin --yes --queues quorum   [exit 78]
+    $ mqctl migrate prodmq --chart builtin --as prodmq-next --yes --queues quorum   [exit 78]
     error: these queues already exist in `prodmq-next` as classic queues: / bills; nothing was changed
     hint: omit --queues, since a queue's type can't be changed
 
-    $ mqctl migrate prodmq --chart builtin --yes --image-tag 4.0.5-management   [exit 64]
+    $ mqctl migrate prodmq --chart builtin --as prodmq-next --yes --image-tag 4.0.5-management   [exit 64]
     error: `profiles/prodmq-next.yaml` uses image tag 4.3.8-management, not 4.0.5-management; nothing was changed
     hint: change the profile, or omit --image-tag
     ");

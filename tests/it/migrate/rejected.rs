@@ -1,9 +1,8 @@
 //! Migrations that are rejected or unnecessary.
 
 use insta::assert_snapshot;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::charts::external::{release, speak};
 use crate::harness::objects;
 use crate::harness::world::World;
 use crate::migrate::{MOVE, QUEUES, RETIRE, emptied, inventory, leaving, moved, with_a_client};
@@ -18,7 +17,7 @@ fn rejects_retiring_without_a_completed_migration() {
     assert_snapshot!(refused(&leaving()), @"
     $ mqctl migrate prodmq --retire --yes   [exit 78]
     error: cannot retire `prodmq` because it has not been migrated; nothing was changed
-    hint: mqctl migrate prodmq --chart builtin
+    hint: mqctl migrate prodmq --chart builtin --as prodmq-next
           # migrate it first
     ");
     let world = moved();
@@ -101,43 +100,6 @@ fn needs_consent_to_delete_uncounted_messages() {
 }
 
 #[test]
-fn keeps_volumes_if_the_new_chart_can_use_them() {
-    let world = leaving();
-    std::fs::remove_file(world.path("work/charts")).unwrap();
-    speak(&world, "cloudpirates", "");
-    world.object("release", &release("0.21.18"));
-    let run = world.run(&MOVE).assert_exit(0);
-    run.assert_unchanged();
-    assert_snapshot!(run.stdout, @r#"
-    builtin 1.1.0 can reuse the volumes of prodmq (cloudpirates rabbitmq-0.21.18); nothing was changed
-      ✓ node                 rabbit@prodmq-0.prodmq-headless
-      ✓ volume claim         data-prodmq-0
-      ✓ data directory       mnesia
-      ✓ user id              999
-    To switch charts in place, without moving messages:
-      1  mqctl delete prodmq
-         # keeps the volumes and the Secret; disconnects all clients
-      2  In profiles/prodmq.yaml, replace `chart` and the old chart's `values` with:
-         chart: builtin
-         values: {"defaultQueueType":"classic"}
-      3  mqctl install prodmq
-         # reuses the volumes; in-cluster clients can reconnect at the same address
-    The brokers will be down between steps 1 and 3. To roll back, repeat the steps with the old `chart` and `values`.
-    To migrate without downtime, rerun this command with --as prodmq-next
-    "#);
-    let fit = world.run(&[&MOVE[..], &["-o", "json"]].concat()).assert_exit(0).json();
-    assert_eq!((&fit["kind"], &fit["inPlace"]), (&json!("InPlaceMigration"), &json!(true)));
-    assert_eq!(
-        fit["profile"],
-        json!({"chart": "builtin", "values": {"defaultQueueType": "classic"}})
-    );
-    let beside = world
-        .run(&["migrate", "prodmq", "--chart", "builtin", "--as", "prodmq-next", "--dry-run"])
-        .assert_exit(0);
-    assert!(beside.stdout.contains("profiles/prodmq-next.yaml"), "{beside}");
-}
-
-#[test]
 fn rejects_impossible_migrations() {
     let world = leaving();
     let refused = |code: i32, args: &[&str]| {
@@ -174,7 +136,7 @@ fn rejects_impossible_migrations() {
     );
     let file = world.path("work/profiles/prodmq-next.secrets.yaml");
     std::fs::set_permissions(file, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
-    assert_snapshot!(refused(78, &["--chart", "builtin"]), @"
+    assert_snapshot!(refused(78, &["--chart", "builtin", "--as", "prodmq-next"]), @"
     error: the Erlang cookie for `prodmq-next` does not match the old release's; nothing was changed
     hint: move profiles/prodmq-next.secrets.yaml aside, and mqctl will recreate it with the old credentials
     ");

@@ -187,7 +187,17 @@ fn resumes_a_killed_retirement() {
 #[test]
 fn json_plan_contains_reason_and_impact() {
     let plan = leaving()
-        .run(&["migrate", "prodmq", "--chart", "builtin", "--dry-run", "-o", "json"])
+        .run(&[
+            "migrate",
+            "prodmq",
+            "--chart",
+            "builtin",
+            "--as",
+            "prodmq-next",
+            "--dry-run",
+            "-o",
+            "json",
+        ])
         .assert_exit(0)
         .json();
     let told = plan["explanations"].as_array().unwrap();

@@ -21,7 +21,7 @@ fn leaving(family: &str, version: &str, values: &str) -> World {
 fn translated(world: &World) -> String {
     store(world, "certificate", "root -1 90 subjectAltName=DNS:prodmq-next.rabbitmq.svc");
     world.respond("helm upgrade * --history-max *", 1, "", "Error: stop here");
-    let run = world.run(&[&MOVE[..], &["--as", "prodmq-next"]].concat());
+    let run = world.run(&MOVE);
     let profile = std::fs::read_to_string(world.path("work/profiles/prodmq-next.yaml"));
     let profile = profile.unwrap_or_else(|_| panic!("{run}"));
     let values = profile

@@ -49,7 +49,7 @@ fn takes_the_settings_and_the_password_from_the_cluster() {
 
       Side by side   prodmq has no profile, so mqctl won't reuse its volumes
       Cost           3 extra brokers until prodmq is retired, each with 8Gi of storage and up to 3Gi of memory
-      Clients        stay on prodmq until everything has moved; then point them to amqp://user@prodmq-next.rabbitmq.svc:5672, consumers first
+      Clients        point them to amqp://user@prodmq-next.rabbitmq.svc:5672, consumers first; until then, prodmq keeps serving them
       Rollback       prodmq runs until --retire and keeps its volumes (mqctl --namespace rabbitmq start prodmq), but moved messages exist only in prodmq-next
 
     warning: not carried over: the sidecars `metrics`
@@ -62,6 +62,20 @@ fn takes_the_settings_and_the_password_from_the_cluster() {
     let secrets = read(&world, "prodmq-next.secrets.yaml");
     assert!(secrets.contains(COOKIE) && secrets.contains(PASSWORD));
     world.run(&["migrate", "prodmq", "--yes"]).assert_exit(0).assert_unchanged();
+}
+
+#[test]
+fn says_that_a_profile_allows_bitnami_to_switch_in_place() {
+    let world = written_by_hand();
+    change(&world, "statefulset.prodmq", |set| {
+        set["metadata"]["annotations"]["meta.helm.sh/release-name"] = json!("prodmq");
+        set["metadata"]["labels"]["helm.sh/chart"] = json!("rabbitmq-16.0.16");
+        set["spec"]["template"]["spec"]["containers"][1]["volumeMounts"] =
+            json!([{"name": "data", "mountPath": "/opt/bitnami/rabbitmq/.rabbitmq/mnesia"}]);
+    });
+
+    let plan = world.run(&["migrate", "prodmq", "--chart", "builtin", "--dry-run"]).assert_exit(0);
+    assert!(plan.stdout.contains("init prodmq"), "{plan}");
 }
 
 #[test]
@@ -143,7 +157,7 @@ fn refuses_if_the_old_service_would_select_the_new_pods() {
 fn converts_queues_within_the_builtin_chart() {
     let world = World::installed();
     to_be_left(&world);
-    assert_snapshot!(world.run(&MOVE).assert_exit(64).stderr, @"
+    assert_snapshot!(world.run(&MOVE[..4]).assert_exit(64).stderr, @"
     error: `prodmq` already uses this chart: builtin 1.1.0; nothing was changed
     hint: to change its settings, edit the profile and run:
           mqctl upgrade prodmq
@@ -154,5 +168,5 @@ fn converts_queues_within_the_builtin_chart() {
     let options = ["--as", "prodmq-next", "--queues", "quorum", "--dry-run"];
     let plan = world.run(&[&MOVE[..4], &options].concat()).assert_exit(0);
     assert!(plan.stdout.contains("1 queue will be converted from classic to quorum"), "{plan}");
-    world.run(&[&MOVE[..], &options[..2]].concat()).assert_exit(0);
+    world.run(&MOVE).assert_exit(0);
 }

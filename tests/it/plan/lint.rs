@@ -16,6 +16,7 @@ use crate::harness::world::{PROFILE, World};
 pub fn rendered(family: &str) -> Value {
     let text = match family {
         "builtin" => include_str!("../rendered/builtin.json"),
+        "switched" => include_str!("../rendered/switched.json"),
         "stable" => include_str!("../rendered/stable.json"),
         _ => include_str!("../rendered/bitnami.json"),
     };
@@ -600,4 +601,11 @@ fn an_offline_check_runs_the_rules() {
     world.respond("helm template *", 1, "", "Error: repo bitnami not found");
     let run = world.run(&CHECK).assert_exit(0);
     assert!(run.stderr.contains(ARCHIVED) && run.stderr.contains("could not check"), "{run}");
+}
+
+#[test]
+fn built_in_chart_closes_internal_ports_without_a_new_address() {
+    let risks = changed("Service", |service| service["spec"]["type"] = "LoadBalancer".into());
+    let (_, fix) = risks.iter().find(|(code, _)| *code == ErrorCode::DistOpen).unwrap();
+    assert!(fix.contains("remove these ports from `values.service`"), "{fix}");
 }

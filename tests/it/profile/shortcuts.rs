@@ -69,9 +69,9 @@ fn passes_shortcuts_to_each_chart_family() {
 #[test]
 fn names_the_values_for_an_unsupported_shortcut() {
     assert_snapshot!(errors(&(chart("bitnami", "16.0.16") + "version: 4.0.5\ntls: {secret: a}\n")), @"
-    warning: `image.repository`: this chart runs programs from /opt/bitnami, which this image doesn't have; use an image from the chart's vendor
+    warning: `image.repository`: this chart runs programs from /opt/bitnami, which this image doesn't have; use an image from the chart's vendor, or switch charts with `mqctl migrate`
     error: profiles/prodmq.yaml has 2 errors
-      4:1   `version`   mqctl doesn't know this chart's image tags; set `image.repository` and `image.tag` instead
+      4:1   `version`   mqctl doesn't know this chart's image tags; set `image.repository` and `image.tag` instead, or switch to the official image with `mqctl migrate`
       5:1   `tls`       not supported for this chart; under `values:`, add `auth: {tls: {enabled: true, existingSecret: NAME}}`
     hint: mqctl profile schema
           # a JSON Schema for your editor

@@ -328,7 +328,12 @@ fn rejects_settings_that_close_chart_ports() {
             json!("management.tcp.port = 15673"),
             "management.tcp.port",
         ),
-        ("builtin", &["configuration"], json!("prometheus.tcp.port = 9419"), "prometheus.tcp.port"),
+        (
+            "builtin",
+            &["advancedConfiguration"],
+            json!("[{rabbitmq_prometheus, [{tcp_config, [{port, 9419}]}]}]."),
+            "tcp_config",
+        ),
         (
             "builtin",
             &["configuration"],

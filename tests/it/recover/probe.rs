@@ -134,3 +134,21 @@ fn not_given_up(node: &str, elsewhere: &str, why: &str) {
     let words = run.output();
     assert!(words.contains(why) && !words.contains("recommended"), "{run}");
 }
+
+#[test]
+fn ignores_a_cookie_that_an_earlier_chart_left_on_the_volume() {
+    let volume = tempfile::tempdir().unwrap();
+    let cookie = volume.path().join(".erlang.cookie");
+    fs::write(&cookie, "outdated").unwrap();
+    fs::set_permissions(cookie, Permissions::from_mode(0o660)).unwrap();
+
+    // In a helper pod, the image's home directory is the volume.
+    let finds_cookie = |home: &str| {
+        let script = format!("pod=q-0\nplace=$HOME\nvolume=$HOME\nhome={home}\nvm=no\n{PROBE}");
+        let mut sh = Command::new("sh");
+        sh.args(["-c", &script]).env("HOME", volume.path());
+        String::from_utf8(sh.output().unwrap().stdout).unwrap().contains("@@ cookie-mode\n660")
+    };
+    assert!(finds_cookie(""));
+    assert!(!finds_cookie("/mqctl/home"));
+}

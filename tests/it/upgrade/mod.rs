@@ -4,6 +4,7 @@ pub mod compatibility;
 pub mod helm_records;
 mod hooks;
 mod imported_release;
+mod leave_bitnami;
 mod old_mounts;
 mod pacing;
 mod pending;

@@ -4,7 +4,7 @@
 # messages in their classic queues. It's safe to start once the cluster has forgotten it.
 set -eu
 scripts=/mqctl/scripts
-base=/var/lib/rabbitmq/mnesia
+base=${RABBITMQ_MNESIA_BASE:-/var/lib/rabbitmq/mnesia}
 refused=/tmp/peer-check-refused
 
 # A shell running as PID 1 ignores SIGTERM unless it sets a trap.

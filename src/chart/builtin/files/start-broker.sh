@@ -3,7 +3,7 @@
 # The last part of the start gate: it runs COMMAND unless the broker would start from empty or stale data.
 # This can't be an init container. Those are skipped when a container restarts, and a service mesh may block their traffic.
 set -eu
-volume=/var/lib/rabbitmq
+volume=${MQCTL_VOLUME:-/var/lib/rabbitmq}
 base=${RABBITMQ_MNESIA_BASE:-$volume/mnesia}
 dir=${RABBITMQ_MNESIA_DIR:-$base/$RABBITMQ_NODENAME}
 gate=/tmp/gate # exists while the broker is at the gate; `mqctl recover` writes `open` to it
@@ -49,7 +49,14 @@ wait_until_safe() {
   rm "$gate" 2>/dev/null || exit 143
 }
 
+# Some container runtimes default to 1024, and every connection needs a file descriptor.
+# shellcheck disable=SC3045 # dash, bash and BusyBox all support these options
+raise_open_files_limit() {
+  if [ "$(ulimit -Sn)" -lt 65536 ]; then ulimit -Sn 65536 || ulimit -Sn "$(ulimit -Hn)" || true; fi 2>/dev/null
+}
+
 rm -f "$gate"
 if [ ! -d "$dir/msg_stores" ] && [ ! -e "$dir/rabbit_serial" ]; then require_no_other_database; fi
 if uses_mnesia && [ ! -e "$dir/force_load" ]; then wait_until_safe; fi
+raise_open_files_limit
 exec "$@"

@@ -15,7 +15,7 @@
 
 {{/* A StatefulSet's name plus an 11-character hash must fit in a 63-character label. Erlang limits node names to 255 characters. */}}
 {{- define "mqctl-rabbitmq.checks.name" -}}
-{{- $name := .Release.Name -}}
+{{- $name := include "mqctl-rabbitmq.fullname" . -}}
 {{- if not (regexMatch "^[a-z]([-a-z0-9]*[a-z0-9])?$" $name) -}}
 {{- fail (printf "release name `%s` is not a valid Service name: it must start with a letter and contain only lowercase letters, digits and hyphens" $name) -}}
 {{- end -}}

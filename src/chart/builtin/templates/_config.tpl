@@ -67,7 +67,7 @@ on their first. */}}
 {{- define "mqctl-rabbitmq.config.cluster" -}}
 cluster_formation.peer_discovery_backend = classic_config
 {{- range $i := until (int .Values.replicas) }}
-cluster_formation.classic_config.nodes.{{ add $i 1 }} = rabbit@{{ $.Release.Name }}-{{ $i }}.{{ include "mqctl-rabbitmq.nodeDomain" $ }}
+cluster_formation.classic_config.nodes.{{ add $i 1 }} = rabbit@{{ include "mqctl-rabbitmq.fullname" $ }}-{{ $i }}.{{ include "mqctl-rabbitmq.nodeDomain" $ }}
 {{- end }}
 cluster_formation.target_cluster_size_hint = {{ int .Values.replicas }}
 {{- if ge (int .Values.replicas) 3 }}

@@ -1,4 +1,8 @@
-{{/* All objects are named RELEASE or RELEASE-something, without the chart name. */}}
+{{/* The name of the client Service and most other objects. Apart from the headless Service, objects with a suffix are always named
+RELEASE-something. */}}
+{{- define "mqctl-rabbitmq.fullname" -}}
+{{ .Values.fullnameOverride | default .Release.Name }}
+{{- end }}
 
 {{/* Labels for the release's objects. An image tag can include a digest, which isn't valid in a label value. */}}
 {{- define "mqctl-rabbitmq.labels" -}}

@@ -1,8 +1,8 @@
-{{/* The client Service's ports as YAML (`NAME: PORT`). The NetworkPolicy, routes and test use this to stay in sync with the plugin
+{{/* The brokers' client ports as YAML (`NAME: PORT`). The NetworkPolicy, routes and test use this to stay in sync with the plugin
 and TLS settings. */}}
-{{- define "mqctl-rabbitmq.servicePorts" -}}
-{{- range include "mqctl-rabbitmq.clientPorts" . | fromYamlArray }}
-{{ .name }}: {{ .port }}
+{{- define "mqctl-rabbitmq.brokerPorts" -}}
+{{- range include "mqctl-rabbitmq.defaultClientPorts" . | fromYamlArray }}
+{{ .name }}: {{ if eq .name "prometheus" }}{{ include "mqctl-rabbitmq.metricsPort" $ }}{{ else }}{{ .port }}{{ end }}
 {{- end }}
 {{- end }}
 
@@ -10,7 +10,7 @@ and TLS settings. */}}
 ROOT MANAGEMENT_PATH. */}}
 {{- define "mqctl-rabbitmq.routes" -}}
 {{- $root := first . -}}
-{{- $ports := include "mqctl-rabbitmq.servicePorts" $root | fromYaml -}}
+{{- $ports := include "mqctl-rabbitmq.brokerPorts" $root | fromYaml -}}
 {{- $routes := dict (last .) (get $ports "management" | default (get $ports "management-tls")) -}}
 {{- range $protocol := list "stomp" "mqtt" -}}
 {{- with get $ports (print "web-" $protocol) | default (get $ports (print "web-" $protocol "-tls")) -}}
@@ -18,13 +18,16 @@ ROOT MANAGEMENT_PATH. */}}
 {{- $_ := set $routes (regexFind `/[^\s'"]*` $line | default "/ws") . -}}
 {{- end -}}
 {{- end -}}
-{{- toYaml $routes -}}
+{{- range $path, $port := $routes }}
+{{- $problem := printf "the route for %s needs port %d on the Service: add it to service.ports" $path (int $port) }}
+{{ quote $path }}: {{ include "mqctl-rabbitmq.clientPortFor" (list $root $port) | required $problem }}
+{{- end }}
 {{- end }}
 
 {{/* The metadata of an optional object. Argument: list ROOT NAME_SUFFIX VALUES_WITH_LABELS_AND_ANNOTATIONS. */}}
 {{- define "mqctl-rabbitmq.metadata" -}}
 metadata:
-  name: {{ (first .).Release.Name }}{{ index . 1 }}
+  name: {{ with index . 1 }}{{ (first $).Release.Name }}{{ . }}{{ else }}{{ include "mqctl-rabbitmq.fullname" (first .) }}{{ end }}
   labels:
     {{- merge (include "mqctl-rabbitmq.labels" (first .) | fromYaml) ((last .).labels | default dict) | toYaml | nindent 4 }}
   {{- with (last .).annotations }}

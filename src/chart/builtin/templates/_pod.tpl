@@ -1,5 +1,5 @@
 {{- define "mqctl-rabbitmq.pod" -}}
-serviceAccountName: {{ .Release.Name }}
+serviceAccountName: {{ with .Values.serviceAccount.name }}{{ quote . }}{{ else }}{{ include "mqctl-rabbitmq.fullname" . }}{{ end }}
 automountServiceAccountToken: false
 # A Service called `rabbitmq` would put RABBITMQ_… variables into the broker's environment.
 enableServiceLinks: false
@@ -89,7 +89,7 @@ volumes:
     - {name: MQCTL_PORTABLE_HOST, value: $(MQCTL_POD_NAME).{{ include "mqctl-rabbitmq.nodeDomain" . }}}
     {{- end }}
     {{- if (.Values.tls).betweenNodes }}
-    - {name: MQCTL_TLS_PEER_NAME, value: {{ .Release.Name }}.{{ .Release.Namespace }}.svc}
+    - {name: MQCTL_TLS_PEER_NAME, value: {{ include "mqctl-rabbitmq.fullname" . }}.{{ .Release.Namespace }}.svc}
     {{- end }}
   securityContext:
     {{- toYaml .Values.securityContext | nindent 4 }}
@@ -102,7 +102,7 @@ volumes:
     - {name: home, mountPath: /mqctl/home}
     - {name: scratch, mountPath: /tmp, subPath: tmp}
     # The gate doesn't need this, but it lets mqctl inspect a held pod's volume.
-    - {name: data, mountPath: /var/lib/rabbitmq, readOnly: true}
+    - {name: data, mountPath: {{ include "mqctl-rabbitmq.mountPath" . }}, readOnly: true}
 {{- end }}
 
 {{/* Separate from start-gate: a pod waiting here is already past the gate, so mqctl has to recreate it to hold it back. */}}
@@ -118,6 +118,7 @@ volumes:
     - {name: MQCTL_ERL_ARGS, value: +S 1:1 +sbwt none{{ include "mqctl-rabbitmq.distributionArguments" . }}}
     - {name: HOME, value: /mqctl/home}
     - {name: ERL_ZFLAGS, value: -args_file /mqctl/home/erl.args}
+    {{- with include "mqctl-rabbitmq.dataVariables" . }}{{ nindent 4 . }}{{ end }}
   securityContext:
     {{- toYaml .Values.securityContext | nindent 4 }}
   resources:
@@ -126,7 +127,7 @@ volumes:
     - {name: scripts, mountPath: /mqctl/scripts, readOnly: true}
     - {name: home, mountPath: /mqctl/home, readOnly: true}
     - {name: scratch, mountPath: /tmp, subPath: tmp}
-    - {name: data, mountPath: /var/lib/rabbitmq, readOnly: true}
+    - {name: data, mountPath: {{ include "mqctl-rabbitmq.mountPath" . }}, readOnly: true}
     {{- if (.Values.tls).betweenNodes }}
     - {name: tls, mountPath: /mqctl/tls, readOnly: true}
     {{- end }}
@@ -150,7 +151,7 @@ volumes:
     {{- if include "mqctl-rabbitmq.plainManagement" . }}
     - {name: management, containerPort: 15672}
     {{- end }}
-    - {name: prometheus, containerPort: 15692}
+    - {name: prometheus, containerPort: {{ include "mqctl-rabbitmq.metricsPort" . }}}
     - {name: epmd, containerPort: 4369}
     - {name: dist, containerPort: 25672}
     {{- range $name, $port := include "mqctl-rabbitmq.ports" . | fromYaml }}
@@ -180,7 +181,7 @@ volumes:
   resources:
     {{- include "mqctl-rabbitmq.resources" . | nindent 4 }}
   volumeMounts:
-    - {name: data, mountPath: /var/lib/rabbitmq}
+    - {name: data, mountPath: {{ include "mqctl-rabbitmq.mountPath" . }}}
     - {name: config, mountPath: /etc/rabbitmq, readOnly: true}
     - {name: config, mountPath: /etc/rabbitmq/conf.d, readOnly: true}
     - {name: scripts, mountPath: /mqctl/scripts, readOnly: true}
@@ -210,6 +211,7 @@ volumes:
 - {name: RABBITMQ_USE_LONGNAME, value: "true"}
 - {name: RABBITMQ_NODENAME, value: rabbit@$(MQCTL_POD_NAME).{{ include "mqctl-rabbitmq.nodeDomain" . }}}
 - {name: RABBITMQ_LOGS, value: "-"}
+{{- with include "mqctl-rabbitmq.dataVariables" . }}{{ nindent 0 . }}{{ end }}
 # Every CLI call starts its own VM next to the broker. One scheduler without busy waiting is enough.
 - {name: RABBITMQ_CTL_ERL_ARGS, value: +S 1:1 +sbwt none{{ include "mqctl-rabbitmq.cliTlsArguments" . }}}
 {{- $streams := empty .Values.stream.brokers | ternary "" "-config /mqctl/streams/$(MQCTL_POD_NAME) " }}
@@ -222,6 +224,20 @@ volumes:
 {{- with .Values.extraEnv }}
 {{ toYaml . }}
 {{- end }}
+{{- end }}
+
+{{/* Points the broker and the scripts to a volume from another chart. It has to stay at its old path, because RabbitMQ 3.10 stores that
+path with each quorum queue, and can't start the queue anywhere else. */}}
+{{- define "mqctl-rabbitmq.dataVariables" -}}
+{{- $path := include "mqctl-rabbitmq.mountPath" . -}}
+{{- if ne $path "/var/lib/rabbitmq" -}}
+- {name: MQCTL_VOLUME, value: {{ $path | quote }}}
+- {name: RABBITMQ_MNESIA_BASE, value: {{ hasSuffix "/lib/rabbitmq" $path | ternary (print $path "/mnesia") $path | quote }}}
+{{- end -}}
+{{- end }}
+
+{{- define "mqctl-rabbitmq.mountPath" -}}
+{{ .Values.storage.mountPath | default "/var/lib/rabbitmq" }}
 {{- end }}
 
 {{- define "mqctl-rabbitmq.volumes" -}}

@@ -37,6 +37,9 @@ can't go in ERL_ZFLAGS, because peer discovery also passes it to the VM it start
 {{- with regexFind `(?m)^[ \t]*((\w+\.)?listeners\.tcp\.\w+|(management|web_\w+)\.tcp\.port)` .Values.configuration -}}
 {{- fail (printf "tls.plainListeners is false, but `configuration` opens a non-TLS port: remove %s" (trim .)) -}}
 {{- end -}}
+{{- if and (include "mqctl-rabbitmq.clientPortFor" (list . 5672)) (not (include "mqctl-rabbitmq.clientPortFor" (list . 5671))) -}}
+{{- fail "tls.plainListeners is false, so clients need port 5671 on the Service: add it to service.ports" -}}
+{{- end -}}
 {{- if and (include "mqctl-rabbitmq.plainManagement" .) (ne .Values.service.type "ClusterIP") -}}
 {{- fail "tls.plainListeners is false, but the Service would expose the non-TLS port used by the Ingress or HTTPRoute: set service.type to ClusterIP" -}}
 {{- end -}}

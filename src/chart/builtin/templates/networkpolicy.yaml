@@ -1,14 +1,21 @@
 {{- with .Values.networkPolicy }}
 {{- if .enabled }}
-{{- $service := include "mqctl-rabbitmq.servicePorts" $ | fromYaml }}
-{{- $ports := omit $service "prometheus" "prometheus-tls" | values | concat .extraPorts }}
-{{- $metrics := pick $service "prometheus" "prometheus-tls" | values }}
+{{- $listeners := include "mqctl-rabbitmq.brokerPorts" $ | fromYaml }}
+{{- $ports := omit $listeners "prometheus" "prometheus-tls" | values | concat .extraPorts }}
+{{- $metrics := pick $listeners "prometheus" "prometheus-tls" | values }}
 {{- /* Clients can bypass the Service to reach a sidecar or a listener defined in `configuration`. */}}
 {{- range regexFindAll `(?m)^[ \t]*(\w+\.)?(listeners\.(tcp|ssl)\.\w+|(tcp|ssl)\.port)[ \t]*=[ \t]*\S*[0-9]` $.Values.configuration -1 }}
 {{- if contains "prometheus." . }}
 {{- $metrics = append $metrics (regexFind "[0-9]+$" .) }}
 {{- else }}
 {{- $ports = append $ports (regexFind "[0-9]+$" .) }}
+{{- end }}
+{{- end }}
+{{- /* Other charts put the clustering ports on the client Service too, but those stay closed to clients. */}}
+{{- range $.Values.service.ports }}
+{{- $target := .targetPort | default .port | toString }}
+{{- if not (has $target (concat (list 4369 25672) $metrics | toStrings)) }}
+{{- $ports = append $ports $target }}
 {{- end }}
 {{- end }}
 {{- range $.Values.sidecars }}
@@ -18,7 +25,7 @@
 {{- end }}
 {{- $public := .publicPorts }}
 {{- if $.Values.stream.brokers }}
-{{- $public = pick $service "stream" "streams" | values | concat $public }}
+{{- $public = pick $listeners "stream" "streams" | values | concat $public }}
 {{- end }}
 {{- $clients := .clients }}
 {{- if $clients }}

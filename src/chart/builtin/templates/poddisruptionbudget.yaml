@@ -2,7 +2,7 @@
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "mqctl-rabbitmq.fullname" . }}
   labels:
     {{- include "mqctl-rabbitmq.labels" . | nindent 4 }}
 spec:

@@ -20,7 +20,7 @@ spec:
           {{- range $path, $port := include "mqctl-rabbitmq.routes" (list $ .path) | fromYaml }}
           - path: {{ $path | quote }}
             pathType: Prefix
-            backend: {service: {name: {{ $.Release.Name }}, port: {number: {{ $port }}}}}
+            backend: {service: {name: {{ include "mqctl-rabbitmq.fullname" $ }}, port: {number: {{ $port }}}}}
           {{- end }}
       {{- with .host }}
       host: {{ . | quote }}
@@ -44,7 +44,7 @@ spec:
   rules:
     {{- range $path, $port := include "mqctl-rabbitmq.routes" (list $ .path) | fromYaml }}
     - matches: [{path: {type: PathPrefix, value: {{ $path | quote }}}}]
-      backendRefs: [{name: {{ $.Release.Name }}, port: {{ $port }}}]
+      backendRefs: [{name: {{ include "mqctl-rabbitmq.fullname" $ }}, port: {{ $port }}}]
     {{- end }}
 {{- end }}
 {{- end }}

@@ -1,7 +1,8 @@
+{{- if not .Values.serviceAccount.name -}}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "mqctl-rabbitmq.fullname" . }}
   labels:
     {{- include "mqctl-rabbitmq.labels" . | nindent 4 }}
   {{- with .Values.serviceAccount.annotations }}
@@ -9,3 +10,4 @@ metadata:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 automountServiceAccountToken: false
+{{- end }}

@@ -1,9 +1,13 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "mqctl-rabbitmq.fullname" . }}
   labels:
+    {{- with .Values.service.labels }}
+    {{- merge (include "mqctl-rabbitmq.labels" $ | fromYaml) . | toYaml | nindent 4 }}
+    {{- else }}
     {{- include "mqctl-rabbitmq.labels" . | nindent 4 }}
+    {{- end }}
   {{- with .Values.service.annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
@@ -12,6 +16,9 @@ spec:
   type: {{ .Values.service.type }}
   {{- with .Values.service.ipFamilyPolicy }}
   ipFamilyPolicy: {{ . }}
+  {{- end }}
+  {{- with .Values.service.spec }}
+  {{- toYaml . | nindent 2 }}
   {{- end }}
   selector:
     {{- include "mqctl-rabbitmq.selector" . | nindent 4 }}
@@ -22,12 +29,16 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-headless
+  name: {{ include "mqctl-rabbitmq.fullname" . }}-headless
   labels:
     {{- include "mqctl-rabbitmq.labels" . | nindent 4 }}
     {{- if .Values.serviceMonitor.enabled }}
     mqctl/metrics: "true"
     {{- end }}
+  {{- with .Values.service.headlessAnnotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
   clusterIP: None
   # Brokers use their pod's primary IP family, which can differ from the default family for Services.
@@ -36,12 +47,4 @@ spec:
   selector:
     {{- include "mqctl-rabbitmq.selector" . | nindent 4 }}
   ports:
-    - {name: epmd, port: 4369, targetPort: epmd}
-    - {name: dist, port: 25672, targetPort: dist}
-    {{- if include "mqctl-rabbitmq.plainListeners" . }}
-    - {name: amqp, port: 5672, targetPort: amqp}
-    {{- end }}
-    {{- if include "mqctl-rabbitmq.plainManagement" . }}
-    - {name: management, port: 15672, targetPort: management}
-    {{- end }}
-    - {name: prometheus, port: 15692, targetPort: prometheus}
+    {{- include "mqctl-rabbitmq.headlessPorts" . | trim | nindent 4 }}

@@ -1,7 +1,7 @@
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "mqctl-rabbitmq.fullname" . }}
   labels:
     {{- include "mqctl-rabbitmq.labels" . | nindent 4 }}
   {{- with .Values.annotations }}
@@ -9,7 +9,7 @@ metadata:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  serviceName: {{ .Release.Name }}-headless
+  serviceName: {{ include "mqctl-rabbitmq.fullname" . }}-headless
   replicas: {{ int .Values.replicas }}
   # After a full shutdown, brokers wait for each other, so they all have to start together. start-broker.sh makes that safe.
   podManagementPolicy: Parallel

@@ -1,7 +1,7 @@
 {{- /* Stream clients ask any broker for the leader's address and then connect to it, so each broker needs its own address. */}}
 {{- with .Values.stream.brokers }}
 {{- $stream := $.Values.stream }}
-{{- $ports := pick (include "mqctl-rabbitmq.servicePorts" $ | fromYaml) "stream" "streams" }}
+{{- $ports := pick (include "mqctl-rabbitmq.brokerPorts" $ | fromYaml) "stream" "streams" }}
 {{- if not $ports }}
 {{- fail "stream.brokers needs the stream plugin: add rabbitmq_stream to the plugins" }}
 {{- end }}

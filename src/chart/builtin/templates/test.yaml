@@ -1,12 +1,15 @@
 {{- $pod := include "mqctl-rabbitmq.pod" . | fromYaml }}
-{{- $ports := include "mqctl-rabbitmq.servicePorts" . | fromYaml }}
+{{- $ports := include "mqctl-rabbitmq.brokerPorts" . | fromYaml }}
+{{- $port := $ports.amqp | default $ports.amqps | toString }}
+{{- $labels := omit .Values.podLabels "app.kubernetes.io/instance" }}
+{{- range $key, $_ := .Values.selectorLabels }}{{ $labels = omit $labels $key }}{{ end }}
 apiVersion: v1
 kind: Pod
 metadata:
   name: {{ .Release.Name }}-test
   # With the brokers' labels, the Services, the disruption budget and mqctl would count this pod as a broker.
   labels:
-    {{- merge (dict "mqctl/client-of" .Release.Name) (omit .Values.podLabels "app.kubernetes.io/instance") | toYaml | nindent 4 }}
+    {{- merge (dict "mqctl/client-of" .Release.Name) $labels | toYaml | nindent 4 }}
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -18,10 +21,13 @@ spec:
       {{- pick (first $pod.containers) "image" "imagePullPolicy" "securityContext" | toYaml | nindent 6 }}
       command: [erl, +S, "1:1", +Q, "1024", -noshell, -eval, {{ .Files.Get "files/test.erl" | splitList "\nrun() ->" | last | quote }}, -extra]
       args:
-        - {{ $ports.amqp | default $ports.amqps | quote }}
-        - {{ .Release.Name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+        - {{ quote $port }}
+        {{- /* The test uses the same port for every host. */}}
+        {{- if eq (include "mqctl-rabbitmq.clientPortFor" (list . $port)) $port }}
+        - {{ include "mqctl-rabbitmq.fullname" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+        {{- end }}
         {{- range until (int .Values.replicas) }}
-        - {{ $.Release.Name }}-{{ . }}.{{ include "mqctl-rabbitmq.domain" $ }}
+        - {{ include "mqctl-rabbitmq.fullname" $ }}-{{ . }}.{{ include "mqctl-rabbitmq.domain" $ }}
         {{- end }}
       resources: {{ toJson .Values.extraContainerResources }}
       # Some admission policies require probes.

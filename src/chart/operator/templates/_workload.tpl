@@ -43,6 +43,17 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- if ne (toJson .Values.storage.accessModes) `["ReadWriteOnce"]` -}}
 {{- fail "storage.accessModes: the operator creates ReadWriteOnce volumes; remove this value" -}}
 {{- end -}}
+{{- $service := .Values.service -}}
+{{- $unsupported := dict
+  "fullnameOverride" .Values.fullnameOverride "selectorLabels" .Values.selectorLabels "serviceAccount.name" .Values.serviceAccount.name
+  "service.ports" $service.ports "service.labels" $service.labels "service.spec" $service.spec "service.headlessAnnotations" $service.headlessAnnotations
+  "storage.mountPath" (ne (include "mqctl-rabbitmq.mountPath" .) "/var/lib/rabbitmq")
+  "prometheus.tcp.port" (ne (include "mqctl-rabbitmq.metricsPort" .) "15692") -}}
+{{- range $path, $isSet := $unsupported -}}
+{{- if $isSet -}}
+{{- fail (printf "%s is only for `chart: builtin`: remove it" $path) -}}
+{{- end -}}
+{{- end -}}
 {{- $cluster := .Values.rabbitmqCluster | default dict -}}
 {{- if hasKey (dig "metadata" "labels" dict $cluster) "rabbitmq.com/pauseReconciliation" -}}
 {{- fail "rabbitmqCluster.metadata.labels: mqctl pauses and resumes the operator itself; remove rabbitmq.com/pauseReconciliation" -}}

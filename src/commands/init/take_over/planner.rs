@@ -4,6 +4,7 @@
 use anyhow::Result;
 
 use crate::commands::init::convert::differences::RenderComparison;
+use crate::diagnosis::frozen_image::FrozenImage;
 use crate::engine::{Plan, Step};
 use crate::live::state::ClusterState;
 use crate::operations::deploy::steps::secret_values;
@@ -13,7 +14,7 @@ use crate::operations::profile_file::create::{
 };
 use crate::profile::Release;
 use crate::system::secret::references::SecretValues;
-use crate::text::Text;
+use crate::text::{Text, text};
 
 pub(super) struct TakeOverInput<'a> {
     pub(super) files: ProfileFiles<'a>,
@@ -61,6 +62,12 @@ pub(super) fn take_over(input: TakeOverInput<'_>) -> Result<Plan> {
         )));
     }
     next_steps.push(written_line(profile, "upgrade"));
+
+    // An upgrade first would only cost these users a restart.
+    if let Some(frozen) = FrozenImage::of_profile(profile, &profile.image.tag) {
+        let way_out = frozen.way_out(profile, None);
+        next_steps.push(text!["Or leave Bitnami's frozen images right away: ", &way_out]);
+    }
 
     Ok(Plan {
         command: "init",

@@ -2,8 +2,16 @@
 
 use super::{Translator, keys, table};
 use crate::chart;
+use crate::profile::ports::METRICS_PORT;
 use crate::profile::remove;
-use crate::system::yaml;
+use crate::system::{conf, yaml};
+
+/// Values that tie a release to its own pods and volumes.
+const IDENTITY: [&str; 3] = ["fullnameOverride", "selectorLabels", "storage.mountPath"];
+
+/// Values that may claim the old Services' addresses, node ports or monitors.
+const OLD_SERVICES: [&str; 4] =
+    ["service.headlessAnnotations", "service.labels", "service.ports", "service.spec"];
 
 impl Translator<'_> {
     /// Carries all values over, except for those that two releases cannot share.
@@ -16,6 +24,15 @@ impl Translator<'_> {
             );
         }
         self.shared_certificate();
+
+        for path in IDENTITY {
+            self.take(path);
+        }
+        for path in OLD_SERVICES {
+            if self.take(path).is_some() {
+                self.leave_behind(path, "the new release gets its own Services");
+            }
+        }
 
         let excluded = [table::ADDRESS, table::POD_RULES, &["rabbitmqCluster"]].concat();
         for (path, value) in yaml::leaves("values", &self.rest) {
@@ -50,12 +67,54 @@ impl Translator<'_> {
     }
 
     pub(super) fn remove_operator_managed(&mut self) {
-        for path in ["serviceAccount.annotations", "storage.accessModes"] {
+        self.remove_metrics_port();
+
+        for path in ["serviceAccount.annotations", "serviceAccount.name", "storage.accessModes"] {
             let Some(values) = self.values.as_object_mut() else { return };
             if chart::find_in(values, &keys(path)).is_some() {
                 remove(values, &keys(path));
                 self.leave_behind(path, "the operator manages this");
             }
         }
+    }
+
+    fn remove_metrics_port(&mut self) {
+        let Some(text) = self.values["configuration"].as_str() else { return };
+        let is_kept = |line: &&str| conf::setting(line).is_none_or(|it| it.key != METRICS_PORT);
+
+        let kept: String = text.split_inclusive('\n').filter(is_kept).collect();
+        if kept != text {
+            self.values["configuration"] = kept.into();
+            self.leave_behind(METRICS_PORT, "the operator manages this");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use serde_json::{Value, json};
+
+    use crate::commands::migrate::translate::translate;
+    use crate::profile;
+
+    #[test]
+    fn a_new_release_does_not_inherit_names_or_addresses() {
+        let read = |file: &str, more: &str| {
+            profile::read(&format!("format: 1\nnamespace: mq\n{more}"), Path::new(file)).unwrap()
+        };
+        let old = r#"values:
+          fullnameOverride: shop-rabbitmq
+          selectorLabels: {app: rabbitmq, release: shop}
+          storage: {mountPath: /var/lib/rabbitmq/mnesia}
+          serviceAccount: {name: shared}
+          configuration: "prometheus.tcp.port = 9419\nheartbeat = 30"
+          service:
+            spec: {clusterIP: 10.0.0.7}
+            ports: [{name: amqp, port: 5672, nodePort: 30672}]"#;
+
+        let new = translate(&read("shop.yaml", old), &read("next.yaml", "chart: operator"));
+        assert_eq!(Value::Object(new.values), json!({"configuration": "heartbeat = 30"}));
     }
 }

@@ -15,6 +15,7 @@ use crate::system::yaml;
 
 mod configuration;
 mod embedded;
+pub(super) mod in_place;
 mod pod;
 mod table;
 mod tls;
@@ -40,8 +41,7 @@ pub struct Translation {
     pub loses_tls: bool,
 }
 
-/// Translates `old`'s values for `new`'s chart and release. If both are the same release, the chart
-/// is being switched in place.
+/// Translates `old`'s values for `new`'s chart and release.
 pub fn translate(old: &Profile, new: &Profile) -> Translation {
     let mut translator = Translator::new(old, new);
 
@@ -158,10 +158,6 @@ impl<'a> Translator<'a> {
         }
     }
 
-    fn is_in_place(&self) -> bool {
-        self.release == self.old.release.as_str()
-    }
-
     /// A value from the old profile, even if it has already been translated.
     fn old_value(&self, path: &str) -> &'a Value {
         chart::find_in(&self.old.values, &keys(path)).unwrap_or(&Value::Null)
@@ -220,7 +216,7 @@ impl<'a> Translator<'a> {
             }
         }
 
-        if !self.is_in_place() && self.old.definitions.is_some() {
+        if self.old.definitions.is_some() {
             self.leave_behind("definitions", table::DEFINITIONS);
         }
     }
@@ -244,10 +240,14 @@ fn refusal(path: &str, value: &Value) -> Option<&'static str> {
         return Some(SECRET_VALUE);
     }
 
-    // Profile validation already knows what the chart accepts.
+    (!is_valid(&format!("values.{path}"), value)).then_some(REFUSED)
+}
+
+/// Whether a profile for the built-in chart can have this value at this path.
+fn is_valid(path: &str, value: &Value) -> bool {
     let mut profile = json!({"format": crate::profile::FORMAT, "namespace": "draft"});
-    chart::set(&mut profile["values"], &keys(path), value.clone());
-    crate::profile::read(&profile.to_string(), Path::new("draft.yaml")).is_err().then_some(REFUSED)
+    chart::set(&mut profile, &keys(path), value.clone());
+    crate::profile::read(&profile.to_string(), Path::new("draft.yaml")).is_ok()
 }
 
 fn keys(path: &str) -> Vec<&str> {

@@ -167,6 +167,10 @@ fn requirements(volumes: &Volumes<'_>, fields: &Value) -> BTreeSet<String> {
         }
     }
 
+    for secret in &volumes.state.journal.replaced_secrets {
+        requirements.insert(format!("Secret `{secret}`, if applications read it"));
+    }
+
     if let Some(ChartLocation::Remote(chart)) = chart_location(fields) {
         requirements.insert(format!("the chart `{chart}` from its repository"));
     }

@@ -61,6 +61,9 @@ list ROOT VERSION. */}}
 {{- define "rabbitmq.conf" -}}
 {{ tpl .Values.configuration . }}
 {{ .Values.extraConfiguration }}
+{{- if .Values.metrics.enabled }}
+prometheus.tcp.port = 9419
+{{- end }}
 {{- if .Values.auth.tls.enabled }}
 listeners.ssl.default = 5671
 ssl_options.certfile = /opt/bitnami/rabbitmq/certs/tls.crt

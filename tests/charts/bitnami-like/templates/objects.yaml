@@ -79,6 +79,9 @@ kind: Service
 metadata:
   name: {{ include "rabbitmq.fullname" . }}
   labels: {{- include "rabbitmq.labels" . | nindent 4 }}
+  {{- with .Values.service.annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
   type: {{ .Values.service.type }}
   {{- with .Values.service.loadBalancerIP }}
@@ -93,6 +96,12 @@ spec:
   {{- $hides := eq (include "rabbitmq.since" (list $ "8.27.0")) "true" }}
   ports:
     - {name: amqp, port: {{ $new | ternary .ports.amqp .port }}, targetPort: amqp{{ with $new | ternary .nodePorts.amqp .nodePort }}, nodePort: {{ . }}{{ end }}}
+    {{- if $.Values.auth.tls.enabled }}
+    - {name: amqp-tls, port: 5671, targetPort: amqp-tls}
+    {{- end }}
+    {{- if $.Values.metrics.enabled }}
+    - {name: metrics, port: 9419, targetPort: metrics}
+    {{- end }}
     {{- if or .epmdPortEnabled (not $hides) }}
     - {name: epmd, port: 4369, targetPort: epmd}
     {{- end }}

@@ -106,6 +106,12 @@ spec:
             - {name: dist, containerPort: 25672}
             - {name: stats, containerPort: 15672}
             - {name: epmd, containerPort: 4369}
+            {{- if .Values.auth.tls.enabled }}
+            - {name: amqp-tls, containerPort: 5671}
+            {{- end }}
+            {{- if .Values.metrics.enabled }}
+            - {name: metrics, containerPort: 9419}
+            {{- end }}
           # From 11.14.4 both want a node that has booted: one that waits for its peers is never ready, and is killed in the end.
           {{- range $probe := list "livenessProbe" "readinessProbe" "startupProbe" }}
           {{- $custom := index $.Values (print "custom" (title $probe)) }}

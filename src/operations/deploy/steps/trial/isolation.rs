@@ -3,11 +3,10 @@
 use anyhow::{Result, bail, ensure};
 
 use super::manifests::{Revision, items};
+use crate::chart::ResourceNames;
 use crate::rabbitmq::plugins;
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::system::{conf, erlang};
-
-pub(super) const DATA_DIRECTORY: &str = "/var/lib/rabbitmq/";
 
 /// The rabbitmq.conf prefixes that make a broker look for peers, or import shovels and federation
 /// links.
@@ -43,7 +42,11 @@ pub(super) fn without_contacts(file: &str) -> String {
 
 /// # Errors
 /// A trial could do harm, or would lack something that real brokers have.
-pub(super) fn require(revision: &Revision, secrets: &SecretStore) -> Result<()> {
+pub(super) fn require(
+    revision: &Revision,
+    names: &ResourceNames,
+    secrets: &SecretStore,
+) -> Result<()> {
     require_own_volumes(revision)?;
     ensure!(
         !has_other_files(revision),
@@ -58,7 +61,11 @@ pub(super) fn require(revision: &Revision, secrets: &SecretStore) -> Result<()> 
 
     let lines = secrets.fill_json(&without_contacts(revision.file("90-configuration.conf")))?;
     let values = conf::settings(&lines).map(|setting| setting.value);
-    let uses_data = values.chain([terms.as_str()]).any(|it| it.contains(DATA_DIRECTORY));
+
+    // The chart's own variables only name the directory, and nothing in it.
+    let terms = terms.replace(&format!("\"{}\"", names.data_dir), "");
+    let on_volume = format!("{}/", names.volume);
+    let uses_data = values.chain([terms.as_str()]).any(|it| it.contains(&on_volume));
     ensure!(!uses_data, "the settings refer to files on the brokers' volumes");
     Ok(())
 }

@@ -43,7 +43,21 @@ fn delete(target: &Target) -> CommandSpec {
 /// # Errors
 /// The user pressed Ctrl-C. Any other error makes the verdict unknown.
 pub(super) fn boot(run: &Execution<'_>, revision: &Revision) -> Result<Verdict> {
-    let verdict = start_and_watch(run, revision);
+    boot_and_inspect(run, revision, |_| Ok(()))
+}
+
+/// Like [`boot`], but passes the pod of a working broker to `inspect` before removing it.
+pub(super) fn boot_and_inspect(
+    run: &Execution<'_>,
+    revision: &Revision,
+    inspect: impl FnOnce(&str) -> Result<()>,
+) -> Result<Verdict> {
+    let verdict = start_and_watch(run, revision).and_then(|verdict| {
+        if let Verdict::Works { pod } = &verdict {
+            inspect(pod)?;
+        }
+        Ok(verdict)
+    });
     run.progress.clear_pods();
 
     let interruption = run.context.stop_if_interrupted();
@@ -68,7 +82,7 @@ fn remove(run: &Execution<'_>) -> Result<()> {
 }
 
 fn start_and_watch(run: &Execution<'_>, revision: &Revision) -> Result<Verdict> {
-    isolation::require(revision, run.secrets)?;
+    isolation::require(revision, &run.plan.names, run.secrets)?;
 
     // An earlier trial's pod and Secret may outlive its Job for a moment.
     let id = sha256_prefix([Secret::generate()?.reveal().as_bytes()], 8);

@@ -15,9 +15,11 @@ use crate::operations::deploy::release_change::ReleaseChange;
 use crate::profile::Profile;
 use crate::text::printable::one_line;
 use crate::ui::{output, progress};
+pub(crate) use comparison::compare_with_running;
 use manifests::Revision;
 use verdict::Verdict;
 
+mod comparison;
 mod explain;
 mod isolation;
 mod job;
@@ -115,7 +117,7 @@ impl Task for Trial {
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         for revision in &self.revisions {
             let obstacle = match job::boot(run, revision)? {
-                Verdict::Works => continue,
+                Verdict::Works { .. } => continue,
                 Verdict::NoMatchingNode(reason) if self.changes_placement(revision) => {
                     let reasons = [format!("no node matches its scheduling rules: {reason}")];
                     return Err(self.rejection(run, revision, &reasons).into());
@@ -155,20 +157,31 @@ impl Trial {
     }
 
     fn rejection(&self, run: &Execution<'_>, revision: &Revision, reasons: &[String]) -> Failure {
-        let mut lines = vec![match self.revisions.len() {
-            1 => "a trial broker failed with the new settings".to_owned(),
-            _ => format!("a trial broker failed with `{}`", revision.image()),
-        }];
-
-        let places = explain::profile_lines(&self.profile, run.plan, reasons);
-        for line in places.iter().chain(reasons) {
-            lines.push(format!("  {}", one_line(&explain::redact(line, revision, run.secrets))));
-        }
-
-        let is_temporary = reasons.iter().any(|reason| is_registry_outage(reason));
-        let kind = if is_temporary { ErrorKind::TimedOut } else { ErrorKind::InvalidProfile };
-        Failure::before_changes(kind, lines.join("\n"))
+        let subject = match self.revisions.len() {
+            1 => "the new settings".to_owned(),
+            _ => format!("`{}`", revision.image()),
+        };
+        rejection(run, &self.profile, revision, &subject, reasons)
     }
+}
+
+fn rejection(
+    run: &Execution<'_>,
+    profile: &Profile,
+    revision: &Revision,
+    subject: &str,
+    reasons: &[String],
+) -> Failure {
+    let mut lines = vec![format!("a trial broker failed with {subject}")];
+
+    let places = explain::profile_lines(profile, run.plan, reasons);
+    for line in places.iter().chain(reasons) {
+        lines.push(format!("  {}", one_line(&explain::redact(line, revision, run.secrets))));
+    }
+
+    let is_temporary = reasons.iter().any(|reason| is_registry_outage(reason));
+    let kind = if is_temporary { ErrorKind::TimedOut } else { ErrorKind::InvalidProfile };
+    Failure::before_changes(kind, lines.join("\n"))
 }
 
 #[derive(Debug)]
@@ -186,7 +199,7 @@ impl Task for SettingsTrial {
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let needs_new_version = match job::boot(run, &self.revision)? {
-            Verdict::Works => return Ok(()),
+            Verdict::Works { .. } => return Ok(()),
             // The settings only lose their way back if they're really the cause.
             Verdict::Fails(_) => !matches!(job::boot(run, &self.current)?, Verdict::Fails(_)),
             Verdict::NoMatchingNode(_) | Verdict::Unknown(_) => false,

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use anyhow::Result;
 
-use super::isolation::DATA_DIRECTORY;
 use super::manifests::Revision;
 use crate::engine::execution::Execution;
 use crate::kube::kubectl;
@@ -32,7 +31,7 @@ pub(super) fn problems(run: &Execution<'_>, revision: &Revision, pod: &str) -> R
         let mut is_missing = lacks(run, pod, path)?;
 
         // The trial's data directory starts out empty, unlike a real broker's.
-        if is_missing && path.starts_with(DATA_DIRECTORY) {
+        if is_missing && path.starts_with(&format!("{}/", run.plan.names.volume)) {
             is_missing = lacks(run, &run.plan.target.first_pod(), path)?;
         }
         if is_missing {

@@ -25,7 +25,9 @@ use crate::system::units::format_duration;
 const GRACE: Duration = Duration::from_secs(20);
 
 pub(super) enum Verdict {
-    Works,
+    Works {
+        pod: String,
+    },
     /// With the reasons, in RabbitMQ's words if it gave any.
     Fails(Vec<String>),
     /// No node would take the pod, however much room it had. With the scheduler's message.
@@ -146,7 +148,11 @@ impl Watch<'_, '_> {
         problems.extend(self.tls_problem(pod)?);
         if problems.is_empty() {
             let missing = skipped_files::problems(self.run, self.revision, pod)?;
-            let verdict = if missing.is_empty() { Verdict::Works } else { Verdict::Fails(missing) };
+            let verdict = if missing.is_empty() {
+                Verdict::Works { pod: pod.to_owned() }
+            } else {
+                Verdict::Fails(missing)
+            };
             return Ok(Observation::Final(verdict));
         }
         problems.extend(events::most_informative(&self.log(pod)));

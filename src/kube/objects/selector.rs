@@ -1,0 +1,27 @@
+//! A label selector.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+
+use super::Metadata;
+use super::node::Requirement;
+
+/// The default selector matches everything.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct Selector {
+    pub(crate) match_labels: BTreeMap<String, String>,
+    match_expressions: Vec<Requirement>,
+}
+
+impl Selector {
+    pub(crate) fn of(labels: &BTreeMap<String, String>) -> Self {
+        Self { match_labels: labels.clone(), ..Self::default() }
+    }
+
+    pub(crate) fn matches(&self, object: &Metadata) -> bool {
+        self.match_labels.iter().all(|(key, value)| object.label(key) == Some(value))
+            && self.match_expressions.iter().all(|it| it.is_met_by(object))
+    }
+}

@@ -1,0 +1,222 @@
+//! Plans the switch, or what an interrupted run has left of it.
+
+use std::sync::Arc;
+
+use anyhow::Result;
+use serde_json::{Value, json};
+use strum::VariantArray as _;
+
+use super::Switch;
+use super::helm_history::ClearPending;
+use super::kept_objects::KeptObjects;
+use super::way_back::OldRevision;
+use crate::chart::ResourceNames;
+use crate::context::Context;
+use crate::context::operation::OperationKind;
+use crate::diagnosis::lint;
+use crate::engine::execution::Execution;
+use crate::engine::regression::{self, Intended, Judge};
+use crate::engine::report::ready_line;
+use crate::engine::{Condition, Deploy, Plan, Step, StepId, Task, Verb};
+use crate::helm::HelmRelease;
+use crate::kube::annotations::{BOOTED_TAG, PROFILE};
+use crate::kube::kubectl;
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::live::Live;
+use crate::live::journal::{ChartSwitch, Operation};
+use crate::live::preview::render::chart_values;
+use crate::live::state::IMAGE_TAG;
+use crate::operations::backup::schedule;
+use crate::operations::brokers::shutdown::{Shutdown, shut_down};
+use crate::operations::brokers::{login, start};
+use crate::operations::definitions::backup;
+use crate::operations::deploy::omission::Omission;
+use crate::profile::helm::expected_digest;
+use crate::profile::{Release, record};
+use crate::rabbitmq::service_level::Restriction;
+use crate::system::process::StdinPart;
+use crate::text::printable::one_line;
+use crate::text::{mqctl, text};
+
+pub(crate) struct SwitchInput<'a> {
+    pub(crate) switch: &'a Switch<'a>,
+    pub(crate) record: &'a ChartSwitch,
+    pub(crate) old: &'a OldRevision,
+    pub(crate) omissions: &'a [Omission],
+    /// Replaces the profile's file.
+    pub(crate) write_profile: Step,
+}
+
+/// # Errors
+/// Kubernetes would delete the volumes, or one of the old chart's objects can't be read.
+pub(crate) fn plan(context: &Context, input: &SwitchInput<'_>) -> Result<Plan> {
+    let Switch { live, new, next, .. } = *input.switch;
+    let Release { profile, target, names } = new;
+    let timeout = context.timeout_or(profile.timeouts.boot);
+
+    let mut steps = Vec::new();
+    if live.runs_other_chart_intact() {
+        let file = backup::file(context, target)?;
+        steps.push(backup::precautionary_step(target, &target.first_pod(), file));
+    }
+    steps.push(begin(input));
+
+    let mut write_profile = input.write_profile.clone();
+    let values = chart_values(profile, live);
+    if is_deployed(live, &values) {
+        steps.extend(start::withdraw_announcement(live));
+        write_profile = announce(write_profile, input.omissions.iter());
+    } else {
+        steps.extend(replace_chart(context, input, &values)?);
+    }
+
+    let (object, detail) = start::describe_boot(&[], names, timeout);
+    let boot = Step::reads(Verb::WAIT_FOR, object, detail).wait(Condition::AllReady);
+    steps.push(boot.done(start::brokers_ready(profile.replicas)));
+    steps.push(login::log_in(new).action(CompareService(new.clone())));
+
+    // Until the data is accounted for, everything still describes the old chart.
+    let mut last = vec![write_profile];
+    if live.backup_job.is_some() {
+        last.extend(schedule::apply(new, live, next.objects()));
+    }
+    last.push(finish(new));
+    steps.extend(last.into_iter().map(|step| step.id(StepId::COMMIT)));
+
+    let image = &profile.image;
+    let mut plan = Plan {
+        summary: format!("Switch to the built-in chart with {}:{}", image.repository, image.tag),
+        operation: Some(OperationKind::SwitchChart),
+        fallback: Some(Arc::new(input.old.clone())),
+        live_risks: lint::of_profile(new, next.objects()),
+        next_steps: vec![ready_line(target), text!["Next: ", mqctl!["status", profile.name]]],
+        timeout,
+        ..Plan::new("migrate", new, live, steps)
+    };
+    plan.notes.explanations.extend([
+        ("Unchanged", "Volumes, node names, credentials, addresses and RabbitMQ version".into()),
+        ("Rollback", "Automatic if the new brokers don't serve, or data is missing".into()),
+    ]);
+    Ok(plan)
+}
+
+/// Whether an earlier run got as far as starting all brokers with these values.
+fn is_deployed(live: &Live, values: &Value) -> bool {
+    let Some(set) = &live.stateful_set else { return false };
+
+    live.release.get().is_some_and(HelmRelease::deployed)
+        && set.values_digest.as_deref() == expected_digest(values)
+        && set.replicas == live.size()
+}
+
+fn replace_chart(context: &Context, input: &SwitchInput<'_>, values: &Value) -> Result<Vec<Step>> {
+    let Switch { live, new, .. } = *input.switch;
+    let kept = KeptObjects::fetch(&context.tools, input.switch)?;
+
+    let helm = Step::changes(Verb::SWITCH, "the Helm release", "to the built-in chart");
+    let mut helm = announce(helm, kept.risk().iter().chain(input.omissions));
+    if live.release.get().is_some_and(HelmRelease::pending) {
+        helm = helm.action(ClearPending);
+    }
+
+    let chart = new.profile.chart_source(&context.cache()?);
+    let deploy = Deploy::of_profile(new, live, &chart, values).switching_charts(kept.titles());
+
+    let mut steps = kept.steps(&new.target);
+    steps.extend(shut_down(live, &Shutdown::Redeploy)?);
+    steps.push(helm.deploy(deploy));
+    Ok(steps)
+}
+
+fn announce<'a>(mut step: Step, omissions: impl Iterator<Item = &'a Omission>) -> Step {
+    for omission in omissions {
+        let label = if omission.needs_review() { "Review" } else { "Note" };
+        step.effects.push(format!("{label}: {}", one_line(&omission.text)).into());
+        if omission.needs_review() {
+            step.needs_release_name = Some("this switch has risks to review");
+        }
+    }
+    step
+}
+
+fn begin(input: &SwitchInput<'_>) -> Step {
+    let Switch { live, new, .. } = *input.switch;
+
+    let begin = Begin {
+        release: new.clone(),
+        record: input.record.clone(),
+        measures: live.runs_other_chart_intact(),
+    };
+    Step::changes(Verb::RECORD, "the switch", "so that it can be resumed").action(begin).internal()
+}
+
+fn finish(new: &Release) -> Step {
+    let Release { profile, target, names } = new;
+    let tag = &profile.image.tag;
+    let annotations = json!({IMAGE_TAG: tag, BOOTED_TAG: tag, PROFILE: record::encode(profile)});
+    let patch = StdinPart::Text(json!({"metadata": {"annotations": annotations}}).to_string());
+
+    Step::changes(Verb::FINISH, "the switch", "records the new image and profile")
+        .run(kubectl::patch_secret(target, &names.secret, patch))
+        .record(target, |journal| {
+            journal.size_before_shutdown = None;
+            journal.orderly_shutdown = None;
+        })
+        .internal()
+}
+
+#[derive(Debug)]
+struct Begin {
+    release: Release,
+    record: ChartSwitch,
+    measures: bool,
+}
+
+impl Task for Begin {
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        Vec::new()
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let release = &self.release;
+        let mut record = self.record.clone();
+        if self.measures {
+            let pods = &release.names.pods;
+            record.before = regression::measure(&run.context.tools, release, pods, run.secrets)?;
+        }
+
+        let operation = Operation::SwitchChart(record);
+        run.record(release.name(), &|journal| journal.operation = Some(operation.clone()))
+    }
+}
+
+/// Fails if a new broker serves worse than the one it replaced.
+#[derive(Debug)]
+struct CompareService(Release);
+
+impl Task for CompareService {
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        Vec::new()
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let journal = run.journal();
+        let Some(switch) = journal.chart_switch() else { return Ok(()) };
+        let before = &switch.before;
+
+        // Alarms and malfunctions count either way, because nobody intends those.
+        let mut intended = Intended::default();
+        if switch.has_known_differences {
+            intended.confirmed.extend(Restriction::VARIANTS);
+        }
+        let judge = Judge { release: &self.0, before, intended: &intended };
+
+        for pod in self.0.names.pods.iter().filter(|pod| before.contains_key(*pod)) {
+            if let Some(regression) = judge.find(run, pod, None)? {
+                return Err(regression.failure.into());
+            }
+        }
+        Ok(())
+    }
+}

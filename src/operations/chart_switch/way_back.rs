@@ -1,0 +1,279 @@
+//! Returns to the old chart, automatically or with `mqctl abandon`. Both charts use the same files,
+//! so the old brokers also get what clients sent to the new ones.
+
+use std::fmt;
+use std::sync::Arc;
+
+use anyhow::{Result, bail, ensure};
+
+use super::helm_history::{self, ClearPending, ListObjectsOf, UpdateSecretsOf};
+use super::{kept_objects, preconditions, probe};
+use crate::chart::ResourceNames;
+use crate::context::Context;
+use crate::context::operation::OperationKind;
+use crate::diagnosis::lint::{forces_boot, images};
+use crate::engine::execution::Execution;
+use crate::engine::{Approval, Condition, Fallback, Plan, Step, Task, Verb};
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::helm::HelmRelease;
+use crate::helm::privileges::{self, PrivilegeKind};
+use crate::kube::op::Op;
+use crate::kube::recovery::publish_not_ready_addresses;
+use crate::kube::target::Target;
+use crate::kube::tools::Tools;
+use crate::live::Live;
+use crate::live::observe::StateQuery;
+use crate::live::refusals::refusal;
+use crate::live::rendered::RenderedRelease;
+use crate::live::state::{BrokerPod, PodState};
+use crate::operations::brokers::shutdown::{Shutdown, shut_down};
+use crate::operations::brokers::{login, ordered_start, removal, start};
+use crate::operations::deploy::omission::Omission;
+use crate::operations::profile_file::switch_draft;
+use crate::profile::Release;
+use crate::rabbitmq::BootPhase;
+use crate::rabbitmq::message_counts::{self, MessageCounts};
+use crate::text::{Text, mqctl, text};
+
+/// The release as the old chart last deployed it.
+#[derive(Clone)]
+pub(crate) struct OldRevision {
+    release: Release,
+    number: u64,
+    pub(crate) objects: Arc<RenderedRelease>,
+    approval: Approval,
+}
+
+/// Leaves out the objects, because they contain secrets.
+impl fmt::Debug for OldRevision {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "OldRevision({})", self.number)
+    }
+}
+
+impl OldRevision {
+    pub(crate) fn fetch(tools: &Tools, release: &Release, number: u64) -> Result<Self> {
+        let objects = helm_history::fetch(tools, &release.target, number)?;
+        let approval = Approval::of(objects.objects(), &release.target);
+        Ok(Self { release: release.clone(), number, objects: Arc::new(objects), approval })
+    }
+
+    /// What the user has to know about the way back. Anyone in the namespace can forge Helm's record,
+    /// so an automatic rollback may only apply privileges that the plan has shown.
+    pub(crate) fn caveats(&self) -> Vec<Omission> {
+        let all = privileges::in_objects(self.objects.objects(), &self.release.target.namespace);
+        let reapplied = all.iter().filter(|privilege| privilege.kind != PrivilegeKind::Image);
+
+        let notes = reapplied.map(|it| Omission::harmless(format!("after a rollback, {it}")));
+        notes.chain(self.withdrawn_image()).collect()
+    }
+
+    /// A node may delete its copy of such an image as soon as no pod uses it.
+    fn withdrawn_image(&self) -> Option<Omission> {
+        let pod = &self.objects.stateful_set(&self.release)?.spec.template.spec;
+        let mut all = pod.all_containers().filter_map(|container| container.image.as_deref());
+        let image = all.find(|image| images::is_withdrawn(image))?;
+
+        let text = format!("there may be no way back, because Bitnami has withdrawn {image}");
+        Some(Omission::risky(text))
+    }
+
+    /// # Errors
+    /// The old images aren't known to start on these pods' nodes. The message gives only the reason.
+    pub(super) fn try_images(&self, run: &Execution<'_>, pods: &[BrokerPod]) -> Result<()> {
+        let set = self.objects.stateful_set_manifest(&self.release);
+        match probe::obstacle(run, pods, set, None) {
+            Ok(None) => Ok(()),
+            Ok(Some(obstacle)) => bail!(obstacle),
+            Err(error) => Err(error.context("the old image couldn't be tested")),
+        }
+    }
+
+    /// On Mnesia, the old chart may start from the first broker's metadata, however stale it is.
+    fn require_current_metadata(&self, live: &Live) -> Result<()> {
+        let first = live.target().first_pod();
+        let is_current = live.ready().any(|pod| pod == first);
+        if is_current || live.uses_khepri() == Some(true) || has_old_stateful_set(live) {
+            return Ok(());
+        }
+
+        // Otherwise a stale broker waits for its peers, so a mere possibility does no harm.
+        let boots_blindly = !self.objects.starts_in_order()
+            || self.objects.broker().is_some_and(|broker| forces_boot(broker, &first, false));
+
+        let may_be_behind = live.pods.iter().any(|pod| {
+            let is_at_gate = pod.state == PodState::Booting(BootPhase::AtGate);
+            if pod.name == first {
+                return is_at_gate;
+            }
+            pod.state == PodState::Ready || (boots_blindly && pod.has_started() && !is_at_gate)
+        });
+        ensure!(!may_be_behind, "`{first}` isn't ready, and its metadata may be out of date");
+        Ok(())
+    }
+
+    fn steps(&self, live: &Live) -> Result<Vec<Step>, Failure> {
+        let Release { target, names, .. } = live.release();
+        preconditions::require_volumes(live)?;
+
+        let mut steps = Vec::new();
+        if has_old_stateful_set(live) {
+            steps.extend(start::withdraw_announcement(live));
+            steps.push(start::start(live)?);
+        } else {
+            steps.extend(shut_down(live, &Shutdown::Redeploy)?);
+            steps.push(self.run_helm(live));
+        }
+
+        let (object, _) = start::describe_boot(&[], names, self.release.profile.timeouts.boot);
+        let boot = Step::changes(Verb::WAIT_FOR, object, "with the old chart")
+            .done(start::brokers_ready(live.size()));
+        let mut boot = kept_objects::hand_back(boot, &self.objects, live);
+        if self.objects.starts_in_order()
+            && let Some(start_peers) = ordered_start::without_waiting_for_probes(live)
+        {
+            let publish = publish_not_ready_addresses(target, names.headless_service());
+            boot = boot.try_run(publish).action(start_peers);
+        }
+        steps.push(boot.wait(Condition::AllReady).record(target, |journal| {
+            journal.operation = None;
+            journal.size_before_shutdown = None;
+            journal.orderly_shutdown = None;
+        }));
+
+        steps.push(login::log_in(live.release()));
+        Ok(steps)
+    }
+
+    fn run_helm(&self, live: &Live) -> Step {
+        let object = format!("to revision {}", self.number);
+        let step = Step::changes(Verb::ROLL_BACK, object, "the old chart, on the same volumes")
+            .action(ClearPending)
+            .action(UpdateSecretsOf(self.number))
+            .action(ListObjectsOf(self.number));
+
+        removal::reinstate(live, step, self.number)
+    }
+}
+
+fn has_old_stateful_set(live: &Live) -> bool {
+    live.stateful_set.as_ref().is_some_and(|set| set.values_digest.is_none())
+        && live.release.get().is_some_and(HelmRelease::deployed)
+}
+
+/// The new chart's brokers that going back would stop.
+fn working_pods(live: &Live) -> Vec<BrokerPod> {
+    if has_old_stateful_set(live) {
+        return Vec::new();
+    }
+    live.pods.iter().filter(|pod| pod.is_running() && !pod.fails_to_start()).cloned().collect()
+}
+
+impl Fallback for OldRevision {
+    fn covers(&self, run: &Execution<'_>, failure: &Failure) -> bool {
+        let is_cut_off = matches!(failure.kind, ErrorKind::Interrupted | ErrorKind::Unreachable);
+        let has_old_profile = !self.release.profile.uses_embedded_chart();
+        !is_cut_off && has_old_profile && run.journal().chart_switch().is_some()
+    }
+
+    fn plan(&self, run: &Execution<'_>) -> Result<Vec<Step>> {
+        let tools = &run.context.tools;
+        let live = Live::observe(tools, &StateQuery::new(&self.release, &[]))?;
+        self.require_current_metadata(&live)?;
+
+        let working = working_pods(&live);
+        let recovering = PodState::Booting(BootPhase::RecoveringQueues);
+        if let Some(pod) = working.iter().find(|pod| pod.state == recovering) {
+            bail!("`{}` is still loading its queues", pod.name);
+        }
+        if !working.is_empty() {
+            self.try_images(run, &working)?;
+        }
+
+        // The user only agreed to lose the transient messages from before the switch.
+        // Each broker is asked, because they may not have found each other.
+        let count = message_counts::count_transient_messages();
+        for pod in working.iter().filter(|pod| pod.state == PodState::Ready) {
+            let answer = count.ask(tools, live.target(), &pod.name)?;
+            let Ok(counts) = answer else { bail!("`{}` couldn't count its messages", pod.name) };
+            if let Some(transient) = MessageCounts::transient(&counts.queues) {
+                bail!("another restart would lose transient messages: {transient}");
+            }
+        }
+        Ok(self.steps(&live)?)
+    }
+
+    fn approval(&self) -> &Approval {
+        &self.approval
+    }
+
+    fn alternative(&self, profile: &str) -> Text {
+        mqctl!["abandon", profile].comment("shows whether you can still go back, and asks")
+    }
+
+    fn way_forward(&self) -> Text {
+        switch_draft::edit_hint(&self.release.profile)
+    }
+}
+
+/// Plans `mqctl abandon`.
+///
+/// # Errors
+/// The switch is all but finished, or going back could lose data.
+pub(crate) fn abandon(context: &Context, live: &Live, revision: u64) -> Result<Plan> {
+    let release = live.release();
+    let name = &release.profile.name;
+    if release.profile.uses_embedded_chart() {
+        return Err(only_forward(name, "the profile already has the new chart").into());
+    }
+
+    let old = OldRevision::fetch(&context.tools, release, revision)?;
+    old.require_current_metadata(live).map_err(|reason| {
+        let recover = mqctl!["recover", name].comment("if that broker can't start");
+        only_forward(name, &reason.to_string()).hint(recover)
+    })?;
+    let mut steps = old.steps(live)?;
+
+    let pods = working_pods(live);
+    if !pods.is_empty() {
+        let check = Step::reads(Verb::CHECK, "the old image", "before any broker stops");
+        steps.insert(0, check.action(RequireImages { old, pods }).listed());
+    }
+
+    let plan = Plan {
+        summary: "Go back to the old chart".to_owned(),
+        operation: Some(OperationKind::SwitchChart),
+        live_risks: Vec::new(),
+        next_steps: vec![
+            text![release.name(), " is back on its old chart."],
+            text!["Next: ", mqctl!["status", name]],
+        ],
+        ..Plan::new("abandon", release, live, steps)
+    };
+    Ok(plan.abandoning())
+}
+
+fn only_forward(name: &str, reason: &str) -> Failure {
+    refusal(ErrorCode::Unfinished, &format!("mqctl won't go back, because {reason}"))
+        .hint(mqctl!["migrate", name].comment("finishes the switch"))
+}
+
+#[derive(Debug)]
+struct RequireImages {
+    old: OldRevision,
+    pods: Vec<BrokerPod>,
+}
+
+impl Task for RequireImages {
+    fn ops(&self, target: &Target, names: &ResourceNames) -> Vec<Op> {
+        probe::ops(target, names)
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let result = self.old.try_images(run, &self.pods);
+        run.context.stop_if_interrupted()?;
+        result
+            .map_err(|reason| only_forward(run.plan.profile_name(), &format!("{reason:#}")).into())
+    }
+}

@@ -1,0 +1,497 @@
+//! Switching a release of Bitnami's chart to the built-in one, on the same volumes.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+
+use insta::assert_snapshot;
+use mqctl::helm::record::ReleaseRecord;
+use serde::Deserialize as _;
+use serde_json::{Value, json};
+
+use super::{QUEUES, inventory, without_secrets};
+use crate::charts::external::{CHARTS, release};
+use crate::execute::comparison::{CONTENTS, after_boot, queue, quiet};
+use crate::harness::objects::{self, COOKIE, PASSWORD, PODS, base64};
+use crate::harness::plain_helm::{FILE, Family, text};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::{SECRETS_FILE, World};
+use crate::plan::lint::{manifest, rendered};
+use crate::upgrade::helm_records::record;
+
+const SWITCH: [&str; 7] = ["migrate", "prodmq", "--chart", "builtin", "--timeout", "2s", "--yes"];
+const ABANDON: [&str; 5] = ["abandon", "prodmq", "--timeout", "2s", "--yes"];
+const HELM_UPGRADE: &str = "helm upgrade * --history-max *";
+
+const SET: &str = "statefulset.prodmq";
+const DRAFT: &str = "work/profiles/prodmq.yaml.draft";
+const VERSION: &str = "4.0.5";
+
+/// Three brokers right after `init`, so they still read the chart's own Secret.
+pub fn on_bitnami() -> World {
+    with_image("bitnamilegacy/rabbitmq")
+}
+
+fn with_image(repository: &str) -> World {
+    let world = World::installed();
+    symlink(CHARTS, world.path("work/charts")).unwrap();
+    let profile = format!(
+        "format: 1\nnamespace: rabbitmq\nchart: {{ref: ../charts/bitnami-like}}\n\
+         image: {{repository: {repository}, tag: {VERSION}}}\nvalues: {{fullnameOverride: prodmq}}\n"
+    );
+    world.profile("prodmq", &profile);
+    use_old_version(&world);
+
+    let mut secret = Family::own_secret();
+    secret["apiVersion"] = "v1".into();
+    let old = format!("---\n{secret}\n{}", manifest("bitnami"))
+        .replace("prodmq-mqctl-credentials", "prodmq")
+        .replace("library/rabbitmq:4.0.5-management", &format!("{repository}:{VERSION}"));
+
+    // Helm's upgrade copies `chart` into the cluster, and its rollback copies `previous`.
+    fs::create_dir(world.path("previous")).unwrap();
+    for dir in ["cluster", "previous"] {
+        write_revision(&world, dir, &old);
+        world.write(&format!("{dir}/release"), &release("16.0.16").to_string());
+    }
+    world.respond("helm get manifest prodmq --revision 1 *", 0, &old, "");
+
+    write_revision(&world, "chart", &manifest("switched"));
+    world.write("cluster/template", &manifest("switched"));
+    world.object("next", &rendered("switched"));
+    world
+}
+
+fn use_old_version(world: &World) {
+    for pod in PODS {
+        let mut status = objects::broker_status(pod);
+        status["version"] = VERSION.into();
+        status["khepri"] = false.into();
+        world.object(&format!("answer.{pod}"), &status);
+        world.chart(&format!("answer.{pod}"), &status);
+    }
+
+    let mut inventory = inventory(&QUEUES, &[6000, 4000]);
+    inventory["version"] = VERSION.into();
+    world.object("inventory.prodmq", &inventory);
+
+    edit(world, "secret.prodmq-mqctl-credentials", |secret| {
+        secret["metadata"]["annotations"] =
+            json!({"mqctl/image-tag": VERSION, "mqctl/booted-tag": VERSION});
+    });
+}
+
+/// Writes the manifest, its objects and their ready pods.
+fn write_revision(world: &World, dir: &str, manifest: &str) {
+    world.write(&format!("{dir}/manifest"), manifest);
+    let write = |object: &Value| {
+        let kind = object["kind"].as_str().unwrap().to_lowercase();
+        let name = object["metadata"]["name"].as_str().unwrap();
+        world.write(&format!("{dir}/{kind}.{name}"), &object.to_string());
+    };
+    let documents = serde_yaml::Deserializer::from_str(manifest).flat_map(Value::deserialize);
+    documents.filter(Value::is_object).for_each(|object| write(&object));
+
+    let mut set = objects::stateful_set_in(manifest);
+    set["metadata"]["generation"] = 1.into();
+    set["status"] = json!({"observedGeneration": 1, "updatedReplicas": 3, "readyReplicas": 3});
+    write(&set);
+
+    for name in PODS {
+        let mut pod = set["spec"]["template"].clone();
+        pod["kind"] = "Pod".into();
+        pod["metadata"]["name"] = name.into();
+        pod["status"] = objects::running(true);
+
+        let claim = json!({"claimName": format!("data-{name}")});
+        let volumes = pod["spec"]["volumes"].as_array_mut().unwrap();
+        volumes.push(json!({"name": "data", "persistentVolumeClaim": claim}));
+        write(&pod);
+    }
+}
+
+#[track_caller]
+fn object(world: &World, file: &str) -> Value {
+    serde_json::from_str(&text(world, &format!("cluster/{file}"))).unwrap()
+}
+
+fn edit(world: &World, file: &str, change: impl FnOnce(&mut Value)) {
+    let mut object = object(world, file);
+    change(&mut object);
+    world.object(file, &object);
+}
+
+/// A queue is empty for as long as the new chart runs.
+fn hiding_messages() -> World {
+    let world = on_bitnami();
+    for (trigger, messages) in [("helm rollback *", 500), (HELM_UPGRADE, 0)] {
+        let contents = after_boot(&[queue("orders", messages)], &json!({}));
+        world.respond_after(trigger, CONTENTS, 0, &format!("mqctl {contents}"), "");
+    }
+    world.answer(CONTENTS, &quiet(&[queue("orders", 500)]));
+    world
+}
+
+fn with_release_name(args: &[&'static str]) -> Vec<&'static str> {
+    [args, &["--confirm", "prodmq"]].concat()
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Chart {
+    Old,
+    Builtin,
+}
+
+fn deployed_chart(world: &World) -> Chart {
+    let set = object(world, SET);
+    if set["metadata"]["annotations"]["mqctl/values"].is_null() {
+        Chart::Old
+    } else {
+        Chart::Builtin
+    }
+}
+
+fn chart_in(world: &World, profile: &str) -> Chart {
+    let profile: Value = serde_yaml::from_str(&text(world, profile)).unwrap();
+    if profile["chart"].is_object() { Chart::Old } else { Chart::Builtin }
+}
+
+/// Checks that all brokers run this chart on their own volumes, and that nothing is half done.
+#[track_caller]
+fn assert_settled_on(world: &World, chart: Chart) {
+    assert_eq!([deployed_chart(world), chart_in(world, FILE)], [chart; 2]);
+    assert_eq!(world.journal()["operation"], Value::Null);
+
+    assert_eq!(object(world, SET)["spec"]["replicas"], 3);
+    for pod in PODS {
+        assert!(world.path(&format!("cluster/pod.{pod}")).exists(), "{pod} is stopped");
+    }
+    let deleted = fs::read_to_string(world.path("deleted")).unwrap_or_default();
+    assert!(!deleted.contains("persistentvolumeclaim"), "{deleted}");
+
+    if chart == Chart::Builtin {
+        assert_eq!(chart_in(world, "work/profiles/prodmq.yaml.before-migrate"), Chart::Old);
+        let secret = object(world, "secret.prodmq");
+        assert_eq!(secret["metadata"]["annotations"]["helm.sh/resource-policy"], "keep");
+    }
+}
+
+#[track_caller]
+fn assert_no_broker_stopped(world: &World, run: &Transcript) {
+    assert!(!run.changing_verbs().contains(&"scale"), "{run}");
+    assert_settled_on(world, Chart::Old);
+}
+
+#[test]
+fn dry_run_shows_the_plan_and_changes_nothing() {
+    let world = on_bitnami();
+    let run = world.run(&["migrate", "prodmq", "--chart", "builtin", "--dry-run"]).assert_exit(0);
+
+    run.assert_unchanged();
+    assert!(!world.path("trials").exists());
+    assert_snapshot!(run.output(), @"
+    $ mqctl migrate prodmq --chart builtin --dry-run   [exit 0]
+    test / rabbitmq / prodmq     Switch to the built-in chart with rabbitmq:4.0.5-management
+
+      ·  Save the definitions          to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+      ~  Keep Secret prodmq            for applications, until `delete --purge`
+      ~  Stop prodmq-2
+      ~  Stop prodmq-1
+      ~  Stop prodmq-0                 last, so that it has the newest metadata
+      -  Delete the StatefulSet        Helm recreates it; volumes and Services are kept
+      ~  Switch the Helm release       to the built-in chart
+           Note: brokers will pause publishers instead of running out of memory; here, a watermark of 1.0 means 80% of the limit
+      ~  Replace profiles/prodmq.yaml  saves the old one as profiles/prodmq.yaml.before-migrate
+
+    New profile, based on what's deployed:
+      format: 1
+      namespace: rabbitmq
+      version: 4.0.5
+      replicas: 3
+      storage: {size: 8Gi}
+      resources: {limits: {memory: 384Mi}, requests: {cpu: 250m, memory: 256Mi}}
+      configuration: |
+        loopback_users.guest = false
+        vm_memory_high_watermark.relative = 1.0
+
+      values:
+        # Never change these names, paths and IDs. The brokers' data depends on them.
+        selectorLabels: {app.kubernetes.io/instance: prodmq, app.kubernetes.io/name: rabbitmq}
+        nodeNames: full
+        storage: {mountPath: /opt/bitnami/rabbitmq/.rabbitmq/mnesia}
+
+        # These match how the release ran with its previous chart.
+        diskFreeLimit: 50MB
+        networkPolicy: {enabled: false}
+        podDisruptionBudget: {enabled: false}
+        service:
+          ports:
+          - {name: amqp, port: 5672}
+          - {name: epmd, port: 4369}
+          - {name: dist, port: 25672}
+          - {name: http-stats, port: 15672}
+        serviceAccount: {name: default}
+
+      Downtime    All queues are unavailable while the brokers are stopped
+      Clients     None are connected
+      Messages    No message loss is expected
+      Unchanged   Volumes, node names, credentials, addresses and RabbitMQ version
+      Rollback    Automatic if the new brokers don't serve, or data is missing
+      Checks      A real run first compares a trial broker with yours, and tests the volumes
+
+    Use -v to see all 14 steps.
+    ");
+}
+
+#[test]
+fn switches_without_asking_for_the_release_name() {
+    let world = on_bitnami();
+    let run = world.run(&SWITCH).assert_exit(0);
+
+    assert_settled_on(&world, Chart::Builtin);
+    assert!(!run.comparison.is_empty(), "the data wasn't checked\n{run}");
+    assert!(!world.path(DRAFT).exists());
+    assert_snapshot!(text(&world, FILE), @"
+    format: 1
+    namespace: rabbitmq
+    version: 4.0.5
+    replicas: 3
+    storage: {size: 8Gi}
+    resources: {limits: {memory: 384Mi}, requests: {cpu: 250m, memory: 256Mi}}
+    configuration: |
+      loopback_users.guest = false
+      vm_memory_high_watermark.relative = 1.0
+
+    values:
+      # Never change these names, paths and IDs. The brokers' data depends on them.
+      selectorLabels: {app.kubernetes.io/instance: prodmq, app.kubernetes.io/name: rabbitmq}
+      nodeNames: full
+      storage: {mountPath: /opt/bitnami/rabbitmq/.rabbitmq/mnesia}
+
+      # These match how the release ran with its previous chart.
+      diskFreeLimit: 50MB
+      networkPolicy: {enabled: false}
+      podDisruptionBudget: {enabled: false}
+      service:
+        ports:
+        - {name: amqp, port: 5672}
+        - {name: epmd, port: 4369}
+        - {name: dist, port: 25672}
+        - {name: http-stats, port: 15672}
+      serviceAccount: {name: default}
+    ");
+}
+
+#[test]
+fn an_edited_draft_is_deployed_and_becomes_the_profile() {
+    let world = on_bitnami();
+    let unconfirmed = world.run(&["migrate", "prodmq", "--chart", "builtin"]).assert_exit(64);
+    assert_no_broker_stopped(&world, &unconfirmed);
+
+    let mirror = "mirror.example.com/rabbitmq";
+    world.write(DRAFT, &format!("{}image: {{repository: {mirror}}}\n", text(&world, DRAFT)));
+    let run = world.run(&SWITCH).assert_exit(0);
+
+    let upgrade = run.plan_changes().into_iter().find(|call| call.fits(HELM_UPGRADE)).unwrap();
+    assert_eq!(upgrade.input()["image"]["repository"], mirror);
+    assert!(text(&world, FILE).contains(mirror));
+}
+
+#[track_caller]
+fn assert_offers_side_by_side(world: &World) {
+    let run = world.run(&with_release_name(&SWITCH)).assert_exit(78);
+    run.assert_unchanged();
+    run.hint_with("--as prodmq-next");
+}
+
+#[test]
+fn refuses_without_persistence() {
+    let world = on_bitnami();
+    edit(&world, SET, |set| {
+        set["spec"]["volumeClaimTemplates"] = json!([]);
+        let volumes = set["spec"]["template"]["spec"]["volumes"].as_array_mut().unwrap();
+        volumes.push(json!({"name": "data", "emptyDir": {}}));
+    });
+    assert_offers_side_by_side(&world);
+}
+
+#[test]
+fn refuses_if_kubernetes_would_delete_the_volumes() {
+    for event in ["whenScaled", "whenDeleted"] {
+        let world = on_bitnami();
+        edit(&world, SET, |set| {
+            set["spec"]["persistentVolumeClaimRetentionPolicy"] = json!({event: "Delete"});
+        });
+        assert_offers_side_by_side(&world);
+    }
+}
+
+#[test]
+fn refuses_while_a_broker_is_down() {
+    let world = on_bitnami();
+    edit(&world, "pod.prodmq-1", |pod| pod["status"] = objects::unscheduled());
+    edit(&world, SET, |set| set["status"]["readyReplicas"] = 2.into());
+    assert_offers_side_by_side(&world);
+}
+
+#[test]
+fn no_broker_stops_for_pods_that_would_not_work() {
+    for (file, content) in [
+        ("missing-images", "rabbitmq:"),
+        ("data-access.prodmq-2", "missing"),
+        ("data-access.prodmq-2", "denied schema.DAT"),
+    ] {
+        let world = on_bitnami();
+        world.write(&format!("cluster/{file}"), content);
+
+        let run = world.run(&with_release_name(&SWITCH)).assert_exit(78);
+        assert_no_broker_stopped(&world, &run);
+        run.hint_with("--as prodmq-next");
+    }
+}
+
+#[test]
+fn a_withdrawn_image_needs_the_release_name() {
+    let world = with_image("bitnami/rabbitmq");
+    let refused = world.run(&SWITCH).assert_exit(64);
+    assert!(refused.output().contains("bitnami/rabbitmq:4.0.5"), "{refused}");
+    assert_no_broker_stopped(&world, &refused);
+
+    world.run(&with_release_name(&SWITCH)).assert_exit(0);
+    assert_settled_on(&world, Chart::Builtin);
+}
+
+#[test]
+fn an_edit_outside_helm_needs_the_release_name() {
+    let world = on_bitnami();
+    edit(&world, SET, |set| {
+        set["spec"]["template"]["spec"]["nodeSelector"] = json!({"disk": "ssd"});
+    });
+
+    let refused = world.run(&SWITCH).assert_exit(64);
+    assert!(refused.output().contains("node selector"), "{refused}");
+    assert_no_broker_stopped(&world, &refused);
+}
+
+#[test]
+fn never_goes_back_from_a_first_broker_that_is_behind() {
+    let world = on_bitnami();
+    world.run_killed("kill/after", HELM_UPGRADE, &SWITCH);
+    edit(&world, "pod.prodmq-0", |pod| pod["status"] = objects::unscheduled());
+
+    let run = world.run(&ABANDON).assert_exit(78);
+    run.assert_unchanged();
+    run.hint_with("recover prodmq");
+}
+
+#[test]
+fn a_failed_data_check_goes_back() {
+    let world = hiding_messages();
+    let run = world.run(&SWITCH).assert_exit(78);
+
+    assert!(run.stderr.contains("mqctl rolled the change back"), "{run}");
+    assert_settled_on(&world, Chart::Old);
+}
+
+#[test]
+fn going_back_keeps_what_has_changed_in_the_secret() {
+    const RECORD: &str = "secret.sh.helm.release.v1.prodmq.v1";
+    let world = hiding_messages();
+    world.object(RECORD, &record(1, &text(&world, "previous/manifest"), "superseded"));
+    let renewed = base64("renewed-by-hand");
+    edit(&world, "secret.prodmq", |secret| secret["data"]["tls.key"] = renewed.clone().into());
+
+    let run = world.run(&[&SWITCH[..], &["-vv"]].concat()).assert_exit(78);
+    let rolled_back_to = ReleaseRecord::read(&object(&world, RECORD)).unwrap();
+    assert!(rolled_back_to.manifest().contains(&renewed), "{run}");
+    assert!(!run.output().contains(&renewed), "{run}");
+}
+
+#[test]
+fn a_plugin_that_stored_objects_need_is_required_even_without_a_trial() {
+    let world = on_bitnami();
+
+    // A trial broker never gets a volume that may hold live data.
+    let shared = json!({"name": "shared", "persistentVolumeClaim": {"claimName": "shared"}});
+    let next = manifest("switched")
+        .replace("      volumes:\n", &format!("      volumes:\n        - {shared}\n"));
+    world.object("next", &json!({"manifest": next}));
+    let plugins = json!({"rabbitmq_delayed_message_exchange": "objects"});
+    world.object("effective.prodmq-1", &json!({"plugins": plugins}));
+
+    let run = world.run(&with_release_name(&SWITCH)).assert_exit(78);
+    assert!(run.stderr.contains("would lack plugin `rabbitmq_delayed_message_exchange`"), "{run}");
+    assert!(!world.path("trials").exists());
+    assert_no_broker_stopped(&world, &run);
+}
+
+#[test]
+fn running_brokers_are_never_replaced_with_an_image_that_is_gone() {
+    let world = hiding_messages();
+    world.write("cluster/missing-images", "docker.io/bitnamilegacy/");
+
+    for args in [&SWITCH[..], &ABANDON] {
+        let run = world.run(&with_release_name(args));
+        assert_ne!(run.code, Some(0), "{run}");
+        assert_eq!(deployed_chart(&world), Chart::Builtin, "{run}");
+        assert_eq!(object(&world, SET)["spec"]["replicas"], 3, "{run}");
+    }
+
+    // The loss is only reported once, so a second run mustn't quietly accept it.
+    world.run(&SWITCH).assert_exit(64);
+    let recover = world.run(&["recover", "prodmq", "--yes"]).assert_exit(1);
+    assert!(recover.stdout.contains("mqctl abandon prodmq"), "{recover}");
+}
+
+#[test]
+fn a_killed_switch_can_be_finished_or_abandoned() {
+    World::after_each_kill(on_bitnami, &SWITCH, |world| {
+        let finished = world.copy();
+        finished.run(&SWITCH).assert_exit(0);
+        assert_settled_on(&finished, Chart::Builtin);
+
+        // The profile only changes after the data check, and from then on the way is forward.
+        let chart = chart_in(world, FILE);
+        if chart == Chart::Builtin {
+            world.run(&ABANDON).assert_exit(78).hint_with("migrate prodmq");
+            world.run(&["migrate", "prodmq", "--yes"]).assert_exit(0);
+        } else {
+            world.run(&ABANDON).assert_exit(0);
+        }
+        assert_settled_on(world, chart);
+    });
+}
+
+#[test]
+fn a_killed_abandon_can_be_repeated() {
+    let interrupted = on_bitnami();
+    interrupted.run_killed("kill/after", HELM_UPGRADE, &SWITCH);
+
+    World::after_each_kill(
+        || interrupted.copy(),
+        &ABANDON,
+        |world| {
+            world.run(&ABANDON).assert_exit(0);
+            assert_settled_on(world, Chart::Old);
+        },
+    );
+}
+
+#[test]
+fn no_secret_leaks_in_either_direction() {
+    for (world, exit_code) in [(on_bitnami(), 0), (hiding_messages(), 78)] {
+        let plan = world.run(&[&SWITCH[..], &["--dry-run", "-o", "json"]].concat()).assert_exit(0);
+        without_secrets(&plan);
+        let run = world.run(&[&SWITCH[..], &["--diff", "-vv"]].concat()).assert_exit(exit_code);
+        without_secrets(&run);
+
+        let mut files = world.files();
+        files.remove(SECRETS_FILE);
+        let files = files.values().map(|bytes| String::from_utf8_lossy(bytes).into_owned());
+        let journals = run.journal_calls.iter().map(|call| call.stdin.clone());
+        for written in files.chain(journals).chain([text(&world, "trials")]) {
+            for secret in [PASSWORD, COOKIE, &base64(PASSWORD), &base64(COOKIE)] {
+                assert!(!written.contains(secret), "{written}");
+            }
+        }
+    }
+}
