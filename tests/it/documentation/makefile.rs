@@ -4,6 +4,7 @@
 use std::os::unix::fs::symlink;
 use std::time::Duration;
 
+use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use crate::charts::external::{CHARTS, release};
@@ -150,7 +151,18 @@ fn meanwhile(world: &World, family: &Family, stop: &Stop, first: bool) {
             migrate::to_be_left(world);
         }
         "mqctl plan prodmq --detailed-exitcode" => world.write("cluster/manifest", &rendered(3)),
+        "mqctl migrate prodmq --retire --yes" => restore_services(world),
         _ => {}
+    }
+}
+
+/// Gives the Services the selectors that the chart declares.
+fn restore_services(world: &World) {
+    let manifest = rendered(3);
+    let objects = serde_yaml::Deserializer::from_str(&manifest).flat_map(Value::deserialize);
+    for service in objects.filter(|object| object["kind"] == "Service") {
+        let name = service["metadata"]["name"].as_str().unwrap();
+        world.object(&format!("service.{name}"), &service);
     }
 }
 

@@ -38,12 +38,19 @@ fn canaries(world: &World, run: &Transcript) {
 
 #[test]
 fn a_chart_that_looks_up_the_new_secret_is_checked_once_it_exists() {
-    for (failures, is_reported) in [(1, false), (2, true)] {
+    const DRY_RUN: &str = "helm upgrade *--dry-run*";
+    const WRITE_SECRET: &str = "kubectl * apply --server-side * --field-manager mqctl *";
+    let rendered = serde_json::json!({"manifest": stable().manifest("prodmq-mqctl-credentials")});
+
+    for finds_secret in [true, false] {
         let world = plain(&stable());
-        world.fail_times("helm upgrade *--dry-run*", failures, "Error: PASSWORDS ERROR");
+        if finds_secret {
+            world.respond_after(WRITE_SECRET, DRY_RUN, 0, &rendered.to_string(), "");
+        }
+        world.respond(DRY_RUN, 1, "", "Error: PASSWORDS ERROR");
 
         let run = world.run(&STABLE).assert_exit(0);
-        assert_eq!(run.stderr.contains("the upgrade would fail"), is_reported, "{run}");
+        assert_eq!(run.stderr.contains("PASSWORDS ERROR"), !finds_secret, "{run}");
     }
 }
 

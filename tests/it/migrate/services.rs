@@ -33,6 +33,7 @@ fn with_service() -> World {
 
     let port = |name: &str, number: u16| json!({"name": name, "containerPort": number});
     change(&world, "statefulset.prodmq", |set| {
+        set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
         let containers = &mut set["spec"]["template"]["spec"]["containers"];
         let mounts =
             [json!({"name": "data", "mountPath": "/opt/bitnami/rabbitmq/.rabbitmq/mnesia"})];
