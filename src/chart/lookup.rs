@@ -85,7 +85,7 @@ impl ChartLookup<'_> {
 
         let source = ChartSource {
             reference: request.location.name(),
-            version: request.version.clone().filter(|_| request.location.is_remote()),
+            version: if request.location.is_remote() { request.version.clone() } else { None },
         };
         let commands = [helm::show("chart", &source), helm::show("values", &source)];
         let replies = self.tools.run_all(&commands).into_iter().collect::<Result<Vec<_>>>()?;

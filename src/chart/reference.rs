@@ -87,8 +87,12 @@ impl ChartLocation {
                 let (before, name) = reference.rsplit_once('/')?;
                 let repository = before.rsplit('/').next().unwrap_or_default();
                 let version = version?;
-                let family = ChartFamily::detect_from_repository(repository, major(version));
-                (name, version, family.filter(|_| name == CHART))
+                let family = if name == CHART {
+                    ChartFamily::detect_from_repository(repository, major(version))
+                } else {
+                    None
+                };
+                (name, version, family)
             }
             // Packaged charts are named like `rabbitmq-16.0.16.tgz`.
             Self::Local(path) => {

@@ -29,10 +29,12 @@ pub(super) struct Usage {
 impl Usage {
     /// Asks a broker, but only if the plan stops one.
     pub(super) fn fetch(context: &Context, plan: &Plan) -> Self {
-        let ready = plan.running_pods.iter().find(|(_, state)| *state == PodState::Ready);
-        let Some((pod, _)) = ready.filter(|_| plan.stops_running_broker()) else {
+        if !plan.stops_running_broker() {
             return Self::default();
-        };
+        }
+
+        let ready = plan.running_pods.iter().find(|(_, state)| *state == PodState::Ready);
+        let Some((pod, _)) = ready else { return Self::default() };
 
         let clients = connections::list().within(TIMEOUT);
         let counts = message_counts::count_messages().within(TIMEOUT);

@@ -155,7 +155,11 @@ impl<'a> Journals<'a> {
     /// Records the operation and its history entry, if that hasn't happened yet. `confirm_lock`
     /// fails if this process has lost the Lease.
     pub(super) fn begin(&mut self, confirm_lock: &dyn Fn() -> Result<()>) -> Result<()> {
-        let Some(entry) = self.entry.as_ref().filter(|_| !self.has_begun) else { return Ok(()) };
+        if self.has_begun {
+            return Ok(());
+        }
+
+        let Some(entry) = &self.entry else { return Ok(()) };
         let operation = self.operation.as_ref().filter(|kind| !kind.records_itself());
 
         let begin = |journal: &mut Journal| {
@@ -171,7 +175,9 @@ impl<'a> Journals<'a> {
                 journal.operation_kind(),
                 Some(OperationKind::Rebuild | OperationKind::Restore)
             );
-            if let Some(kind) = operation.filter(|_| !must_stay) {
+            if let Some(kind) = operation
+                && !must_stay
+            {
                 journal.operation = Some(Operation::Plain(kind.clone()));
                 journal.deploy_options.clone_from(&self.deploy_options);
             }
@@ -371,11 +377,13 @@ impl<'a> Writer<'a> {
         };
 
         let reply = self.context.tools.run(&call)?;
-        let Some(written) = kubectl::items(&reply).pop().filter(|_| reply.success()) else {
-            return Err(kubectl::from_output("write the journal", &reply).into());
-        };
-        self.stored = StoredJournal::read(&written).with_content(journal);
-        Ok(())
+        if reply.success()
+            && let Some(written) = kubectl::items(&reply).pop()
+        {
+            self.stored = StoredJournal::read(&written).with_content(journal);
+            return Ok(());
+        }
+        Err(kubectl::from_output("write the journal", &reply).into())
     }
 
     fn fetch(&mut self) -> Result<()> {

@@ -36,7 +36,7 @@ impl Owner {
         let operator_release = cluster.and_then(|owner| owner["name"].as_str());
         let helm_release = objects::annotation(object, "meta.helm.sh/release-name");
         let helm_2_release = label("heritage").and(label("release"));
-        let record_release = label("name").filter(|_| label("owner") == Some("helm"));
+        let record_release = if label("owner") == Some("helm") { label("name") } else { None };
         let chart_release = operator_release.or(helm_release).or(helm_2_release).or(record_release);
 
         // PVCs must not carry the usual labels, and a copied Secret may have lost them.

@@ -199,7 +199,7 @@ fn references_in(
             _ => false,
         };
 
-        let written = endpoint.name("port").filter(|_| path.is_empty());
+        let written = if path.is_empty() { endpoint.name("port") } else { None };
         let scheme = endpoint.name("scheme").map(|scheme| scheme.as_str());
         let port = match scheme {
             _ if written.is_some() => written.and_then(|port| port.as_str().parse().ok()),
@@ -208,8 +208,8 @@ fn references_in(
             Some("mqtt") => Some(1883),
             Some("mqtts") => Some(8883),
             Some("rabbitmq-stream") => Some(5552),
-            Some(_) => None,
-            None => host_port.filter(|_| path.is_empty()).map(|port| port.number),
+            None if path.is_empty() => host_port.map(|port| port.number),
+            _ => None,
         };
         if let (true, Some(port)) = (is_service, port) {
             let is_bare = written.is_none() && scheme.is_none();

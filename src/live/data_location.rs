@@ -166,7 +166,11 @@ impl Separation {
 
     /// Whether the profile has a different name for the StatefulSet than the deployed release.
     pub(crate) fn by_name(release: &Release, state: &ClusterState) -> Option<Self> {
-        let old = state.renamed_from.clone().filter(|_| state.stateful_set.is_none())?;
+        if state.stateful_set.is_some() {
+            return None;
+        }
+
+        let old = state.renamed_from.clone()?;
         let is_same_chart = state.foreign_chart(&release.profile).is_none();
         is_same_chart.then(|| Self::StatefulSet { old, new: release.names.stateful_set.clone() })
     }

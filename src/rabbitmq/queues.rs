@@ -149,7 +149,10 @@ impl Queue {
     /// Ready and unacknowledged messages. `None` without counts, and for a stream, whose count is
     /// not current.
     pub fn messages(&self) -> Option<u64> {
-        self.counts.filter(|_| !self.is_stream()).map(|counts| counts.ready + counts.unacked)
+        if self.is_stream() {
+            return None;
+        }
+        self.counts.map(|counts| counts.ready + counts.unacked)
     }
 
     pub fn state(&self) -> QueueState {
@@ -275,7 +278,10 @@ impl ClusterQueues {
     /// The warning for a plan that gives streams new leaders.
     pub(crate) fn stream_warning(&self) -> Option<Text> {
         let can_elect = |queue: &Queue| queue.is_stream() && queue.members.len() > 1;
-        streams::new_leader_warning(&self.version).filter(|_| self.queues.iter().any(can_elect))
+        if !self.queues.iter().any(can_elect) {
+            return None;
+        }
+        streams::new_leader_warning(&self.version)
     }
 
     /// Returns the queues if the brokers in all these pods responded.

@@ -61,7 +61,11 @@ impl Command {
     }
 
     fn unknown_flag(&self) -> Option<usize> {
-        let (program, args) = self.words.split_first().filter(|_| !self.is_mqctl())?;
+        if self.is_mqctl() {
+            return None;
+        }
+
+        let (program, args) = self.words.split_first()?;
         let args: Vec<&str> = args.iter().map(|word| shell::without_opening_quote(word)).collect();
         Some(flags::first_unknown(program, &args)? + 1)
     }
@@ -97,7 +101,7 @@ impl Command {
 
     /// The mqctl subcommand, or `None` for another program.
     pub(crate) fn of_mqctl(&self) -> Option<&str> {
-        self.words.first().map(String::as_str).filter(|_| self.is_mqctl())
+        if self.is_mqctl() { self.words.first().map(String::as_str) } else { None }
     }
 
     /// Adds a comment, which a page prints below the command.

@@ -277,7 +277,7 @@ fn words(line: &str) -> Vec<Word<'_>> {
         // A field path may break after an index: `spec.template.spec.containers[rabbitmq].`
         // Inside a command or setting, though, a break would change what gets pasted.
         let is_field_path = word.contains("spec.") && !word.contains([GLUE, SHELL_SPACE]);
-        let index_end = word.find("].").filter(|_| is_field_path);
+        let index_end = if is_field_path { word.find("].") } else { None };
         let (text, after) = start.split_at(index_end.map_or(word.len(), |at| at + 2));
         words.push(Word { gap, text });
         rest = after;

@@ -91,7 +91,11 @@ pub(crate) struct InterimPage {
 impl InterimPage {
     /// Shows nothing unless the page can be erased later.
     pub(crate) fn show(page: &Page) -> Option<Self> {
-        let (width, height) = Stream::Stderr.size().filter(|_| spinner::is_enabled())?;
+        if !spinner::is_enabled() {
+            return None;
+        }
+
+        let (width, height) = Stream::Stderr.size()?;
         let text = Stream::Stderr.format(page);
         let rows = text.split('\n').map(|line| display_width(line).div_ceil(width).max(1)).sum();
         if rows >= height {

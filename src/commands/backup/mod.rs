@@ -105,7 +105,11 @@ impl RepositoryArgs {
     /// Returns NAME if there's no such profile, in which case the release may exist only in the
     /// repository.
     fn without_profile(&self, context: &Context) -> Option<&str> {
-        let name = self.name.as_deref().filter(|_| context.globals.profile.is_none())?;
+        if context.globals.profile.is_some() {
+            return None;
+        }
+
+        let name = self.name.as_deref()?;
         let is_missing = profile::find(name, None, &context.search_path()).is_err();
         (is_missing && !name.contains('/')).then_some(name)
     }

@@ -120,8 +120,11 @@ impl ProfileCheck {
         let real_path = secrets_file::real_path(&secrets_path);
         let secrets_path = real_path.as_ref().cloned().unwrap_or(secrets_path);
         let secrets = real_path.and_then(|path| secrets_file::read_file(&path));
-        let is_tracked = git::is_tracked(tools.run(&git::tracked(&secrets_path)))
-            .filter(|_| !sops::is_encrypted(&secrets_path));
+        let mut is_tracked = git::is_tracked(tools.run(&git::tracked(&secrets_path)));
+        if is_tracked.is_some() && sops::is_encrypted(&secrets_path) {
+            // An encrypted file is safe to commit.
+            is_tracked = None;
+        }
 
         let dead_values = Vec::new();
         Self {

@@ -71,7 +71,10 @@ fn memory(release: &Release, objects: &[Value]) -> Option<Gap> {
 
     let limit = resources.limit("memory");
     let is_enough = limit.and_then(parse_bytes) >= parse_bytes(RECOMMENDED_MEMORY);
-    let size = limit.filter(|_| is_enough).unwrap_or(RECOMMENDED_MEMORY);
+    let size = match limit {
+        Some(limit) if is_enough => limit,
+        _ => RECOMMENDED_MEMORY,
+    };
 
     // If no request is set, Kubernetes defaults it to the limit.
     let request = resources.request("memory").or(limit);

@@ -93,7 +93,10 @@ fn fetch_refused_logins(
 
 /// `None` if the rates are unknown.
 fn measured(args: &ClientsListArgs, applications: &Applications, rate: f64) -> Option<f64> {
-    args.sampling.measured(rate).filter(|_| !applications.traffic.lacks_statistics)
+    if applications.traffic.lacks_statistics {
+        return None;
+    }
+    args.sampling.measured(rate)
 }
 
 /// The result of `clients list`.

@@ -98,7 +98,7 @@ impl ListedRelease {
         let image = set.broker_container().and_then(|broker| broker.image.as_deref());
 
         // Argo CD may have rendered a profile's chart without creating a Helm release.
-        let labeled_release = instance.filter(|_| !workload.has_helm_release);
+        let labeled_release = if workload.has_helm_release { None } else { instance };
         let profile = find_profile(profiles, namespace, release)
             .or_else(|| find_profile(profiles, namespace, labeled_release?));
         let is_adopted = workload.chart().and_then(EmbeddedChart::from_title).is_some();

@@ -42,7 +42,9 @@ pub(super) fn run(context: &Context, release: &Release) -> Result<ExitCode> {
 
     // As long as all of the old brokers are running, an interrupted switch simply starts over.
     let mut interrupted = live.journal.chart_switch().cloned();
-    interrupted.take_if(|_| live.runs_other_chart_intact());
+    if live.runs_other_chart_intact() {
+        interrupted = None;
+    }
     let is_resumed = interrupted.is_some();
     let mut record = interrupted.map_or_else(|| describe_old_brokers(context, &live), Ok)?;
 

@@ -39,7 +39,8 @@ pub struct PlanArgs {
 
 pub(crate) fn run(args: &PlanArgs, context: &Context) -> Result<ExitCode> {
     let name = args.upgrade.name.as_deref();
-    if let Some(to) = args.upgrade.to.as_ref().filter(|_| !discovery::means_profile(context, name))
+    if let Some(to) = &args.upgrade.to
+        && !discovery::means_profile(context, name)
     {
         return match without_profile::run(context, name, to)? {
             ExitCode::ChangesFound if !args.detailed_exitcode => Ok(ExitCode::Success),

@@ -49,7 +49,10 @@ pub(super) fn run(context: &Context, name: Option<&str>, to: &str) -> Result<Exi
     path.pop();
     let usual = |series| versions::default_version(series).map(str::to_owned);
     let mut steps: Vec<String> = path.into_iter().filter_map(usual).collect();
-    steps.push(usual(series).filter(|_| to == series.to_string()).unwrap_or_else(|| to.to_owned()));
+    steps.push(match usual(series) {
+        Some(version) if to == series.to_string() => version,
+        _ => to.to_owned(),
+    });
 
     let mut compatibility = Compatibility::new(&release, &applications, &steps)
         .context("the brokers did not report their version")?;

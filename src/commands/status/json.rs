@@ -161,10 +161,13 @@ impl StatusReport<'_> {
             since: &lease.acquired,
             expired: lease.is_expired,
         });
-        let is_complete = self.uncounted_queues() == 0;
-        let messages = MessageTotals {
-            ready: self.sum(|broker| broker.ready).filter(|_| is_complete),
-            unacked: self.sum(|broker| broker.unacked).filter(|_| is_complete),
+        let messages = if self.uncounted_queues() == 0 {
+            MessageTotals {
+                ready: self.sum(|broker| broker.ready),
+                unacked: self.sum(|broker| broker.unacked),
+            }
+        } else {
+            MessageTotals { ready: None, unacked: None }
         };
 
         StatusDocument {

@@ -224,8 +224,8 @@ impl<'a> StatusReport<'a> {
 
     pub(super) fn stop_safety(&self, pod: &str) -> StopSafety {
         // After a partition, each side has its own view.
-        let mut reports = self.running().filter_map(BrokerStatus::impaired_queues);
-        let report = reports.next().filter(|_| reports.next().is_none());
+        let reports: Vec<_> = self.running().filter_map(BrokerStatus::impaired_queues).collect();
+        let report = if let [only] = reports[..] { Some(only) } else { None };
         let uses_khepri = self.running().any(|broker| broker.khepri == Some(true));
 
         // A broker waiting in its preStop hook still counts toward every majority.

@@ -159,9 +159,11 @@ impl Finding {
         }
 
         // The subjects of a forecast are objects rather than pods.
-        let subjects = other.subjects.into_iter().filter(|_| !other.forecast);
-        let new: Vec<String> = subjects.filter(|subject| !self.is_about(subject)).collect();
-        self.subjects.extend(new);
+        if !other.forecast {
+            let mut new = other.subjects;
+            new.retain(|subject| !self.is_about(subject));
+            self.subjects.extend(new);
+        }
     }
 
     pub(crate) fn is_error(&self) -> bool {

@@ -33,7 +33,8 @@ impl<'a> Health<'a> {
         }
 
         // Mnesia doesn't merge its copies when the partition heals, but a paused broker rejoins.
-        let by_metadata = self.sides(|answer| answer.up.as_ref().filter(|_| !answer.is_paused));
+        let by_metadata =
+            self.sides(|answer| if answer.is_paused { None } else { answer.up.as_ref() });
         let [_, others @ ..] = &by_metadata[..] else { return None };
         let restarted: Vec<&str> = others.iter().flatten().map(|(pod, _)| *pod).collect();
         if restarted.is_empty() {

@@ -37,11 +37,12 @@ impl StopSafety {
         let Some(cluster) = cluster.filter(|cluster| cluster.silent.is_empty()) else {
             return Self::Unknown;
         };
+        let Some(dependents) = &cluster.dependents else { return Self::Unknown };
+
         let has_pod = |brokers: &[String]| brokers.iter().any(|broker| pod_of(broker) == pod);
-        let Some(dependents) = cluster.dependents.as_ref().filter(|_| has_pod(&cluster.brokers))
-        else {
+        if !has_pod(&cluster.brokers) {
             return Self::Unknown;
-        };
+        }
         if !has_pod(&cluster.running) {
             return Self::NotRunning;
         }

@@ -17,9 +17,10 @@ pub(crate) fn must_answer(pod: &BrokerPod, error: &str) -> bool {
 /// Explains why a broker in a running container didn't respond to `rabbitmqctl`.
 pub(crate) fn silent(pod: &BrokerPod, error: &str) -> FailedRead {
     let read = Read::Broker(pod.name.clone());
-    let Some(address) = pod.ipv6_only.as_ref().filter(|_| !is_missing_function(error)) else {
+    if is_missing_function(error) {
         return FailedRead::new(read, error);
-    };
+    }
+    let Some(address) = &pod.ipv6_only else { return FailedRead::new(read, error) };
 
     let reason =
         format!("{error}; the pod is IPv6-only ({address}), but Erlang uses IPv4 by default");

@@ -142,9 +142,9 @@ impl<'a> DataBaseline<'a> {
 
         // Right above an error, good news would only confuse, unless it's about a rollback. The JSON
         // report always has it.
-        let intact = report.comparison.as_ref().filter(|_| {
-            report.outcome().is_done() || (report.is_rolled_back && !report.has_losses())
-        });
+        let shows_good_news =
+            report.outcome().is_done() || (report.is_rolled_back && !report.has_losses());
+        let intact = if shows_good_news { report.comparison.as_ref() } else { None };
         if let Some(summary) = intact.and_then(Comparison::summary) {
             progress.finish_step(&summary, self.context.now().duration_since(began).as_secs_f64());
         } else if let Some(remark) = intact.and_then(Comparison::remark) {

@@ -228,7 +228,11 @@ fn wait_for_holder(context: &Context, release: &Release, seen: &Lease) -> Result
 
 /// Removes a dead process's Leases if the plan changes nothing. Any other plan takes them over.
 pub(crate) fn remove_abandoned(context: &Context, plan: &Plan) {
-    let Some(own) = plan.lease.as_ref().filter(|_| !plan.changes()) else { return };
+    if plan.changes() {
+        return;
+    }
+
+    let Some(own) = &plan.lease else { return };
     let additional = own.additional.iter().map(|other| (&other.target, &other.lease, &other.claim));
 
     for (target, name, request) in additional.chain([(&plan.target, &plan.names.lease, own)]) {

@@ -73,7 +73,8 @@ impl RollCall {
         let mut before = Attendance::new(applications, Timestamp(context.now().as_second()));
 
         // A broker that isn't ready has no clients, and isn't expected to respond.
-        let gap = gap.filter(|_| plan.has_only_ready_pods() && !plan.starts_from_outage);
+        let expects_responses = plan.has_only_ready_pods() && !plan.starts_from_outage;
+        let gap = if expects_responses { gap } else { None };
         if before.is_empty() && gap.is_none() && saved.is_none() {
             return None;
         }

@@ -215,9 +215,10 @@ fn keep_on_one_line(key: &str, field: &mut Value) {
 
 /// Returns a `PersistentVolume`'s storage class if the volume is available to a new claim.
 pub(crate) fn available_volume_class(object: &Value) -> Option<&str> {
-    let is_available =
-        kind(object) == "PersistentVolume" && object["status"]["phase"] == "Available";
-    object["spec"]["storageClassName"].as_str().filter(|_| is_available)
+    if kind(object) != "PersistentVolume" || object["status"]["phase"] != "Available" {
+        return None;
+    }
+    object["spec"]["storageClassName"].as_str()
 }
 
 /// Whether Helm puts this rendered object in the release's namespace, which is the default.

@@ -172,7 +172,9 @@ impl Applications {
         }
 
         let name = self.traffic.clients.get(group[0]).and_then(|client| client.name.as_ref());
-        if let Some(name) = name.filter(|_| pods.is_empty()) {
+        if let Some(name) = name
+            && pods.is_empty()
+        {
             line += &format!(", connection `{name:.80}`");
         }
         one_line(&line)

@@ -74,9 +74,12 @@ fn discover(workload: &Workload, objects: &[Value], sources: &[Value]) -> Result
     let replicas = usual_replicas(workload, &names, objects);
     ensure!(replicas <= MAX_BROKERS, "`{release}` has more than {MAX_BROKERS} brokers");
     let mount = broker.volume_mounts.iter().find(|mount| mount.path() == names.volume);
-    let claim = mount.and_then(|mount| pod.volume(mount)?.claim()).filter(|_| {
-        replicas == 1 && !set.spec.claim_names().contains(&names.claim_template.as_str())
-    });
+    let has_claim_template = set.spec.claim_names().contains(&names.claim_template.as_str());
+    let claim = if replicas == 1 && !has_claim_template {
+        mount.and_then(|mount| pod.volume(mount)?.claim())
+    } else {
+        None
+    };
 
     let pods = pods_of_deployment(workload, objects)?;
     let (newest, older) = pods.split_last().unzip();

@@ -149,8 +149,11 @@ pub(crate) fn settings_in_files(pod: &PodSpec, objects: &[Value]) -> BTreeMap<St
     let mut settings = BTreeMap::new();
     for (_, text) in files {
         for ConfSetting { key, value, .. } in conf::settings(text.reveal()) {
-            let value = Secret::new(value.trim_matches('\'')).filter(|_| !value.contains("$("));
-            settings.extend(value.map(|value| (key.to_owned(), value)));
+            if !value.contains("$(")
+                && let Some(value) = Secret::new(value.trim_matches('\''))
+            {
+                settings.insert(key.to_owned(), value);
+            }
         }
     }
     settings

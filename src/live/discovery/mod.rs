@@ -233,9 +233,10 @@ fn not_found(
 /// Rejects a Deployment and suggests the equivalent kubectl commands.
 pub(crate) fn require_stateful_set(release: &Release) -> Result<(), Failure> {
     let Release { profile, target, names } = release;
-    let Some(live) = profile.discovered.as_ref().filter(|_| profile.is_deployment()) else {
+    if !profile.is_deployment() {
         return Ok(());
-    };
+    }
+    let Some(live) = &profile.discovered else { return Ok(()) };
 
     let message = format!(
         "`{}` is a Deployment; mqctl can only stop and start brokers in a StatefulSet",

@@ -54,7 +54,7 @@ impl Workload {
             .and(metadata.label("release"))
             .filter(|name| is_dns_name(name));
         let has_operator = metadata.is_owned_by(rabbitmq_cluster::KIND);
-        let operator_name = metadata.name.strip_suffix("-server").filter(|_| has_operator);
+        let operator_name = if has_operator { metadata.name.strip_suffix("-server") } else { None };
         let release = operator_name.or(helm_name).or(legacy_helm_name).unwrap_or(&metadata.name);
 
         Some(Self {

@@ -133,7 +133,7 @@ fn find_argo(tools: &Tools, target: &Target, applied: &Applied) -> Result<Option
     let kind = SyncKind::Application;
     let metadata = &applied.metadata;
     let certain = tracked_application(metadata);
-    let possible = metadata.label(INSTANCE).filter(|_| target.origin == Origin::Objects);
+    let possible = if target.origin == Origin::Objects { metadata.label(INSTANCE) } else { None };
     let Some(name) = certain.or(possible) else { return Ok(None) };
 
     let is_applied_object = |resource: &Value| {

@@ -217,9 +217,12 @@ fn lists_for_dry_run(
     live: Option<&BrokerSet>,
     immutable: &[String],
 ) -> (String, String) {
-    let Some(live) = live.filter(|_| !immutable.is_empty()) else {
-        let all = with_helm_metadata(target, objects);
-        return (all.clone(), all);
+    let live = match live {
+        Some(live) if !immutable.is_empty() => live,
+        _ => {
+            let all = with_helm_metadata(target, objects);
+            return (all.clone(), all);
+        }
     };
 
     // Without its first claim template, the new StatefulSet would mount a volume that doesn't exist.

@@ -101,7 +101,7 @@ impl Redactor {
         // A password such as `rabbitmq` must not erase which container a line is from.
         let mut masked = String::new();
         for line in text.split_inclusive('\n') {
-            let end = line.find("] ").filter(|_| line.starts_with(POD_PREFIX));
+            let end = if line.starts_with(POD_PREFIX) { line.find("] ") } else { None };
             let (prefix, rest) = line.split_at(end.unwrap_or_default());
             masked += prefix;
             masked += &self.mask(rest);

@@ -91,7 +91,9 @@ fn own_secrets(release: &Release) -> Vec<Value> {
     if !values.is_empty() {
         secrets.push(secret(&names.secret_values, &values));
     }
-    if let Some(name) = profile.tls_secret().filter(|_| profile.certificate.is_generated) {
+    if profile.certificate.is_generated
+        && let Some(name) = profile.tls_secret()
+    {
         secrets.push(secret(name, &["tls.crt", "tls.key", "ca.crt"]));
     }
     secrets

@@ -105,7 +105,7 @@ impl BackupJob {
 
     /// When the last run started, unless it's still running.
     pub(crate) fn last_ended_run(&self) -> Option<Timestamp> {
-        self.status.last_schedule_time.filter(|_| self.status.active.is_empty())
+        if self.status.active.is_empty() { self.status.last_schedule_time } else { None }
     }
 }
 

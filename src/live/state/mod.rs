@@ -243,7 +243,10 @@ impl ClusterState {
     /// The chart that installed the release, if it isn't the profile's chart. Ignores a Helm record
     /// with no chart name.
     pub(crate) fn foreign_chart(&self, profile: &Profile) -> Option<&str> {
-        let release = self.release.get().filter(|_| profile.discovered.is_none())?;
+        if profile.discovered.is_some() {
+            return None;
+        }
+        let release = self.release.get()?;
 
         // A failed rollback to the chart from before a switch has left the brokers as they were.
         let runs_own_chart =

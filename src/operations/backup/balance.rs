@@ -179,8 +179,10 @@ impl<'a> Ledger<'a> {
     /// Returns how many of these messages from `source` its dead-letter targets account for.
     fn follow(&mut self, source: usize, messages: u64, search: &mut Search) -> u64 {
         let account = &self.accounts[source];
-        let route = account.route.filter(|_| account.can_dead_letter(self.now.time));
-        let Some(route) = route else { return 0 };
+        let Some(route) = account.route else { return 0 };
+        if !account.can_dead_letter(self.now.time) {
+            return 0;
+        }
         if messages == 0 || search.hops == MAX_HOPS || !search.closed.insert(source) {
             return 0;
         }

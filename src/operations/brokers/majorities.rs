@@ -114,7 +114,11 @@ impl Guard for MajorityGuard {
         let cluster = fetch_queues(context, &self.release, self.ready_pod.as_deref())?
             .map_err(|reason| unreadable_queues(&self.release.profile, &reason))?;
         self.require_majorities(&cluster)?;
-        Ok(Vec::from_iter(cluster.stream_warning().filter(|_| self.warns)))
+
+        if !self.warns {
+            return Ok(Vec::new());
+        }
+        Ok(Vec::from_iter(cluster.stream_warning()))
     }
 }
 

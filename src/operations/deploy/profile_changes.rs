@@ -162,7 +162,11 @@ fn broker_container<'a>(set: &'a Value, release: &Release) -> &'a Value {
 /// The ports that the change opens or closes. Empty for the operator, which adds them itself.
 pub(super) fn ports(change: &ReleaseChange<'_>) -> Vec<Text> {
     let release = change.release;
-    let preview = change.preview().filter(|_| !release.profile.uses_operator());
+    if release.profile.uses_operator() {
+        return Vec::new();
+    }
+
+    let preview = change.preview();
     let next = preview.into_iter().flat_map(|preview| &preview.rendered).find(|object| {
         objects::kind(object) == "StatefulSet"
             && objects::name(object) == release.names.stateful_set

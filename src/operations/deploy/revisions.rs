@@ -118,10 +118,12 @@ impl Revisions {
     /// Only queries the brokers if the change removes something.
     fn check_removals(&self, context: &Context, change: &ReleaseChange<'_>) -> Result<Fallout> {
         let state = change.state;
-        let is_unchanged = change.preview().is_some_and(|it| it.changes.objects.is_empty());
+        if change.preview().is_some_and(|it| it.changes.objects.is_empty()) {
+            return Ok(Fallout::default());
+        }
+
         let tag = &change.final_profile().image.tag;
-        let removals = Removals::between(&self.deployed, &self.next, tag);
-        let Some(removals) = removals.filter(|_| !is_unchanged) else {
+        let Some(removals) = Removals::between(&self.deployed, &self.next, tag) else {
             return Ok(Fallout::default());
         };
 

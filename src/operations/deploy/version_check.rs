@@ -134,9 +134,10 @@ pub(super) fn fetch_compatibility(
             .hint("try a newer version of mqctl")
             .into());
     }
-    let Some(applications) = applications.ok().filter(|_| gaps.is_empty()) else {
+    if !gaps.is_empty() {
         return Ok(None);
-    };
+    }
+    let Ok(applications) = applications else { return Ok(None) };
 
     let releases = [change.release].into_iter().chain(change.later);
     let tags: Vec<String> = releases.map(|release| release.profile.image.tag.clone()).collect();

@@ -35,7 +35,9 @@ pub(crate) fn with_field(text: &str, path: &[&str], value: Value) -> Option<Stri
     let mut changed = text.to_owned();
     if document.place(path).is_some() {
         changed.replace_range(value_range(text, &document, path)?, &written);
-    } else if let Some(range) = commented_default(text, key).filter(|_| path.len() == 1) {
+    } else if path.len() == 1
+        && let Some(range) = commented_default(text, key)
+    {
         changed.replace_range(range, &format!("\n{key}: {written}  "));
     } else {
         let (start, field) = new_field(text, &document, path, &value)?;

@@ -26,9 +26,12 @@ pub(crate) fn relative_to_profile(profile: &Path, reference: &str) -> String {
         upwards.join(reference.trim_start_matches("./"))
     } else {
         let absolute = std::path::absolute(reference).unwrap_or_else(|_| PathBuf::from(reference));
-        return in_same_checkout(profile, &absolute)
-            .filter(|_| !steps.contains(&Component::ParentDir))
-            .unwrap_or_else(|| absolute.display().to_string());
+        if !steps.contains(&Component::ParentDir)
+            && let Some(relative) = in_same_checkout(profile, &absolute)
+        {
+            return relative;
+        }
+        return absolute.display().to_string();
     };
 
     let text = path.display().to_string();

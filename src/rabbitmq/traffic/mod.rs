@@ -162,7 +162,9 @@ impl Traffic {
 
             // RabbitMQ doesn't track body sizes for streams.
             queue.disk_bytes = sample.disk_bytes(&queue.id);
-            if let Some(bytes) = queue.disk_bytes.filter(|_| queue.is_stream()) {
+            if queue.is_stream()
+                && let Some(bytes) = queue.disk_bytes
+            {
                 queue.size.bytes = bytes;
             }
             self.queues.insert(queue.id.clone(), queue);

@@ -40,9 +40,10 @@ pub(super) fn run(context: &Context, release: &Release, name: &str) -> Result<Ex
 
     // Choose the new password.
     let mut generated = GeneratedPasswords::resolve(profile, &state)?;
-    let Some(old) = generated.get(name).filter(|_| generated.unstored.is_empty()) else {
+    if !generated.unstored.is_empty() {
         return Err(not_applied(release).into());
-    };
+    }
+    let old = generated.get(name).ok_or_else(|| not_applied(release))?;
     let new = Secret::generate()?;
     generated.set(name, &new, PasswordOrigin::Generated);
 

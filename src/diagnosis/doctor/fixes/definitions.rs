@@ -34,9 +34,8 @@ pub(crate) fn remove_connection_limit(snapshot: &Snapshot, file: &BootDefinition
 
 /// The `cloudpirates` chart has a value for each section of the file.
 fn place(snapshot: &Snapshot, file: &BootDefinitions, section: &str) -> String {
-    let source = snapshot.cluster.chart_source.as_ref().filter(|_| file.is_from_helm);
-    match source {
-        Some(source) if source.has_value("definitions.enabled") => {
+    match &snapshot.cluster.chart_source {
+        Some(source) if file.is_from_helm && source.has_value("definitions.enabled") => {
             let path = [&source.prefix[..], &["definitions".to_owned(), section.to_owned()]];
             format!("the value `{}`", path.concat().join("."))
         }

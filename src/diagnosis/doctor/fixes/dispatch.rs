@@ -205,10 +205,12 @@ fn configuration_texts(snapshot: &Snapshot) -> Vec<ConfText> {
 /// Describes the changes as values for a known chart, and otherwise as object fields.
 fn describe(snapshot: &Snapshot, changes: &[Change]) -> String {
     let source = snapshot.cluster.chart_source.as_ref();
-    let family = source
-        .and_then(ChartSource::family)
-        .or_else(|| snapshot.profile.unmanaged()?.family())
-        .filter(|_| git(snapshot).is_some() || !matches!(Owner::of(snapshot), Owner::Objects));
+    let uses_values = git(snapshot).is_some() || !matches!(Owner::of(snapshot), Owner::Objects);
+    let family = if uses_values {
+        source.and_then(ChartSource::family).or_else(|| snapshot.profile.unmanaged()?.family())
+    } else {
+        None
+    };
     let prefix = source.map_or(&[][..], |source| &source.prefix);
 
     let mut parts = Vec::new();

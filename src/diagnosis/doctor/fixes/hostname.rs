@@ -46,5 +46,8 @@ pub(crate) fn change(snapshot: &Snapshot) -> Option<Change> {
 /// The change that keeps a new pod from starting empty. Going back to earlier data is a separate
 /// decision, so it's never folded into another fix.
 pub(super) fn precaution(snapshot: &Snapshot) -> Option<Change> {
-    change(snapshot).filter(|_| left_behind(snapshot).is_none())
+    if left_behind(snapshot).is_some() {
+        return None;
+    }
+    change(snapshot)
 }

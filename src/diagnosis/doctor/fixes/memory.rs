@@ -114,7 +114,10 @@ impl Budget {
         if assumed < limit / 2 && dispatch::is_configured(snapshot, OVERRIDE) {
             return Some(Mistake::AssumesLess { assumed, limit });
         }
-        self.alarm.filter(|_| is_alarm_late).map(|alarm| Mistake::LateAlarm { alarm, limit })
+        if is_alarm_late {
+            return Some(Mistake::LateAlarm { alarm: self.alarm?, limit });
+        }
+        None
     }
 }
 

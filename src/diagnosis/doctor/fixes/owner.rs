@@ -24,13 +24,15 @@ impl<'a> Owner<'a> {
             return Self::MissingProfile;
         }
 
+        if discovered.has_operator || is_scaled_up(snapshot) || may_have_outgrown_record(snapshot) {
+            return Self::Objects;
+        }
+
         let source = snapshot
             .cluster
             .chart_source
             .as_ref()
-            .filter(|source| !discovered.has_operator && !source.regenerates_secrets)
-            .filter(|source| source.reuse_concern.is_none() && !is_scaled_up(snapshot))
-            .filter(|_| !may_have_outgrown_record(snapshot));
+            .filter(|source| !source.regenerates_secrets && source.reuse_concern.is_none());
         match source.and_then(|source| Some((source, source.family()?))) {
             Some((source, family)) => Self::Helm(source, family),
             None => Self::Objects,

@@ -129,7 +129,10 @@ fn lost_data(snapshot: &Snapshot, replaced: &[&BrokerSnapshot]) -> Option<String
     // A container that has never started has nothing to lose.
     let started = replaced.iter().filter(|broker| broker.has_started()).map(|broker| broker.name());
     let with_data: Vec<&str> = outgoing_pod(snapshot).into_iter().chain(started).collect();
-    let DataInPods { reason, .. } = problem.filter(|_| !with_data.is_empty())?;
+    if with_data.is_empty() {
+        return None;
+    }
+    let DataInPods { reason, .. } = problem?;
 
     let mut risk = format!(
         "ALL messages, queues and users on {} will be lost, because `{}` {reason}",

@@ -47,7 +47,11 @@ pub(super) fn password(snapshot: &Snapshot) -> Option<Finding> {
 /// An import at boot overwrites the password, so a new one wouldn't last.
 fn password_from_definitions(snapshot: &Snapshot) -> Option<Finding> {
     let user = &snapshot.profile.credentials.username;
-    let file = snapshot.definitions_with_user(user).filter(|_| user != "guest")?;
+    if user == "guest" {
+        return None;
+    }
+
+    let file = snapshot.definitions_with_user(user)?;
     let has_password = file.users[user];
 
     let name = one_line(user);
@@ -92,12 +96,16 @@ pub(super) fn application_passwords(snapshot: &Snapshot) -> Vec<Finding> {
 /// outside the cluster.
 /// Source: RabbitMQ documentation, Production Deployment Guidelines, "Users".
 pub(super) fn weak_password(snapshot: &Snapshot) -> Option<Finding> {
+    if !snapshot.has_weak_password {
+        return None;
+    }
+
     let service = &snapshot.cluster.open_services.first()?;
     let user = &snapshot.profile.credentials.username;
     let accepts = |broker: &&BrokerSnapshot| {
         broker.probe.answer.as_ref().is_some_and(|answer| answer.login == Some(true))
     };
-    let broker = snapshot.running().find(accepts).filter(|_| snapshot.has_weak_password)?;
+    let broker = snapshot.running().find(accepts)?;
 
     let fix = if let Some(file) = snapshot.definitions_with_user(user) {
         definitions::set_password(snapshot, file, user)

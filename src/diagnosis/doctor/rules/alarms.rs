@@ -91,7 +91,9 @@ fn blame_write_ahead_log(
 
         let limit = wal::limit_for(watermark);
         let series = status.version.as_deref().and_then(Series::parse);
-        if let Some(series) = series.filter(|_| limit < log.limit) {
+        if let Some(series) = series
+            && limit < log.limit
+        {
             smaller_log = Some(Change::configure(&wal::key(wal::SIZE, series), &limit));
         }
     }

@@ -72,7 +72,10 @@ pub(super) fn offer_restore(snapshot: &Snapshot, findings: &mut Vec<(Layer, Find
     }
 
     let is_settled = snapshot.all_brokers_running() && snapshot.cluster.journal.operation.is_none();
-    if let Some(loss) = loss.filter(|_| is_settled && !is_offered) {
+    if let Some(loss) = loss
+        && is_settled
+        && !is_offered
+    {
         // After a partial loss, a restore may well cost more than it brings back.
         let title = format!("a backup contains data that was lost when {}", loss.cause);
         let finding = Finding::info(ErrorCode::DataLost, title)

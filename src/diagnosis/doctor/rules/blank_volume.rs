@@ -38,7 +38,8 @@ pub(super) fn members(snapshot: &Snapshot) -> Option<Finding> {
 
     // Only `recover` can read the volume of a crashed broker, so it may know a better strategy.
     let is_known = blank.iter().all(|broker| broker.evidence.is_blank());
-    Some(match recommended(&options).filter(|_| is_known) {
+    let best = if is_known { recommended(&options) } else { None };
+    Some(match best {
         Some(best) if best.strategy == Strategy::Replace => finding
             .fix(Fix::operation(mqctl![
                 "recover",

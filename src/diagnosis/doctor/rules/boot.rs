@@ -127,9 +127,10 @@ fn is_deadlocked(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
     let container = &broker.container;
     let probe = container.readiness_probe.as_ref();
     let is_ready_late = probe.is_some_and(|probe| needs_booted_broker(container, probe));
-    let Some(reading) = broker.evidence.reading.as_ref().filter(|_| is_ready_late) else {
+    if !is_ready_late {
         return false;
-    };
+    }
+    let Some(reading) = &broker.evidence.reading else { return false };
 
     let uncreated = names(&uncreated(snapshot));
     let is_uncreated = |pod: &&String| uncreated.contains(&pod.as_str());

@@ -38,7 +38,10 @@ pub(super) fn full(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Findi
 /// Cause: the volume belongs to another user, as a new hostPath or NFS volume does.
 /// Source: seen with Bitnami's chart 16.0.16 on a hostPath volume.
 pub(super) fn unwritable(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    let ownership = broker.probe.unwritable.as_ref().filter(|_| !broker.runs())?;
+    if broker.runs() {
+        return None;
+    }
+    let ownership = broker.probe.unwritable.as_ref()?;
 
     let title = format!("{} cannot write to its data directory", broker.name());
     let fix = make_volume_writable(snapshot, broker).note("unless the volume is mounted read-only");

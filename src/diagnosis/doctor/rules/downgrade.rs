@@ -51,7 +51,11 @@ pub(super) fn affects(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
 }
 
 fn sign(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Sign> {
-    let running = Series::parse(broker.pod.tag()?).filter(|_| !broker.runs())?;
+    if broker.runs() {
+        return None;
+    }
+
+    let running = Series::parse(broker.pod.tag()?)?;
     if let Some(written) = broker.evidence.newer_data_than(running) {
         return Some(Sign::Flag(written));
     }

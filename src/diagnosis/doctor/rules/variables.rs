@@ -15,8 +15,11 @@ use crate::kube::objects::container::EnvVar;
 pub(super) fn unexpanded(snapshot: &Snapshot) -> Option<Finding> {
     let has_failed = |broker: &BrokerSnapshot| !broker.runs() && broker.pod.restarts > 0;
     let failed = snapshot.brokers_where(has_failed);
-    let container = snapshot.template_container().filter(|_| !failed.is_empty())?;
+    if failed.is_empty() {
+        return None;
+    }
 
+    let container = snapshot.template_container()?;
     let title = forward_reference(container)?;
 
     // Circular references have no valid order, hence the limit.

@@ -393,13 +393,17 @@ impl BrokerSnapshot {
         let status = pod.status.container(&names.container);
 
         // Once a container is running, warnings from before it started are obsolete.
-        let started = reading.pod.started.as_deref().filter(|_| reading.pod.is_running());
-        let started = started.unwrap_or_default();
-        let warning = probe_failure::newest_warning(events, &pod.metadata, started)
-            .filter(|_| reading.pod.exists())
-            .filter(|warning| {
+        let started = match &reading.pod.started {
+            Some(time) if reading.pod.is_running() => time.as_str(),
+            _ => "",
+        };
+        let warning = if reading.pod.exists() {
+            probe_failure::newest_warning(events, &pod.metadata, started).filter(|warning| {
                 reading.pod.node.is_none() || !warning.contains("nodes are available")
-            });
+            })
+        } else {
+            None
+        };
 
         let claim = cluster.claims.iter().find(|claim| claim.metadata.name == reading.claim);
         let claim_warning =

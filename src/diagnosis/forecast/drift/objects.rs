@@ -260,9 +260,10 @@ pub(crate) fn claims_to_move<'a>(
     profile: &Profile,
     state: &'a ClusterState,
 ) -> Vec<&'a VolumeClaim> {
-    let Some(set) = state.stateful_set.as_ref().filter(|_| !state.needs_adoption()) else {
+    let Some(set) = &state.stateful_set else { return Vec::new() };
+    if state.needs_adoption() {
         return Vec::new();
-    };
+    }
 
     // The operator would expand the new volumes again before Helm told it about the change.
     if profile.uses_operator() {

@@ -358,14 +358,14 @@ fn killed_while_waiting(workload: &LintedWorkload<'_>) -> Option<Finding> {
 /// The setting that makes a probe wait long enough. A liveness probe gets a longer initial delay:
 /// more allowed failures would also delay the detection of later problems.
 pub(crate) fn tolerant_probe(kind: ProbeKind, probe: Option<&Probe>) -> (ChartSetting, u64) {
-    match probe.filter(|_| kind == ProbeKind::Startup) {
-        Some(probe) => {
+    match probe {
+        Some(probe) if kind == ProbeKind::Startup => {
             // If the probe has already killed a broker, it must allow more time than before.
             let needed = (PEER_WAIT + START_TIME).max(2 * probe.seconds_until_failure());
             let seconds = needed.saturating_sub(probe.initial_delay_seconds.into());
             (ChartSetting::StartupFailures, seconds.div_ceil(probe.period_seconds()) + 1)
         }
-        None => (ChartSetting::LivenessDelay, chart::LIVENESS_DELAY_SECONDS.into()),
+        _ => (ChartSetting::LivenessDelay, chart::LIVENESS_DELAY_SECONDS.into()),
     }
 }
 

@@ -345,9 +345,10 @@ impl PartialReading {
     /// Returns whether a blank member has been left in a state from which it can never boot. Its
     /// files contain nothing that the cluster needs.
     fn has_failed_to_join(&self) -> bool {
-        let Some(reading) = self.reading.as_ref().ok().filter(|_| !self.runs()) else {
+        if self.runs() {
             return false;
-        };
+        }
+        let Ok(reading) = &self.reading else { return false };
 
         // It started creating its own metadata store.
         let has_timed_out = reading.last_boot().is_none()

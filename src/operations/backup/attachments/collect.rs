@@ -79,7 +79,9 @@ impl Collected {
         let (found, forbidden) = references::fetch(&context.tools, &release.target, &names)?;
         for object in found {
             let chart = objects::annotation(&object, "meta.helm.sh/release-name");
-            if let Some(kind) = Kind::of(&object).filter(|_| chart != Some(release.name())) {
+            if let Some(kind) = Kind::of(&object)
+                && chart != Some(release.name())
+            {
                 let name = kind.named(objects::name(&object)).to_string();
                 self.attachments.objects.insert(name, Content::deserialize(&object)?);
             }
@@ -152,9 +154,10 @@ impl Collected {
 /// `None` for mqctl's own charts.
 pub(crate) fn chart_location(fields: &Value) -> Option<ChartLocation> {
     let reference = fields["chart"]["ref"].as_str()?;
-    ChartLocation::read(reference)
-        .ok()
-        .filter(|_| EmbeddedChart::from_reference(reference).is_none())
+    if EmbeddedChart::from_reference(reference).is_some() {
+        return None;
+    }
+    ChartLocation::read(reference).ok()
 }
 
 fn requirements(volumes: &Volumes<'_>, fields: &Value) -> BTreeSet<String> {

@@ -51,7 +51,7 @@ pub(crate) fn pack(profile: &Profile) -> Result<Option<Vec<u8>>> {
         append(&mut archive, definitions, Path::new(DEFINITIONS))?;
     }
     if let Some(chart) = chart {
-        let packed = chart.file_name().filter(|_| !chart.is_dir());
+        let packed = if chart.is_dir() { None } else { chart.file_name() };
         append(&mut archive, &chart, packed.map_or(Path::new(CHART), Path::new))?;
     }
     Ok(Some(archive.into_inner()?.finish()?))

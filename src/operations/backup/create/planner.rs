@@ -106,9 +106,12 @@ pub(super) fn create(input: CreateInput<'_>) -> Result<Plan, Failure> {
     steps.push(health::check_afterwards(release));
     steps.extend(delete_earlier(&backup, retention));
 
-    let mut warnings = Vec::from_iter(cluster.stream_warning().filter(|_| !manifest.is_cold));
-    if let Some(moving) = moving_messages(manifest).filter(|_| !manifest.is_cold) {
-        warnings.push(format!("{moving}, so some messages may be missed or duplicated").into());
+    let mut warnings = Vec::new();
+    if !manifest.is_cold {
+        warnings.extend(cluster.stream_warning());
+        if let Some(moving) = moving_messages(manifest) {
+            warnings.push(format!("{moving}, so some messages may be missed or duplicated").into());
+        }
     }
     warnings.extend(delays::warnings(manifest).into_iter().map(Text::from));
 

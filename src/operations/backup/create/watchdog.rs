@@ -42,7 +42,8 @@ impl Task for ArmWatchdogs {
 
         let arm = |pod: &String| {
             // One broker releases the virtual hosts for the whole cluster.
-            let order = holds.order().filter(|_| manifest.is_cold && *pod == manifest.newest().pod);
+            let releases_vhosts = manifest.is_cold && *pod == manifest.newest().pod;
+            let order = if releases_vhosts { holds.order() } else { None };
             arm_watchdog(entry.id.as_str(), TIMEOUT, order.as_ref()).op(target, pod)
         };
         self.pods.iter().map(arm).collect()

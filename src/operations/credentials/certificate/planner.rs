@@ -81,7 +81,8 @@ pub(crate) fn warnings(profile: &Profile, state: &ClusterState, now: Timestamp) 
 /// expired certificate can take them all down.
 pub(crate) fn renew(release: &Release, state: &ClusterState) -> Result<Plan, Failure> {
     let profile = &release.profile;
-    let Some(name) = profile.tls_secret().filter(|_| profile.certificate.is_generated) else {
+    let generated = if profile.certificate.is_generated { profile.tls_secret() } else { None };
+    let Some(name) = generated else {
         let message =
             "mqctl can only renew certificates that it generated (`tls: {generate: true}`)";
         return Err(refusal(ErrorCode::Certificate, message).hint(

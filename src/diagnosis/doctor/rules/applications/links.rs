@@ -16,7 +16,7 @@ pub(crate) fn stopped(snapshot: &Snapshot) -> Vec<Finding> {
     // An upstream has one link for each queue or exchange.
     let mut links: BTreeMap<_, Vec<&Link>> = BTreeMap::new();
     for link in &snapshot.applications.traffic.links {
-        let source = link.source.first().filter(|_| link.kind == LinkKind::Federation);
+        let source = if link.kind == LinkKind::Federation { link.source.first() } else { None };
         links.entry((link.kind, &link.id, source)).or_default().push(link);
     }
     first_few(links.values().filter_map(|reports| finding(snapshot, reports)).collect())

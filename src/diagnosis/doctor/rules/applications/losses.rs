@@ -78,13 +78,17 @@ fn reached_limit(queue: &QueueTraffic) -> Option<(&'static str, u64)> {
 /// Source: RabbitMQ documentation, Quorum Queues, "Poison Message Handling".
 pub(crate) fn delivery_limit(snapshot: &Snapshot) -> Option<Finding> {
     let dropped = snapshot.applications.traffic.count(Counter::DroppedAtDeliveries);
+    if dropped.total == 0 {
+        return None;
+    }
+
     let requeues = |flow: &Flow| {
         flow.redelivered.total > 0 && flow.delivered.total > flow.acknowledged.total + flow.held
     };
 
     let mut suspects = queues(snapshot);
     suspects.retain(|queue| has_delivery_limit(queue) && queue.flows.iter().any(requeues));
-    let first = suspects.first().filter(|_| dropped.total > 0)?;
+    let first = suspects.first()?;
 
     let names: Vec<String> = suspects.iter().map(|queue| queue.id.to_string()).collect();
     let clients = suspects.iter().flat_map(|queue| queue.clients(requeues)).collect();

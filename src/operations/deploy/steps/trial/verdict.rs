@@ -197,7 +197,9 @@ fn matches_no_node(reason: &str) -> bool {
 
 fn require_undisturbed(pod: &Pod) -> Result<()> {
     let status = &pod.status;
-    if let Some(message) = status.message.as_ref().filter(|_| status.phase == "Failed") {
+    if status.phase == "Failed"
+        && let Some(message) = &status.message
+    {
         bail!("its node stopped it: {message}");
     }
     if pod.metadata.deletion_timestamp.is_some()
