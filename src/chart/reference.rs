@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::version::Version;
 use super::{ChartFamily, ChartMetadata, split_title};
-use crate::system::units::is_name_char;
+use crate::system::dns_names::is_name_char;
 use crate::system::yaml::sanitize;
 
 /// The chart's name, which is the same for all known publishers.

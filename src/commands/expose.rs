@@ -17,7 +17,7 @@ use crate::live::observe::{StateQuery, require_can_change, require_permissions};
 use crate::operations::expose::{closed_ports, open_users, planner};
 use crate::profile::exposure::{self, ExposedPort, Exposure, ServiceType, SourceRange};
 use crate::profile::{Profile, Release};
-use crate::system::units;
+use crate::system::parse_error;
 use crate::text::{Text, mqctl};
 
 /// Make a cluster reachable from outside Kubernetes
@@ -152,7 +152,7 @@ fn ip(text: &str) -> Result<IpAddr, String> {
 }
 
 fn source_range(text: &str) -> Result<SourceRange, String> {
-    text.parse().map_err(|expected: units::ParseError| expected.to_string())
+    text.parse().map_err(|expected: parse_error::ParseError| expected.to_string())
 }
 
 fn annotation(text: &str) -> Result<(String, String), String> {

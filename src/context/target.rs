@@ -12,7 +12,7 @@ use crate::kube::kubeconfig::Kubeconfig;
 use crate::kube::target::Target;
 use crate::profile::Profile;
 use crate::profile::known_cluster::KnownCluster;
-use crate::system::units::DnsLabel;
+use crate::system::dns_names::DnsLabel;
 use crate::text::command_name;
 
 impl Context {

@@ -15,9 +15,9 @@ use super::{
 };
 use crate::error::{ErrorKind, Failure};
 use crate::profile::{InvalidProfile, Profile};
-use crate::system::units::count;
 use crate::system::yaml::{self, Diagnostic};
 use crate::text::Text;
+use crate::text::plurals::count;
 use crate::text::printable::one_line;
 
 /// Warnings beyond this many are only counted.

@@ -17,8 +17,8 @@ use crate::error::{ErrorKind, Failure};
 use crate::profile::Profile;
 use crate::system::input_file;
 use crate::system::process::{CommandOutput, StdinSource};
-use crate::system::units::{self, named};
 use crate::text::mqctl;
+use crate::text::plurals::{self, named};
 use crate::ui::output;
 
 /// Source: RabbitMQ documentation, Definition Export and Import.
@@ -102,7 +102,7 @@ impl Kind {
     pub(super) fn count(&self, number: usize) -> String {
         match self.word {
             "policy" if number != 1 => format!("{number} policies"),
-            word => units::count(number, word),
+            word => plurals::count(number, word),
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::rabbitmq::connections::Connections;
 use crate::rabbitmq::definitions::Identity;
 use crate::rabbitmq::versions::Series;
 use crate::rabbitmq::well_known_passwords::{self, HashFault};
-use crate::system::units::named;
+use crate::text::plurals::named;
 
 /// Entries beyond this many are only counted.
 const MAX_LISTED: usize = 20;

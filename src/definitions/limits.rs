@@ -12,7 +12,7 @@ use super::document::text_field;
 use super::{Definitions, DefinitionsDocument, KINDS, Kind};
 use crate::rabbitmq::definitions::Identity;
 use crate::system::pattern::may_match;
-use crate::system::units::named;
+use crate::text::plurals::named;
 
 pub(super) const HARM: &str = "a policy may delete messages";
 

@@ -10,7 +10,7 @@ use crate::live::state::PodState;
 use crate::rabbitmq::message_counts::{CountedQueue, MessageCounts};
 use crate::rabbitmq::queues::QueueType;
 use crate::rabbitmq::{connections, message_counts};
-use crate::system::units::{count, named};
+use crate::text::plurals::{count, named};
 
 /// If a broker takes longer than this to respond, the plan is shown without its numbers.
 const TIMEOUT: Duration = Duration::from_secs(5);

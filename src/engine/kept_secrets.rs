@@ -20,7 +20,7 @@ use crate::kube::op::{Effect, Op};
 use crate::kube::target::Target;
 use crate::live::credentials::chart_secrets;
 use crate::live::state::helm_records;
-use crate::system::units::is_dns_name;
+use crate::system::dns_names::is_dns_name;
 use crate::text::{mqctl, text};
 
 /// The step that makes these existing Secrets survive a Helm upgrade.

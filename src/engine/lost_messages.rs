@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::rabbitmq::inventory::ClusterInventory;
 use crate::rabbitmq::queues::Queue;
-use crate::system::units::count;
+use crate::text::plurals::count;
 use crate::ui::page::Page;
 
 /// Queues beyond this are counted but not listed. The JSON output includes all of them.

@@ -20,7 +20,7 @@ use crate::helm::privileges::Privilege;
 use crate::kube::op::{Effect, Op};
 use crate::kube::target::Target;
 use crate::live::journal::RecordedChange;
-use crate::system::units::count;
+use crate::text::plurals::count;
 use crate::text::{Style, Text, text};
 use crate::ui::document::Document;
 use crate::ui::page::{Page, Table};

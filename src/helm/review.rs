@@ -12,7 +12,7 @@ use super::stored_revision::StoredRevision;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::kube::{kubectl, objects};
-use crate::system::units::is_dns_name;
+use crate::system::dns_names::is_dns_name;
 use crate::system::{parallel, yaml};
 use crate::text::printable::one_line;
 

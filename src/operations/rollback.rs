@@ -16,7 +16,8 @@ use crate::operations::brokers::rollout::{self, Direction, Rollout};
 use crate::operations::brokers::{login, old_mounts, removal};
 use crate::rabbitmq::versions::Series;
 use crate::system::process::StdinPart;
-use crate::system::units::{count, parse_bytes};
+use crate::system::units::parse_bytes;
+use crate::text::plurals::count;
 
 pub(crate) const OTHER_SERIES: &str = "RabbitMQ can't be downgraded";
 pub(crate) const OTHER_SIZE: &str = "the number of brokers changes too";

@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::schema::{DNS_NAME, NOT_BLANK};
-use crate::system::units::ParseError;
+use crate::system::parse_error::ParseError;
 use crate::text::printable::is_harmless;
 
 /// Source: restic documentation, Preparing a new repository.

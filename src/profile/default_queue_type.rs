@@ -6,7 +6,7 @@ use super::{Profile, Warning};
 use crate::chart::ChartRef;
 use crate::rabbitmq::plugins;
 use crate::system::conf;
-use crate::system::units::ParseError;
+use crate::system::parse_error::ParseError;
 
 /// Both the profile field and the built-in chart value it maps to.
 pub(crate) const KEY: &str = "defaultQueueType";

@@ -12,7 +12,7 @@ use crate::chart::{ChartFamily, ChartRef, EmbeddedChart, RenderedNames, split_ti
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::target::Target;
 use crate::system::conf;
-use crate::system::units::{ReleaseName, is_dns_name, is_label_key, is_label_value};
+use crate::system::dns_names::{ReleaseName, is_dns_name, is_label_key, is_label_value};
 use crate::text::{Command, printable};
 
 /// What the live objects reveal about a release.

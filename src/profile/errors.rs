@@ -5,8 +5,9 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use super::Warning;
-use crate::system::units::{ParseError, count};
+use crate::system::parse_error::ParseError;
 use crate::system::yaml::{self, Diagnostic, Document, dotted};
+use crate::text::plurals::count;
 use crate::text::printable::one_line;
 use crate::text::{Text, mqctl};
 

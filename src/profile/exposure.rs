@@ -8,7 +8,8 @@ use std::str::FromStr;
 
 use schemars::JsonSchema;
 
-use crate::system::units::{self, ParseError};
+use crate::system::dns_names;
+use crate::system::parse_error::ParseError;
 
 const IP_PATTERN: &str = concat!(
     r"^((25[0-5]|2[0-4]\d|1?\d?\d)(\.(25[0-5]|2[0-4]\d|1?\d?\d)){3}",
@@ -191,7 +192,7 @@ pub fn annotation_key(key: &str) -> Result<(), ParseError> {
     if key.starts_with("mqctl/") {
         return Err(ParseError("a key without the reserved prefix `mqctl/`".to_owned()));
     }
-    if !units::is_label_key(key) {
+    if !dns_names::is_label_key(key) {
         return Err(ParseError("an annotation key such as metallb.io/address-pool".to_owned()));
     }
     Ok(())

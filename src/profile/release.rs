@@ -7,7 +7,7 @@ use super::exposure::ExposedPort;
 use super::listeners::Listeners;
 use crate::chart::ResourceNames;
 use crate::kube::target::{Origin, Target};
-use crate::system::units::DnsLabel;
+use crate::system::dns_names::DnsLabel;
 
 /// A release as described by its profile, along with its location and object names. It may not be
 /// installed yet.

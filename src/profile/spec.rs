@@ -16,7 +16,8 @@ use super::tls::CertificateOptions;
 use super::{ProfileText, RestoredObjects};
 use crate::chart::{ChartRef, EmbeddedChart, ExportedChart};
 use crate::rabbitmq::users::ApplicationUser;
-use crate::system::units::{DnsLabel, Quantity, ReleaseName, format_duration};
+use crate::system::dns_names::{DnsLabel, ReleaseName};
+use crate::system::units::{Quantity, format_duration};
 
 /// The supported file format version: `format: 1`.
 pub const FORMAT: i64 = 1;

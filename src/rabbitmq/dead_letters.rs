@@ -8,7 +8,8 @@ use serde_json::{Map, Value, json};
 use super::broker::{Call, Function};
 use super::queues::QueueName;
 use crate::error::code::ErrorCode;
-use crate::system::units::{count, format_number};
+use crate::text::numbers::format_number;
+use crate::text::plurals::count;
 use crate::text::{Text, mqctl, text};
 
 /// The warning lists up to this many queues and counts the rest.

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::broker::{Call, Function};
 use super::queues::{QueueName, QueueType};
-use crate::system::units::{count, named};
+use crate::text::plurals::{count, named};
 
 const TIMEOUT: Duration = Duration::from_secs(300);
 

@@ -16,9 +16,9 @@ use super::broker::{Call, Function};
 use super::connections::Connections;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
+use crate::system::dns_names::{is_dns_label, is_dns_name};
 use crate::system::process::{StdinPart, StdinSource};
 use crate::system::secret::Secret;
-use crate::system::units::{is_dns_label, is_dns_name};
 use crate::text::{Text, printable, text};
 
 /// Each new virtual host starts its message stores on every broker.

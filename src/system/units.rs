@@ -1,8 +1,5 @@
-//! Sizes, names and durations in Kubernetes and Helm notation, and number formatting for messages.
-//! Values are validated once, when they're parsed.
-//!
-//! Parse errors say what was expected but never echo the input, so they're safe to print even if
-//! the input is secret.
+//! Sizes and durations in Kubernetes and Helm notation. Values are validated once, when they're
+//! parsed.
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,7 +8,7 @@ use std::time::Duration;
 use jiff::fmt::friendly::{Spacing, SpanPrinter};
 use serde::{Serialize, Serializer};
 
-use crate::text::printable::one_line;
+use super::parse_error::{ParseError, expected};
 
 /// The longest timeout a user can set. Anything over a day is probably a typo.
 pub const MAX_TIMEOUT: Duration = Duration::from_secs(86_400);
@@ -21,44 +18,6 @@ pub(crate) const EXPECTED_DURATION: &str = "a duration such as 10m, 90s or 1h30m
 
 /// The suffixes of a [`Quantity`].
 const SIZE_SUFFIXES: [&str; 10] = ["Ki", "Mi", "Gi", "Ti", "Pi", "k", "M", "G", "T", "P"];
-
-/// The number of names that [`named`] lists.
-const MAX_NAMES: usize = 5;
-
-/// Describes the input that a parser expects. `Display` prefixes it with "expected".
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ParseError(pub String);
-
-impl fmt::Display for ParseError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "expected {}", self.0)
-    }
-}
-
-impl std::error::Error for ParseError {}
-
-fn expected<T>(what: &str) -> Result<T, ParseError> {
-    Err(ParseError(what.to_owned()))
-}
-
-/// Implements `Display` and `Serialize` for types that wrap a validated string.
-macro_rules! display_as_str {
-    ($($name:ident),+) => {$(
-        impl fmt::Display for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str(self.as_str())
-            }
-        }
-
-        impl Serialize for $name {
-            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                serializer.serialize_str(self.as_str())
-            }
-        }
-    )+};
-}
-
-display_as_str!(Quantity, DnsLabel, ReleaseName);
 
 /// A Kubernetes byte quantity such as `8Gi`, `500Mi`, `10G` or `1.5Ti`. It's positive, at most
 /// 2^63-1 bytes, and remembers how it was written.
@@ -81,6 +40,18 @@ impl Quantity {
     /// Returns the number of bytes. A fraction of a byte is rounded up, as in Kubernetes.
     pub const fn bytes(&self) -> u64 {
         self.bytes
+    }
+}
+
+impl fmt::Display for Quantity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+impl Serialize for Quantity {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.as_str())
     }
 }
 
@@ -162,98 +133,6 @@ fn exact_size(bytes: u64, suffix: &str) -> Option<String> {
     (thousandths >= 1000 && parse_bytes(&size) == Some(bytes)).then_some(size)
 }
 
-/// An RFC 1123 DNS label, such as a namespace name: 1 to 63 lowercase letters, digits or hyphens,
-/// starting and ending with a letter or digit.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct DnsLabel(String);
-
-impl DnsLabel {
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-}
-
-impl FromStr for DnsLabel {
-    type Err = ParseError;
-
-    fn from_str(text: &str) -> Result<Self, ParseError> {
-        if is_dns_label(text) && text.len() <= 63 {
-            return Ok(Self(text.to_owned()));
-        }
-        expected("1 to 63 characters (a-z, 0-9, `-`), not starting or ending with `-`")
-    }
-}
-
-/// Whether `text` is an RFC 1123 DNS subdomain, as most Kubernetes object names must be:
-/// dot-separated labels, up to 253 characters.
-pub fn is_dns_name(text: &str) -> bool {
-    text.len() <= 253 && text.split('.').all(is_dns_label)
-}
-
-pub(crate) fn is_dns_label(text: &str) -> bool {
-    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    !text.is_empty()
-        && text.chars().all(is_allowed)
-        && !text.starts_with('-')
-        && !text.ends_with('-')
-}
-
-/// Whether `text` is a valid label or annotation key, such as `example.com/name`.
-pub(crate) fn is_label_key(text: &str) -> bool {
-    let name = match text.split_once('/') {
-        Some((domain, name)) if is_dns_name(domain) => name,
-        Some(_) => return false,
-        None => text,
-    };
-    !name.is_empty() && is_label_value(name)
-}
-
-pub(crate) fn is_label_value(text: &str) -> bool {
-    text.len() <= 63 && text.chars().all(is_name_char) && text.trim_matches(['.', '_', '-']) == text
-}
-
-/// Whether the character is allowed in labels, Secret keys, image tags and similar names.
-pub(crate) fn is_name_char(c: char) -> bool {
-    c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-')
-}
-
-/// A Helm release name: a DNS label of at most 40 characters that starts with a letter.
-///
-/// Helm allows 53 characters, but longer names are derived from the release name: pod and headless
-/// Service names (limited to 63 characters), StatefulSet revision labels (also 63), and broker
-/// names such as `rabbit@REL-0.REL-headless.NS.svc.cluster.local`. It must start with a letter
-/// because Services are named after the release (RFC 1035).
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ReleaseName(String);
-
-impl ReleaseName {
-    /// The maximum length in characters.
-    pub const LONGEST: usize = 40;
-
-    /// Accepts any DNS label, because the limits matter only for a new release.
-    pub(crate) fn existing(text: &str) -> Result<Self, ParseError> {
-        text.parse::<DnsLabel>().map(|_| Self(text.to_owned()))
-    }
-
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-}
-
-impl FromStr for ReleaseName {
-    type Err = ParseError;
-
-    fn from_str(text: &str) -> Result<Self, ParseError> {
-        let begins_with_letter = text.starts_with(|c: char| c.is_ascii_lowercase());
-        if is_dns_label(text) && begins_with_letter && text.len() <= Self::LONGEST {
-            return Ok(Self(text.to_owned()));
-        }
-        expected(
-            "1 to 40 characters (a-z, 0-9, `-`), starting with a letter and not ending with `-`",
-        )
-    }
-}
-
 /// Parses a duration such as `10m`, `90s` or `1h30m`: whole hours, minutes and seconds, in that
 /// order. Zero is allowed.
 ///
@@ -284,52 +163,10 @@ pub fn format_duration(duration: Duration) -> String {
     SpanPrinter::new().spacing(Spacing::None).unsigned_duration_to_string(&whole_seconds)
 }
 
-/// Lists the first few names, followed by `…` if there are more.
-pub(crate) fn named(names: &[String]) -> String {
-    let first: Vec<String> = names.iter().take(MAX_NAMES).map(|name| one_line(name)).collect();
-    let more = if names.len() > MAX_NAMES { ", …" } else { "" };
-    first.join(", ") + more
-}
-
-/// Formats a count and pluralizes its noun: `1 volume`, `3 volumes`.
-pub(crate) fn count<N>(number: N, noun: &str) -> String
-where
-    N: Copy + fmt::Display + PartialEq + From<u8>,
-{
-    let ending = if number == N::from(1) { "" } else { "s" };
-    format!("{} {noun}{ending}", format_number(number))
-}
-
-/// Formats an integer with thousands separators: `200,412`.
-pub(crate) fn format_number(number: impl fmt::Display) -> String {
-    let mut text = number.to_string();
-    let mut end = text.len();
-    while end > 3 + usize::from(text.starts_with('-')) {
-        end -= 3;
-        text.insert(end, ',');
-    }
-    text
-}
-
-/// Formats a rate as a whole number, or with one decimal place if it's below 1.
-pub(crate) fn format_rate(rate: f64) -> String {
-    if (0.05..0.95).contains(&rate) { format!("{rate:.1}") } else { format_number(whole(rate)) }
-}
-
-#[expect(clippy::cast_precision_loss, reason = "for estimates")]
-pub(crate) fn approximate(number: u64) -> f64 {
-    number as f64
-}
-
-/// Rounds an estimate, clamping negative values to zero.
-#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the cast saturates")]
-pub(crate) fn whole(estimate: f64) -> u64 {
-    estimate.round() as u64
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::system::dns_names::ReleaseName;
 
     #[test]
     fn converts_quantities_to_bytes() {
@@ -389,32 +226,6 @@ mod tests {
             assert_eq!(text.parse::<Quantity>(), expected(EXPECTED_SIZE), "{text}");
         }
         assert_eq!("0.0Gi".parse::<Quantity>(), expected("a size greater than zero, such as 8Gi"));
-    }
-
-    #[test]
-    fn validates_dns_labels() {
-        for text in ["a", "0", "prod-eu1", &"a".repeat(63)] {
-            assert_eq!(text.parse::<DnsLabel>().unwrap().as_str(), text);
-        }
-        for text in ["", "-a", "a-", "A", "a.b", "a_b", "ä", "a b", &"a".repeat(64)] {
-            assert!(text.parse::<DnsLabel>().is_err(), "{text}");
-        }
-    }
-
-    #[test]
-    fn validates_object_names() {
-        assert!(["rook-ceph-block", "a.b", "0"].iter().all(|text| is_dns_name(text)));
-        assert!(!["", "a..b", ".a", "A", "a_b"].iter().any(|text| is_dns_name(text)));
-    }
-
-    #[test]
-    fn validates_release_names() {
-        for text in ["a", "prodmq-2", &"a".repeat(40)] {
-            assert_eq!(text.parse::<ReleaseName>().unwrap().to_string(), text);
-        }
-        for text in ["", "2mq", "Prod", "a-", &"a".repeat(41)] {
-            assert!(text.parse::<ReleaseName>().is_err(), "{text}");
-        }
     }
 
     #[test]

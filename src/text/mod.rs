@@ -12,6 +12,8 @@ pub use command::Command;
 mod command;
 pub(crate) mod command_name;
 pub(crate) mod flags;
+pub(crate) mod numbers;
+pub(crate) mod plurals;
 pub(crate) mod printable;
 pub(crate) mod shell;
 

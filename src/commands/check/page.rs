@@ -8,7 +8,7 @@ use super::production::Gap;
 use crate::error;
 use crate::error::exit_code::ExitCode;
 use crate::kube::target::Target;
-use crate::system::units::count;
+use crate::text::plurals::count;
 use crate::text::{Style, Text, mqctl, text};
 use crate::ui::document::Document;
 use crate::ui::page::Page;

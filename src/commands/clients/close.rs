@@ -19,7 +19,7 @@ use crate::rabbitmq::connections;
 use crate::rabbitmq::queues::QueueType;
 use crate::rabbitmq::traffic::{ClientId, Flow, Part, QueueSelection, Traffic, TrafficQuery};
 use crate::system::secret::SecretStore;
-use crate::system::units::{count, named};
+use crate::text::plurals::{count, named};
 use crate::text::printable::one_line;
 use crate::text::{Text, mqctl, text};
 

@@ -21,7 +21,8 @@ use crate::profile::Release;
 use crate::rabbitmq::log::trusted::LOG_LINES;
 use crate::rabbitmq::traffic::{Client, ClientId, Counter, Part, QueueSelection, TrafficQuery};
 use crate::system::timestamp::Timestamp;
-use crate::system::units::{count, format_number, format_rate, named};
+use crate::text::numbers::{format_number, format_rate};
+use crate::text::plurals::{count, named};
 use crate::ui::document::Document;
 use crate::ui::page::{Page, Table};
 

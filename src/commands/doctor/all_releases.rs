@@ -13,7 +13,7 @@ use crate::error::exit_code::ExitCode;
 use crate::live::credentials;
 use crate::live::discovery::{self, Workload};
 use crate::live::failed_read::{self, FailedRead, Read};
-use crate::system::units::count;
+use crate::text::plurals::count;
 use crate::ui::document::{Document, Envelope, Json};
 use crate::ui::output;
 

@@ -20,7 +20,7 @@ use crate::profile::default_queue_type::DefaultQueueType;
 use crate::profile::draft::{InitAnswers, InitField, ProfileDraft};
 use crate::profile::existing::{self, ExistingFile};
 use crate::profile::{ChartLookupFn, InvalidProfile, Release};
-use crate::system::units::ReleaseName;
+use crate::system::dns_names::ReleaseName;
 use crate::system::yaml;
 use crate::text::mqctl;
 use chart::NewChart;

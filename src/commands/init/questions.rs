@@ -9,7 +9,7 @@ use crate::live::install_options::InstallOptions;
 use crate::profile::default_queue_type::QUORUM_EFFECTS;
 use crate::profile::draft::{InitAnswers, InitField};
 use crate::profile::even_replicas_warning;
-use crate::system::units::ReleaseName;
+use crate::system::dns_names::ReleaseName;
 use crate::ui::{output, prompt};
 
 /// Typed to get an explanation of the current question.

@@ -19,9 +19,9 @@ use crate::profile::helm::chart_change;
 use crate::profile::listeners::Listeners;
 use crate::profile::{self, Profile, Release};
 use crate::rabbitmq::shovels;
+use crate::system::dns_names::ReleaseName;
 use crate::system::secret::SecretKind;
 use crate::system::secrets_file::secrets_file_path;
-use crate::system::units::ReleaseName;
 use crate::system::yaml;
 use crate::text::{Text, mqctl, text};
 

@@ -15,7 +15,7 @@ use crate::profile::{Image, Profile};
 use crate::rabbitmq::inventory::ClusterInventory;
 use crate::rabbitmq::queues::QueueType;
 use crate::rabbitmq::versions::Series;
-use crate::system::units::named;
+use crate::text::plurals::named;
 
 /// The first series in which every version supports a default queue type and `RELAXED_CHECKS`.
 const SUPPORTS_CONVERSION: Series = Series(3, 12);

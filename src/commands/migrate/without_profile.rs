@@ -16,7 +16,7 @@ use crate::profile::discovered::Discovered;
 use crate::profile::{Image, Profile, Release, check_username, default_queue_type};
 use crate::rabbitmq::open_users;
 use crate::system::secret::{Secret, SecretKind, SecretStore};
-use crate::system::units::named;
+use crate::text::plurals::named;
 
 /// The new release's initial user, if the old one can't be reused.
 const NEW_ADMINISTRATOR: &str = "mqctl-admin";

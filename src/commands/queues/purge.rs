@@ -22,7 +22,7 @@ use crate::live::state::ClusterState;
 use crate::profile::Release;
 use crate::rabbitmq::broker::Call;
 use crate::rabbitmq::messages::{self, PurgeResult};
-use crate::system::units::count;
+use crate::text::plurals::count;
 use crate::ui::page::Page;
 
 /// Delete all ready messages in a queue

@@ -6,7 +6,7 @@ use clap::{Arg, ArgMatches, Args, FromArgMatches};
 use crate::error::{ErrorKind, Failure};
 use crate::profile::errors::nearest;
 use crate::rabbitmq::queues::QueueName;
-use crate::system::units::named;
+use crate::text::plurals::named;
 use crate::text::printable::one_line;
 
 /// `[NAME] QUEUE [--vhost VHOST]`. A command that changes the queue adds [`require_name`].

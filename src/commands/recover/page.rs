@@ -18,7 +18,7 @@ use crate::kube::target::Target;
 use crate::live::failed_read::Read;
 use crate::live::failed_read::{self, FailedRead};
 use crate::operations::recovery::outage::Outage;
-use crate::system::units::count;
+use crate::text::plurals::count;
 use crate::text::{Style, Text, text};
 use crate::ui::page::{Page, Table};
 

@@ -9,7 +9,7 @@ use crate::live::state::ClusterState;
 use crate::live::state::backup::BackupRecord;
 use crate::operations::definitions::backup_dir::{BackupDir, SavedDefinitions};
 use crate::profile::Profile;
-use crate::system::units::count;
+use crate::text::plurals::count;
 use crate::text::{Style, Text, mqctl, text};
 use crate::ui::output::format_age;
 

@@ -10,7 +10,7 @@ use crate::live::state::PodState;
 use crate::rabbitmq::serving::{DamagedFile, DataPlace, OtherData, Serving};
 use crate::rabbitmq::{BrokerStatus, alarm};
 use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
-use crate::system::units::named;
+use crate::text::plurals::named;
 use crate::text::printable::one_line;
 use crate::text::{Text, mqctl};
 use crate::ui::output::format_bytes;

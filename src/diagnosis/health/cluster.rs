@@ -8,8 +8,8 @@ use crate::kube::target::Target;
 use crate::rabbitmq::queues::{ClusterQueues, QueueType};
 use crate::rabbitmq::serving::{RaftRole, Serving};
 use crate::rabbitmq::{BrokerStatus, pod_of};
-use crate::system::units::count;
 use crate::text::mqctl;
+use crate::text::plurals::count;
 
 /// The minimum uptime in seconds. A broker that starts while mqctl is querying the others is
 /// missing from their responses.

@@ -6,7 +6,7 @@ use std::fmt::{self, Display, Formatter};
 
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueState, QueueType};
-use crate::system::units::{count, named};
+use crate::text::plurals::{count, named};
 use crate::text::printable::one_line;
 
 /// Why a classic queue, or a member of a replicated queue, isn't running on its broker.

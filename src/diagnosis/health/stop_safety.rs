@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueName, QueueType};
-use crate::system::units::format_number;
+use crate::text::numbers::format_number;
 
 /// `Display` prints the answer with its reason.
 pub(crate) enum StopSafety {

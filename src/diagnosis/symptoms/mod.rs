@@ -22,7 +22,7 @@ use crate::rabbitmq::log::digest::{self, Quote, Weight, covers, readable};
 use crate::rabbitmq::log::trusted::LOG_LINES;
 use crate::system::parallel;
 use crate::system::process::StdinPart;
-use crate::system::units::count;
+use crate::text::plurals::count;
 
 mod cited_lines;
 pub mod probe_failure;

@@ -11,8 +11,9 @@ use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::journal::SavedData;
 use crate::rabbitmq::queues::QueueName;
-use crate::system::units::{count, format_number, named};
 use crate::text::mqctl;
+use crate::text::numbers::format_number;
+use crate::text::plurals::{count, named};
 use crate::text::printable::one_line;
 
 /// The error lists at most this many losses. The JSON report includes all of them.

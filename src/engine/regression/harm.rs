@@ -8,7 +8,7 @@ use crate::rabbitmq::service_level::{
     Intended, LoginStage, RefusedClient, Restriction, ServiceLevel,
 };
 use crate::rabbitmq::versions::Series;
-use crate::system::units::format_number;
+use crate::text::numbers::format_number;
 use crate::ui::output::format_bytes;
 
 /// One way in which a broker serves worse than before.

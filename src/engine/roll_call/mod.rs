@@ -23,7 +23,7 @@ use crate::live::journal::SavedClients;
 use crate::rabbitmq::traffic::{Part, QueueSelection, TrafficQuery};
 use crate::system::clock;
 use crate::system::timestamp::Timestamp;
-use crate::system::units::count;
+use crate::text::plurals::count;
 use crate::ui::progress::{Progress, without_bars};
 use crate::ui::{output, prompt};
 use attendance::Attendance;

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::rabbitmq::queues::QueueName;
-use crate::system::units::{count, named};
+use crate::text::plurals::{count, named};
 use crate::text::printable::one_line;
 use crate::text::{Command, Style};
 use crate::ui::page::Page;

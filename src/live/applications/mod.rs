@@ -16,8 +16,8 @@ use crate::kube::target::Target;
 use crate::profile::Release;
 use crate::rabbitmq::traffic::{ClientId, Part, Sample, Traffic, TrafficQuery};
 use crate::rabbitmq::{broker, pod_of};
-use crate::system::units::{count, named};
 use crate::text::mqctl;
+use crate::text::plurals::{count, named};
 use crate::text::printable::one_line;
 use crate::ui::page::Page;
 

@@ -14,8 +14,8 @@ use crate::kube::{kubectl, objects};
 use crate::profile::Profile;
 use crate::profile::discovered::ConfText;
 use crate::system::conf::{self, ConfSetting};
+use crate::system::dns_names::is_dns_name;
 use crate::system::secret::{self, Secret, SecretKind, SecretStore};
-use crate::system::units::is_dns_name;
 
 // In order: the official image's variable, Bitnami's variable, and the rabbitmq.conf key.
 const USERNAME: [&str; 3] = ["RABBITMQ_DEFAULT_USER", "RABBITMQ_USERNAME", "default_user"];

@@ -17,7 +17,7 @@ use crate::live::state::operator::show_pods;
 use crate::profile::discovered::NodeName;
 use crate::profile::errors::nearest;
 use crate::profile::{self, OmittedName, ProfileNotFound, Release, draft};
-use crate::system::units::DnsLabel;
+use crate::system::dns_names::DnsLabel;
 use crate::text::printable::one_line;
 use crate::text::{Command, Text, mqctl};
 use crate::ui::{output, prompt};

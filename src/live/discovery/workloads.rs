@@ -16,8 +16,8 @@ use crate::kube::tools::Tools;
 use crate::live::failed_read::FailedRead;
 use crate::live::journal::{Journal, StoredJournal};
 use crate::live::ownership;
+use crate::system::dns_names::{is_dns_label, is_dns_name};
 use crate::system::parallel;
-use crate::system::units::{is_dns_label, is_dns_name};
 
 /// A StatefulSet or a Deployment that runs RabbitMQ.
 pub struct Workload {

@@ -14,8 +14,8 @@ use crate::live::applications::Workload;
 use crate::rabbitmq::contents::{BrokerActivity, Database, DurableQueue};
 use crate::rabbitmq::queues::QueueName;
 use crate::rabbitmq::traffic::ClientId;
+use crate::system::dns_names::is_dns_name;
 use crate::system::timestamp::Timestamp;
-use crate::system::units::is_dns_name;
 
 /// The limit for each of the two baselines.
 const MAX_BYTES: usize = 96 << 10;

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::MAX_BROKERS;
 use super::state::backup::BackupRecord;
 use crate::context::operation::OperationKind;
+use crate::system::dns_names::is_dns_name;
 use crate::system::timestamp::Timestamp;
-use crate::system::units::is_dns_name;
 
 pub use baselines::{SavedClients, SavedData};
 pub use chart_switch::ChartSwitch;

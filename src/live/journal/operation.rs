@@ -9,8 +9,8 @@ use crate::context::operation::OperationKind;
 use crate::live::MAX_BROKERS;
 use crate::live::state::backup::BackupRecord;
 use crate::live::state::is_tag;
+use crate::system::dns_names::{ReleaseName, is_dns_name};
 use crate::system::timestamp::Timestamp;
-use crate::system::units::{ReleaseName, is_dns_name};
 use crate::text::printable::one_line;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

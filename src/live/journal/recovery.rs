@@ -6,8 +6,8 @@ use serde_json::Value;
 use strum::IntoStaticStr;
 
 use super::SavedStatefulSet;
+use crate::system::dns_names::is_dns_name;
 use crate::system::timestamp::Timestamp;
-use crate::system::units::is_dns_name;
 
 /// The running strategy, and what to restore when it finishes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

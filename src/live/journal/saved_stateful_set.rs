@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::objects::{self, rabbitmq_cluster};
 use crate::live::MAX_BROKERS;
-use crate::system::units::is_dns_name;
+use crate::system::dns_names::is_dns_name;
 
 /// A manifest that mqctl may apply with an administrator's permissions.
 ///

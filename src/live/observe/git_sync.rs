@@ -13,7 +13,7 @@ use crate::kube::objects::{self, Metadata, rabbitmq_cluster};
 use crate::kube::target::{INSTANCE, Origin, Target};
 use crate::kube::tools::Tools;
 use crate::live::state::ClusterState;
-use crate::system::units::is_dns_name;
+use crate::system::dns_names::is_dns_name;
 
 /// The object that Argo CD or Flux would apply.
 struct Applied {

@@ -20,8 +20,8 @@ use crate::kube::tools::Tools;
 use crate::live::rendered::RenderedRelease;
 use crate::profile::{Profile, Release};
 use crate::system::secret::KEYS;
-use crate::system::units::named;
 use crate::text::Command;
+use crate::text::plurals::named;
 use crate::text::printable::one_line;
 
 pub(crate) use planned::Planned;

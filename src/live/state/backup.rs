@@ -9,8 +9,8 @@ use serde_json::Value;
 use super::lineage::Lineage;
 use crate::profile::Profile;
 use crate::profile::backup::Location;
+use crate::system::parse_error::ParseError;
 use crate::system::timestamp::Timestamp;
-use crate::system::units::ParseError;
 use crate::text::{Command, mqctl};
 
 /// The annotation on mqctl's Secret that holds a digest of the backup schedule's objects.

@@ -14,8 +14,8 @@ use strum::Display;
 use super::ClusterState;
 use super::backup::{BackupId, BackupRecord};
 use crate::live::MAX_BROKERS;
+use crate::system::dns_names::is_dns_name;
 use crate::system::timestamp::Timestamp;
-use crate::system::units::is_dns_name;
 
 const DAY: i64 = 86_400;
 /// How long after a backup detects a loss mqctl recommends the previous backup, in seconds.

@@ -9,7 +9,7 @@ use crate::kube::objects;
 use crate::kube::objects::pod::{self, ContainerState, ContainerStatus, PodStatus, StateDetails};
 use crate::rabbitmq::BootPhase;
 use crate::system::timestamp::Timestamp;
-use crate::system::units::count;
+use crate::text::plurals::count;
 
 /// Container waiting reasons that mean the image can't be pulled.
 const IMAGE_ERRORS: [&str; 5] = [

@@ -6,8 +6,8 @@ use base64::engine::general_purpose::STANDARD;
 use super::backup;
 use crate::kube::annotations::{BINDINGS, BOOTED_TAG, PROFILE, PROTECTED, REHEARSAL_OF};
 use crate::kube::objects::SecretObject;
+use crate::system::dns_names::{is_dns_label, is_name_char};
 use crate::system::secret::SecretKind;
-use crate::system::units::{is_dns_label, is_name_char};
 
 /// Records the image tag that the volumes were created for.
 pub const IMAGE_TAG: &str = "mqctl/image-tag";

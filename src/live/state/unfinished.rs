@@ -15,7 +15,7 @@ use crate::profile::Profile;
 use crate::rabbitmq::BrokerStatus;
 use crate::system::secret::SecretKind::{self};
 use crate::system::timestamp::Timestamp;
-use crate::system::units::count;
+use crate::text::plurals::count;
 use crate::text::printable::one_line;
 use crate::text::{Command, Text, mqctl, text};
 

@@ -20,8 +20,9 @@ use crate::engine::{Step, Task, Verb, wait};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::rabbitmq::message_counts::{self, MessageCounts};
-use crate::system::units::{count, format_number, named};
 use crate::text::Text;
+use crate::text::numbers::format_number;
+use crate::text::plurals::{count, named};
 use crate::ui::page::{Page, Table};
 
 /// How long queues get to respond and apply their logs after startup.

@@ -16,7 +16,7 @@ use crate::rabbitmq::backup::{self, HeldVhost, StartOrder, StartStage};
 use crate::rabbitmq::broker::Call;
 use crate::rabbitmq::message_counts::CountedQueue;
 use crate::rabbitmq::queues::{QueueName, QueueType};
-use crate::system::units::named;
+use crate::text::plurals::named;
 
 /// A backup is assumed to take at least this many seconds.
 const MIN_BACKUP: u64 = 3600;

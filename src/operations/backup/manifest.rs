@@ -16,8 +16,10 @@ use crate::live::state::lineage::Lineage;
 use crate::rabbitmq::backup::BrokerCopy;
 use crate::rabbitmq::message_counts::{CountedQueue, Route};
 use crate::rabbitmq::queues::QueueType;
+use crate::system::dns_names::{is_dns_label, is_dns_name, is_name_char};
 use crate::system::timestamp::Timestamp;
-use crate::system::units::{count, is_dns_label, is_dns_name, is_name_char, parse_thousandths};
+use crate::system::units::parse_thousandths;
+use crate::text::plurals::count;
 use crate::text::printable::is_harmless;
 use crate::ui::output::format_bytes;
 

@@ -4,7 +4,7 @@ use crate::live::state::backup::create_command;
 use crate::live::state::lineage::{self, DataLoss, RECOMMENDED_FOR};
 use crate::live::state::{BrokerSet, ClusterState};
 use crate::profile::{Profile, Release};
-use crate::system::units::count;
+use crate::text::plurals::count;
 use crate::text::{Text, text};
 
 /// Returns `None` unless all brokers are running, which a backup requires.

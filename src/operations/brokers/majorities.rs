@@ -22,7 +22,7 @@ use crate::live::state::BrokerSet;
 use crate::profile::Release;
 use crate::rabbitmq::queues::{self, ClusterQueues, QueueType};
 use crate::rabbitmq::{membership, pod_of};
-use crate::system::units::{count, named};
+use crate::text::plurals::{count, named};
 use crate::text::{Text, mqctl, text};
 
 /// How long to wait for members to catch up.

@@ -16,7 +16,7 @@ use crate::live::Live;
 use crate::live::journal::Journal;
 use crate::live::state::{BrokerSet, VolumeClaim};
 use crate::profile::Release;
-use crate::system::units::count;
+use crate::text::plurals::count;
 
 /// Adds `helm uninstall` for a release whose volumes must be kept.
 ///

@@ -15,7 +15,8 @@ use crate::live::Live;
 use crate::live::refusals::{refusal, require_installed};
 use crate::live::state::{ClusterState, PodState};
 use crate::profile::Release;
-use crate::system::units::{count, format_duration};
+use crate::system::units::format_duration;
+use crate::text::plurals::count;
 use crate::text::{Text, mqctl, text};
 
 /// Plans to start as many brokers as the release had before it was shut down. If they start in

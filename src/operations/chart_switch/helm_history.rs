@@ -16,8 +16,8 @@ use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::live::credentials::chart_secrets;
 use crate::live::rendered::RenderedRelease;
+use crate::system::dns_names::is_dns_name;
 use crate::system::process::StdinPart;
-use crate::system::units::is_dns_name;
 
 pub(crate) fn fetch(tools: &Tools, target: &Target, revision: u64) -> Result<RenderedRelease> {
     let reply = tools.run(&helm::manifest_of(target, revision))?;

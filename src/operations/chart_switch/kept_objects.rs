@@ -15,7 +15,8 @@ use crate::live::Live;
 use crate::live::journal::Operation;
 use crate::live::rendered::RenderedRelease;
 use crate::operations::deploy::omission::Omission;
-use crate::system::units::{count, is_dns_name};
+use crate::system::dns_names::is_dns_name;
+use crate::text::plurals::count;
 
 /// What only the old image uses, by kind and by what follows the StatefulSet's name.
 const PLUMBING: [(&str, &str); 5] = [

@@ -13,8 +13,8 @@ use crate::live::state::{BrokerSet, ClusterState};
 use crate::operations::definitions::prune::Pruning;
 use crate::profile::Release;
 use crate::rabbitmq;
-use crate::system::units::named;
 use crate::text::Text;
+use crate::text::plurals::named;
 
 pub(crate) fn op(target: &Target, pod: &str, definitions: &DefinitionsFile) -> Op {
     rabbitmq::definitions::import(definitions.clone(), definitions.administrator()).op(target, pod)

@@ -12,7 +12,7 @@ use crate::kube::target::Target;
 use crate::rabbitmq::connections::Connections;
 use crate::rabbitmq::definitions::{self, Identity};
 use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueName};
-use crate::system::units::count;
+use crate::text::plurals::count;
 use crate::text::{Style, Text, text};
 use crate::ui::page::Page;
 

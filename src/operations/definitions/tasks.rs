@@ -18,7 +18,7 @@ use crate::kube::target::Target;
 use crate::rabbitmq::definitions::Identity;
 use crate::rabbitmq::{self, queues};
 use crate::system::clock::interruptible_sleep;
-use crate::system::units::named;
+use crate::text::plurals::named;
 
 /// The delay before the first retry. It doubles each time.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);

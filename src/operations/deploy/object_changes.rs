@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::helm::manifest_diff::{ChangeKind, FieldChange, ManifestDiff, ObjectChange};
 use crate::live::preview::FieldConflict;
-use crate::system::units;
+use crate::text::plurals;
 use crate::text::{Style, Text, text};
 
 /// How many changed fields a plan prints per object. The JSON output includes all of them.
@@ -22,7 +22,7 @@ pub(super) fn count(changes: &ManifestDiff) -> String {
     ] {
         let count = changes.objects.iter().filter(|change| change.what == kind).count();
         if count > 0 {
-            parts.push(format!("{} {word}", units::count(count, "object")));
+            parts.push(format!("{} {word}", plurals::count(count, "object")));
         }
     }
 

@@ -37,7 +37,7 @@ use crate::operations::{expose, pending_release};
 use crate::profile::helm::{expected_digest, overrides};
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::BrokerStatus;
-use crate::system::units;
+use crate::text::plurals;
 use crate::text::{Style, Text, mqctl, text};
 
 /// The parts of a deploy that need extra cluster reads, and so are planned in advance.
@@ -215,7 +215,7 @@ fn before_chart(
 
 fn outline(change: &ReleaseChange<'_>, more_warnings: Vec<Text>) -> Plan {
     let ReleaseChange { release, state, .. } = *change;
-    let brokers = units::count(release.profile.replicas, "broker");
+    let brokers = plurals::count(release.profile.replicas, "broker");
     let revision = match state.release.get() {
         Some(deployed) => format!("revision {}, ", deployed.revision),
         None => String::new(),
@@ -491,7 +491,7 @@ fn count_objects(profile: &Profile) -> String {
 
     let objects = profile.chart_objects();
     if profile.uses_operator() {
-        return format!("1 RabbitmqCluster, {}", units::count(objects.len() - 1, "other object"));
+        return format!("1 RabbitmqCluster, {}", plurals::count(objects.len() - 1, "other object"));
     }
 
     let services = objects.iter().filter(|(kind, _)| kind == "Service").count();
@@ -572,7 +572,7 @@ fn recreate_stuck_pods(change: &ReleaseChange<'_>, rollout: Option<&Rollout>) ->
     }
 
     let step =
-        Step::changes(Verb::RECREATE, units::count(pods.len(), "stuck pod"), pods.join(", "));
+        Step::changes(Verb::RECREATE, plurals::count(pods.len(), "stuck pod"), pods.join(", "));
     Some(match rollout {
         Some(rollout) => rollout.recreate_stuck_pods(change.state, step, &pods),
         None => roll::delete_stuck_pods(change.state, step, &pods),

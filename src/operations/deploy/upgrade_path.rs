@@ -27,7 +27,7 @@ use crate::operations::credentials::credentials_secret::CredentialsSecret;
 use crate::operations::profile_file::{self, edit};
 use crate::profile::{Image, Profile, Release};
 use crate::rabbitmq::versions::{self, LAST_WITH_MNESIA, Series, UpgradeError};
-use crate::system::units;
+use crate::text::plurals;
 use crate::text::{mqctl, text};
 
 /// The suffixes that can follow the version in an official image tag.
@@ -357,7 +357,7 @@ fn change_image(change: &ReleaseChange<'_>, release: &Release) -> Step {
     let Release { profile, target, names } = release;
     let tag = &profile.image.tag;
     let secret = CredentialsSecret { release, tag, recorded: None, next: None };
-    let detail = format!("restarts {}", units::count(profile.replicas, "broker"));
+    let detail = format!("restarts {}", plurals::count(profile.replicas, "broker"));
 
     let rollout = Rollout {
         release: release.clone(),

@@ -20,7 +20,7 @@ use crate::rabbitmq::BrokerStatus;
 use crate::rabbitmq::habits::{self, Habit};
 use crate::rabbitmq::unavailable::is_missing_function;
 use crate::rabbitmq::versions::{self, BrokerVersion, Series, UpgradeError, Version};
-use crate::system::units::named;
+use crate::text::plurals::named;
 use crate::text::{Text, mqctl, text};
 
 const PERMIT_TRANSIENT: &str = "deprecated_features.permit.transient_nonexcl_queues = true";

@@ -24,7 +24,7 @@ use crate::operations::brokers::shutdown::{Shutdown, shut_down};
 use crate::operations::brokers::{old_mounts, removal};
 use crate::operations::{expose, pending_release};
 use crate::profile::{Profile, Release, tls};
-use crate::system::units;
+use crate::text::plurals;
 use crate::text::{Text, mqctl, text};
 
 /// Plans a deletion. `live` must include the release's leftovers.
@@ -55,7 +55,7 @@ pub fn delete(live: &Live, purge: bool, timeout: Duration) -> Result<Plan, Failu
     let no_change = match live.claims.len() {
         0 => "nothing to delete".to_owned(),
         kept => {
-            format!("nothing to delete without --purge ({} kept)", units::count(kept, "volume"))
+            format!("nothing to delete without --purge ({} kept)", plurals::count(kept, "volume"))
         }
     };
 

@@ -14,7 +14,7 @@ use crate::operations::brokers::login::log_in;
 use crate::operations::brokers::roll::Roll;
 use crate::operations::brokers::start::{brokers_ready, withdraw_announcement};
 use crate::profile::Release;
-use crate::system::units;
+use crate::text::plurals;
 
 /// Plans a restart, or the rest of an interrupted one.
 ///
@@ -54,7 +54,7 @@ pub(crate) fn restart(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
 
     let action = if resumes { "Finish restarting" } else { "Restart" };
     Ok(Plan {
-        summary: format!("{action} {}", units::count(live.size(), "broker")),
+        summary: format!("{action} {}", plurals::count(live.size(), "broker")),
         next_steps: vec![ready_line(&release.target)],
         timeout,
         ..Plan::new("restart", release, live, steps)
@@ -70,7 +70,7 @@ fn record(target: &Target, pods: &[&BrokerPod]) -> Step {
 }
 
 fn wait_for_all(live: &Live) -> Step {
-    Step::reads(Verb::WAIT_FOR, units::count(live.size(), "broker"), "")
+    Step::reads(Verb::WAIT_FOR, plurals::count(live.size(), "broker"), "")
         .done(brokers_ready(live.size()))
         .wait(Condition::Ready(live.names().pods.clone()))
 }

@@ -21,7 +21,7 @@ use crate::operations::credentials::credentials_secret::CredentialsSecret;
 use crate::operations::credentials::store;
 use crate::system::secret::SecretKind;
 use crate::system::timestamp::Timestamp;
-use crate::system::units;
+use crate::text::plurals;
 use crate::text::{mqctl, text};
 
 /// Plans a stop. `user` and `now` are recorded in the journal.
@@ -66,7 +66,7 @@ pub(crate) fn start(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
     }
 
     let names = &release.names;
-    let brokers = units::count(live.size(), "broker");
+    let brokers = plurals::count(live.size(), "broker");
 
     let mut steps = Vec::from_iter(start::withdraw_announcement(live));
 

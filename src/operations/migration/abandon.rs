@@ -20,7 +20,7 @@ use crate::live::journal::Migration;
 use crate::live::refusals::refusal;
 use crate::rabbitmq::inventory::{self, ClusterInventory};
 use crate::rabbitmq::shovels::{self, Shovel};
-use crate::system::units::{count, named};
+use crate::text::plurals::{count, named};
 use crate::text::{Text, mqctl, text};
 use crate::ui::page::Page;
 

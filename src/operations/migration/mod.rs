@@ -12,7 +12,7 @@ use crate::live::refusals::require_brokers;
 use crate::live::state::ClusterState;
 use crate::profile::{Profile, Release, listeners};
 use crate::rabbitmq::inventory::{self, ClusterInventory};
-use crate::system::units::count;
+use crate::text::plurals::count;
 use crate::text::{mqctl, text};
 use transfer::ClusterEndpoint;
 

@@ -21,7 +21,8 @@ use crate::profile::Profile;
 use crate::rabbitmq::inventory::ClusterInventory;
 use crate::rabbitmq::queues::Queue;
 use crate::rabbitmq::shovels;
-use crate::system::units::{count, format_duration, named};
+use crate::system::units::format_duration;
+use crate::text::plurals::{count, named};
 use crate::text::{Text, mqctl, text};
 
 /// How a migration changes queue types.

@@ -27,8 +27,8 @@ use crate::live::ownership::{self, belongs_to_release};
 use crate::live::refusals::refusal;
 use crate::live::state::{ClusterState, helm_records};
 use crate::profile::Release;
+use crate::system::dns_names::is_dns_name;
 use crate::system::process::StdinPart;
-use crate::system::units::is_dns_name;
 use crate::text::mqctl;
 
 /// The ports for epmd and Erlang distribution. Some charts publish them, but clients never use them.

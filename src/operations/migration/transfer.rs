@@ -20,8 +20,10 @@ use crate::kube::target::Target;
 use crate::rabbitmq::inventory::{self, ClientConnection, ClusterInventory};
 use crate::rabbitmq::queues::Queue;
 use crate::rabbitmq::shovels::{self, Shovel};
-use crate::system::units::{count, format_duration, format_number, named};
+use crate::system::units::format_duration;
 use crate::text::mqctl;
+use crate::text::numbers::format_number;
+use crate::text::plurals::{count, named};
 
 /// How long to wait for a complete response. An unresponsive queue may be electing a new leader.
 const ELECTION: Duration = Duration::from_secs(60);

@@ -1,7 +1,7 @@
 //! Creates, checks and edits profile files.
 
 use crate::profile::{Profile, Storage};
-use crate::system::units;
+use crate::text::plurals;
 
 pub mod create;
 pub(crate) mod edit;
@@ -23,6 +23,6 @@ pub(crate) fn about(profile: &Profile) -> String {
         "{chart} · RabbitMQ {tag} · {brokers} · {volumes}",
         chart = profile.chart_title(),
         tag = profile.image.tag,
-        brokers = units::count(profile.replicas, "broker"),
+        brokers = plurals::count(profile.replicas, "broker"),
     )
 }

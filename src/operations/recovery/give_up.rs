@@ -13,8 +13,8 @@ use crate::live::state::PodState;
 use crate::operations::brokers::{roll, statefulset};
 use crate::rabbitmq::queues::{ClusterQueues, Queue};
 use crate::rabbitmq::{membership, pod_of};
-use crate::system::units::{count, named};
 use crate::text::Text;
+use crate::text::plurals::{count, named};
 
 /// Every step is safe to repeat, so the same plan finishes an interrupted run, renews a hold that
 /// was lifted, and starts the survivors after a later outage.

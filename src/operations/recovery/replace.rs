@@ -25,7 +25,7 @@ use crate::live::state::{ClusterState, PodState};
 use crate::operations::brokers::statefulset;
 use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueType};
 use crate::rabbitmq::{membership, pod_of};
-use crate::system::units::{count, named};
+use crate::text::plurals::{count, named};
 use crate::text::{mqctl, text};
 
 /// After an interruption, the plan starts over, since every step is safe to repeat.

@@ -28,6 +28,7 @@ use crate::system::process::StdinPart;
 use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
 use crate::system::{clock, units, yaml};
+use crate::text::plurals;
 use crate::text::text;
 use crate::ui::output;
 
@@ -266,7 +267,7 @@ impl Task for ReadVolumes {
 
         let read = outputs.iter().filter(|output| output.is_ok()).count();
         run.done_message =
-            Some(format!("Read {read} of {}", units::count(self.helpers.len(), "volume")));
+            Some(format!("Read {read} of {}", plurals::count(self.helpers.len(), "volume")));
         run.report.set(VolumeOutputs(outputs));
         Ok(())
     }

@@ -17,7 +17,7 @@ use crate::operations::brokers::start;
 use crate::operations::brokers::volumes::{BringBack, BrokerVolume};
 use crate::operations::reinstall;
 use crate::profile::Release;
-use crate::system::units::count;
+use crate::text::plurals::count;
 use crate::text::{Text, mqctl, text};
 
 /// Returns `None` if there's nothing to undo, meaning that no restore is in progress and the

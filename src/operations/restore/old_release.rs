@@ -25,7 +25,7 @@ use crate::operations::brokers::removal::Kept;
 use crate::operations::brokers::volumes::{self, BrokerVolume};
 use crate::profile::Release;
 use crate::system::timestamp::Timestamp;
-use crate::system::units::count;
+use crate::text::plurals::count;
 use crate::text::{Command, Text, mqctl, text};
 use crate::ui::output;
 

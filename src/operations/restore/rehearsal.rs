@@ -9,8 +9,8 @@ use crate::live::rendered::RenderedRelease;
 use crate::live::state::ClusterState;
 use crate::operations::backup::repository::Backup;
 use crate::profile::Release;
-use crate::system::units::named;
 use crate::text::mqctl;
+use crate::text::plurals::named;
 
 /// A new release outside the backup's namespace is a rehearsal. An existing release keeps its role,
 /// because production must not lose its addresses just for restoring data from staging.

@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::profile::errors::nearest;
-use crate::system::units::ReleaseName;
+use crate::system::dns_names::ReleaseName;
 use crate::system::yaml;
 use crate::text::{Text, mqctl};
 

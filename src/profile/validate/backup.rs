@@ -6,8 +6,8 @@ use std::path::Path;
 use super::section::{Expected, Section};
 use crate::profile::backup::{BackupSettings, Location, SCHEDULE};
 use crate::profile::errors::Diagnostics;
+use crate::system::dns_names::is_dns_name;
 use crate::system::pattern::may_match;
-use crate::system::units::is_dns_name;
 
 pub(super) fn read(top: &Section<'_>, path: &Path, errors: &mut Diagnostics) -> BackupSettings {
     let section = top.section::<BackupSettings>("backup", errors);

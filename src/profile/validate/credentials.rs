@@ -9,7 +9,7 @@ use super::section::{Expected, Section};
 use crate::profile::errors::Diagnostics;
 use crate::profile::schema::{DNS_NAME, FILE_PATH, USERNAME, keys_of};
 use crate::profile::{Credentials, SecretSource};
-use crate::system::units::{is_dns_name, is_name_char};
+use crate::system::dns_names::{is_dns_name, is_name_char};
 
 #[derive(JsonSchema)]
 #[schemars(inline, rename_all = "camelCase", deny_unknown_fields)]

@@ -6,7 +6,7 @@ use super::raw::RawProfile;
 use super::section::{Expected, Section};
 use crate::profile::Image;
 use crate::profile::errors::Diagnostics;
-use crate::system::units::is_name_char;
+use crate::system::dns_names::is_name_char;
 use crate::system::yaml::sanitize;
 
 #[derive(JsonSchema)]

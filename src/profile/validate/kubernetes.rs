@@ -6,8 +6,9 @@ use serde_json::{Map, Value};
 
 use super::settings::{Refused, Severity};
 use crate::profile::Warning;
+use crate::system::dns_names::{is_dns_name, is_label_key, is_label_value};
 use crate::system::secret::references::is_reference;
-use crate::system::units::{is_dns_name, is_label_key, is_label_value, parse_thousandths};
+use crate::system::units::parse_thousandths;
 use crate::system::yaml::{sanitize, walk};
 
 /// The default node port range, configurable with the API server's `--service-node-port-range`.

@@ -11,7 +11,8 @@ use super::{
     name_of,
 };
 use crate::chart::EmbeddedChart;
-use crate::system::units::{self, Quantity, ReleaseName};
+use crate::system::dns_names::{self, ReleaseName};
+use crate::system::units::Quantity;
 use crate::system::yaml::sanitize;
 use chart::{ChartLookupFn, ResolvedChart};
 use raw::{RawProfile, RawStorage};
@@ -208,7 +209,7 @@ fn check_storage(
         errors.at_value(&SIZE, text);
     }
 
-    if storage.class.is_some_and(|class| !units::is_dns_name(class)) {
+    if storage.class.is_some_and(|class| !dns_names::is_dns_name(class)) {
         let text = "expected a StorageClass name; remove the key to use the default class";
         errors.at_value(&["storage", "class"], text);
     }

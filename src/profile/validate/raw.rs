@@ -26,7 +26,9 @@ use crate::profile::exposure::Exposure;
 use crate::profile::schema::{DNS_LABEL, DNS_NAME, EMBEDDED_CHART, FILE_PATH, NOT_BLANK};
 use crate::profile::{FORMAT, Storage, Timeouts};
 use crate::rabbitmq::users::ApplicationUser;
-use crate::system::units::{self, DnsLabel, ParseError, ReleaseName};
+use crate::system::dns_names::{DnsLabel, ReleaseName};
+use crate::system::parse_error::ParseError;
+use crate::system::units;
 use crate::system::yaml::Document;
 
 /// A RabbitMQ cluster on Kubernetes. A profile never contains secrets, only their sources.

@@ -5,10 +5,11 @@ use serde_json::{Map, Value};
 
 use super::settings::Refused;
 use crate::chart::{ChartFamily, ChartRef};
+use crate::system::conf;
+use crate::system::dns_names;
 use crate::system::secret::in_values::{Spot, at, spots};
 use crate::system::secret::placeholder;
 use crate::system::yaml::walk;
-use crate::system::{conf, units};
 
 /// Returns the secrets not already reported in `contradictions`, plus any references that another
 /// tool was supposed to expand.
@@ -23,7 +24,7 @@ pub(super) fn secrets(
     for spot in spots(&tree) {
         // Many charts use a `secret` key for the name of an existing Secret.
         let is_name = spot.path.last().is_some_and(|key| key == "secret")
-            && at(&tree, &spot.path).and_then(Value::as_str).is_some_and(units::is_dns_name);
+            && at(&tree, &spot.path).and_then(Value::as_str).is_some_and(dns_names::is_dns_name);
         let is_reported = contradictions.iter().any(|other| {
             spot.path.starts_with(&other.path) && (other.line == spot.line || spot.line.is_none())
         });

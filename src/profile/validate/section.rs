@@ -17,7 +17,7 @@ use crate::profile::Timeouts;
 use crate::profile::errors::{Diagnostics, nearest};
 use crate::profile::exposure::Exposure;
 use crate::profile::schema::keys_of;
-use crate::system::units::ParseError;
+use crate::system::parse_error::ParseError;
 use crate::system::yaml::{self, Document};
 
 static TOP_KEYS: LazyLock<Vec<String>> = LazyLock::new(keys_of::<RawProfile>);

@@ -14,7 +14,7 @@ use crate::profile::default_queue_type::{self, DefaultQueueType};
 use crate::profile::errors::Diagnostics;
 use crate::profile::shortcuts::{Shortcut, is_version};
 use crate::profile::tls::generated_secret;
-use crate::system::units::ParseError;
+use crate::system::parse_error::ParseError;
 
 /// Keys that users tend to guess for common settings, and what to write instead.
 const GUESSES: [(&[&str], &str); 10] = [

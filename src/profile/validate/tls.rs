@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::section::Section;
 use crate::profile::errors::Diagnostics;
 use crate::profile::schema::DNS_NAME;
-use crate::system::units::is_dns_name;
+use crate::system::dns_names::is_dns_name;
 
 const EXPECTED: &str =
     "expected `tls: {secret: NAME}` with the name of a Secret, or `tls: {generate: true}`";

@@ -9,7 +9,7 @@ use crate::profile::errors::{Diagnostics, nearest};
 use crate::profile::schema::{DNS_LABEL, DNS_NAME, USERNAME};
 use crate::rabbitmq::shovels;
 use crate::rabbitmq::users::{ApplicationUser, Binding, PasswordSource, VhostPermission};
-use crate::system::units::{is_dns_label, is_dns_name, is_name_char};
+use crate::system::dns_names::{is_dns_label, is_dns_name, is_name_char};
 use crate::system::yaml::Document;
 
 /// The tags that RabbitMQ recognizes. It accepts any other tag too, so a typo would go unnoticed.

@@ -9,7 +9,7 @@ use super::{ClientId, Count};
 use crate::rabbitmq::dead_letters::AtMostOnce;
 use crate::rabbitmq::queues::QueueType;
 use crate::rabbitmq::queues::{QueueCounts, QueueName};
-use crate::system::units::{approximate, whole};
+use crate::text::numbers::{approximate, whole};
 
 /// A generous estimate of the bytes that a quorum queue logs for each message besides its body.
 const LOG_OVERHEAD: u64 = 1024;

@@ -29,9 +29,10 @@ use crate::operations::profile_file::local_inputs;
 use crate::operations::profile_file::recorded::{self, bypass_profiles_dir};
 use crate::profile::draft::ProfileDraft;
 use crate::profile::{Profile, Release, edit};
+use crate::system::dns_names::is_dns_name;
 use crate::system::secret::SecretKind;
-use crate::system::units::{count, is_dns_name};
 use crate::system::yaml;
+use crate::text::plurals::count;
 use crate::text::{Text, mqctl};
 use crate::ui::page::Page;
 

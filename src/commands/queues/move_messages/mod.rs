@@ -19,7 +19,7 @@ use crate::profile::Release;
 use crate::rabbitmq::messages::Destination;
 use crate::rabbitmq::queues::QueueType;
 use crate::system::secret::SecretStore;
-use crate::system::units::count;
+use crate::text::plurals::count;
 use crate::text::printable::one_line;
 use crate::text::{Text, text};
 use task::MoveMessages;

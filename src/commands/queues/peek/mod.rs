@@ -13,7 +13,7 @@ use crate::live::observe::permissions::IMPORT_PERMISSIONS;
 use crate::live::{Live, discovery};
 use crate::rabbitmq::messages;
 use crate::rabbitmq::queues::QueueType;
-use crate::system::units::count;
+use crate::text::plurals::count;
 use crate::ui::{output, prompt};
 use page::PeekedMessages;
 

@@ -13,7 +13,7 @@ use crate::profile::Release;
 use crate::rabbitmq::messages::Message;
 use crate::rabbitmq::queues::QueueName;
 use crate::system::timestamp::Timestamp;
-use crate::system::units::count;
+use crate::text::plurals::count;
 use crate::text::printable::escaped;
 use crate::text::text;
 use crate::ui::document::Document;

@@ -9,7 +9,7 @@ use super::change::Change;
 use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::profile::discovered::NodeName;
 use crate::rabbitmq::serving::OtherData;
-use crate::system::units::is_dns_label;
+use crate::system::dns_names::is_dns_label;
 
 /// Returns the hostname that the pod template needs, or `None` if the node name doesn't depend on
 /// it. If an earlier pod left its data behind, this is that pod's name.

@@ -9,7 +9,7 @@ use crate::diagnosis::finding::fix::{Action, Alternative, Impact};
 use crate::diagnosis::finding::{Finding, Fix};
 use crate::diagnosis::forecast::data_in_pods::DataInPods;
 use crate::rabbitmq::queues::{ClusterQueues, QueueType};
-use crate::system::units::{count, named};
+use crate::text::plurals::{count, named};
 use crate::text::{Command, mqctl};
 
 pub(crate) fn assess(snapshot: &Snapshot, finding: &mut Finding) {

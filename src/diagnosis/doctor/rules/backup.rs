@@ -7,7 +7,7 @@ use crate::diagnosis::finding::{Finding, Fix, duration};
 use crate::error::code::ErrorCode;
 use crate::live::state::backup::{BackupJob, BackupRecord, create_command};
 use crate::live::state::lineage::{CurrentData, DataLoss, LossCause};
-use crate::system::units::count;
+use crate::text::plurals::count;
 
 /// How many seconds two machines' clocks may differ by.
 const CLOCK_SKEW: i64 = 30;

@@ -8,7 +8,7 @@ use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot, boot_failure}
 use crate::diagnosis::finding::{Finding, Risk};
 use crate::error::code::ErrorCode;
 use crate::live::state::BrokerPod;
-use crate::system::units::is_dns_name;
+use crate::system::dns_names::is_dns_name;
 
 /// Symptom: a starting broker finds no peers and waits as if they were all down. Running brokers
 /// aren't affected.

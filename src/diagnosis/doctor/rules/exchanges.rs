@@ -7,7 +7,7 @@ use crate::diagnosis::doctor::fixes;
 use crate::diagnosis::doctor::snapshot::Snapshot;
 use crate::diagnosis::finding::Finding;
 use crate::error::code::ErrorCode;
-use crate::system::units::{count, named};
+use crate::text::plurals::{count, named};
 use crate::text::printable::one_line;
 
 /// Symptom: publishing fails with `exchange type … not found`, although the exchange exists.

@@ -24,8 +24,8 @@ use crate::rabbitmq::log::trusted::{self, LoggedProblem};
 use crate::rabbitmq::traffic::ClientId;
 use crate::system::pattern::pattern;
 use crate::system::timestamp::Timestamp;
-use crate::system::units::count;
 use crate::text::mqctl;
+use crate::text::plurals::count;
 
 /// How long data lost during a boot is reported, in seconds.
 const DAY: i64 = 86400;

@@ -17,7 +17,7 @@ use crate::diagnosis::symptoms::probe_failure::ProbeKind;
 use crate::diagnosis::symptoms::probe_failure::reason;
 use crate::error::code::ErrorCode;
 use crate::live::state::PodState;
-use crate::system::units::count;
+use crate::text::plurals::count;
 
 /// How long a kill is reported after the broker comes back, in seconds.
 const RECENT: i64 = 3600;

@@ -8,7 +8,7 @@ use crate::diagnosis::health;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::queues::QueueName;
 use crate::rabbitmq::serving::OrphanedMember;
-use crate::system::units::{count, named};
+use crate::text::plurals::{count, named};
 use crate::ui::output::format_bytes;
 
 /// Reports the unused databases that the verdict tolerates because they may be copies.

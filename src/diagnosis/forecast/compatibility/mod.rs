@@ -17,7 +17,7 @@ use crate::rabbitmq::traffic::{BrokerHabits, ClientId, Part, QueueSelection, Tra
 use crate::rabbitmq::versions::{
     self, LAST_WITH_MNESIA, NEWEST_TESTED, Series, UpgradeError, Version,
 };
-use crate::system::units::{count, named};
+use crate::text::plurals::{count, named};
 use crate::text::printable::one_line;
 use crate::text::{Text, text};
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{Change, Compatibility};
 use crate::rabbitmq::habits::Effect;
 use crate::rabbitmq::queues::QueueName;
-use crate::system::units::format_number;
+use crate::text::numbers::format_number;
 use crate::text::printable::one_line;
 use crate::text::{Style, Text, text};
 use crate::ui::page::Page;

@@ -15,7 +15,7 @@ use crate::rabbitmq::traffic::{BrokerFeatures, FeatureUse, Part, TrafficQuery};
 use crate::rabbitmq::versions::Series;
 use crate::system::conf;
 use crate::system::secret::Secret;
-use crate::system::units::format_number;
+use crate::text::numbers::format_number;
 use crate::text::printable::one_line;
 
 /// What [`Removals::breakage`] needs from the brokers.

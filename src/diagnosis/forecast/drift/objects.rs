@@ -7,9 +7,10 @@ use crate::live::state::pod::is_same_tag;
 use crate::live::state::{BrokerSet, ClusterState, VolumeClaim};
 use crate::profile::helm::expected_digest;
 use crate::profile::{Image, Profile, record};
-use crate::system::units::{count, parse_bytes, readable_size};
+use crate::system::units::{parse_bytes, readable_size};
 use crate::system::yaml;
 use crate::text::mqctl;
+use crate::text::plurals::count;
 
 pub(super) fn differences(input: &DriftInput<'_>) -> Vec<Difference> {
     let Some(set) = &input.state.stateful_set else { return Vec::new() };

@@ -12,10 +12,10 @@ use super::last_run::LastRun;
 use crate::live::journal::recovery::{is_broker_name, is_flag};
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::unavailable::Unavailable;
+use crate::system::dns_names;
 use crate::system::pattern::pattern;
 use crate::system::secret::Fingerprint;
 use crate::system::timestamp::Timestamp;
-use crate::system::units;
 
 /// A single reading of one broker. Peers are identified by pod name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -140,7 +140,7 @@ impl BrokerReading {
             pods.extend([&vm.downs, &vm.up, &vm.members].into_iter().flatten().flatten());
         }
 
-        pods.iter().all(|pod| units::is_dns_name(pod))
+        pods.iter().all(|pod| dns_names::is_dns_name(pod))
             && (self.node.is_empty() || is_broker_name(&self.node))
     }
 

@@ -4,7 +4,7 @@ use super::{Discard, Keep, Request, Strategy, StrategyOption, evaluate, recommen
 use crate::diagnosis::outage::evidence::absence::Absence;
 use crate::diagnosis::outage::evidence::{Conclusion, Evidence};
 use crate::live::state::ClusterState;
-use crate::system::units::count;
+use crate::text::plurals::count;
 use crate::text::{Command, mqctl};
 
 #[derive(Clone, Debug, PartialEq, Eq)]

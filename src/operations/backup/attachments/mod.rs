@@ -18,8 +18,8 @@ use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::{Kind, ObjectName};
 use crate::profile::Release;
 use crate::system::digest;
+use crate::system::dns_names::is_dns_name;
 use crate::system::secret::{Secret, SecretKind};
-use crate::system::units::is_dns_name;
 use files::AttachedFiles;
 
 pub(crate) mod collect;

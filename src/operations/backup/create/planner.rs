@@ -24,7 +24,7 @@ use crate::operations::brokers::offline::{self, Offline};
 use crate::rabbitmq::backup::{BrokerCopy, write_data_id};
 use crate::rabbitmq::message_counts::MessageCounts;
 use crate::rabbitmq::queues::{ClusterQueues, QueueType};
-use crate::system::units::{count, named};
+use crate::text::plurals::{count, named};
 use crate::text::{Text, mqctl};
 use crate::ui::output::{format_age, format_bytes};
 

@@ -32,7 +32,7 @@ use crate::operations::brokers::volumes::{check_permission, old_claims_selector}
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::backup::BrokerCopy;
 use crate::system::process::StdinPart;
-use crate::system::units::count;
+use crate::text::plurals::count;
 use crate::text::{Text, mqctl, text};
 use crate::ui::output::{self, format_age, format_bytes};
 use swap::SwapVolumes;

@@ -17,9 +17,10 @@ use crate::live::credentials::approval::{Approval, Request};
 use crate::live::state::ClusterState;
 use crate::live::state::backup::{BackupId, BackupRecord};
 use crate::profile::backup::Location;
+use crate::system::dns_names::is_dns_label;
 use crate::system::process::CommandRunner;
 use crate::system::timestamp::Timestamp;
-use crate::system::units::{is_dns_label, named};
+use crate::text::plurals::named;
 use crate::text::printable::one_line;
 use restic::Restic;
 

@@ -26,8 +26,8 @@ use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::live::Live;
+use crate::system::dns_names::is_dns_name;
 use crate::system::process::{CommandSpec, StdinPart};
-use crate::system::units::is_dns_name;
 use crate::system::yaml;
 use object::{KEPT_FOR, Mountable};
 

@@ -9,7 +9,7 @@ use crate::kube::kubectl;
 use crate::live::ownership::{ConflictingObject, Conflicts, Owner};
 use crate::live::state::ClusterState;
 use crate::profile::{Profile, Release};
-use crate::system::units;
+use crate::text::plurals;
 use crate::text::{mqctl, text};
 
 /// The error for objects that Helm would refuse to import, with a hint if the user can adopt them.
@@ -57,7 +57,7 @@ pub(crate) fn plan(
     conflicts: &Conflicts,
 ) -> Plan {
     let target = &release.target;
-    let objects = units::count(conflicts.all.len(), "object");
+    let objects = plurals::count(conflicts.all.len(), "object");
     let notes =
         conflicts.all.iter().map(|conflict| format!("{} {}", conflict.object, ownership(conflict)));
     let mut step =

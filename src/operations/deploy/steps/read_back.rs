@@ -21,7 +21,7 @@ use crate::operations::deploy::release_change::ReleaseChange;
 use crate::profile::Release;
 use crate::rabbitmq::{BrokerStatus, StatusQuery};
 use crate::system::secret::SecretStore;
-use crate::system::units::named;
+use crate::text::plurals::named;
 use crate::text::{Text, mqctl};
 
 /// How long to wait for a response from brokers that just passed the health check.

@@ -20,8 +20,8 @@ use crate::operations::deploy::release_change::ReleaseChange;
 use crate::operations::pending_release::was_recreating;
 use crate::profile::Release;
 use crate::system::process::{CommandOutput, CommandSpec};
-use crate::system::units;
 use crate::text::mqctl;
+use crate::text::plurals;
 
 /// The kinds of immutable StatefulSet fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -177,7 +177,7 @@ fn enlarge_claims(change: &ReleaseChange<'_>) -> Option<Step> {
     let names: Vec<&str> = claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
     let list = names.join(", ");
 
-    let object = units::count(claims.len(), "volume");
+    let object = plurals::count(claims.len(), "volume");
     let detail = format!("{old_size} -> {size}: {list}; clients are not affected");
     let step = Step::changes(Verb::EXPAND, object, detail)
         .run(kubectl::resize_claims(&change.release.target, &names, size, false))

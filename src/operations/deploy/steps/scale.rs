@@ -22,7 +22,7 @@ use crate::rabbitmq::membership::{self, Placement};
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueState, QueueType};
 use crate::rabbitmq::versions::{LAST_WITH_MNESIA, Series};
-use crate::system::units::{count, named};
+use crate::text::plurals::{count, named};
 use crate::text::{Style, Text, mqctl, text};
 
 /// The extra state that mqctl reads when the StatefulSet's replica count differs from the

@@ -17,8 +17,9 @@ use crate::profile::Release;
 use crate::profile::helm::templates;
 use crate::system::process::StdinPart;
 use crate::system::secret::references::{SecretValues, reference};
-use crate::system::{secrets_file, units};
+use crate::system::secrets_file;
 use crate::text::mqctl;
+use crate::text::plurals;
 
 /// Refuses a change if a secret value is neither in the secrets file nor in the cluster.
 pub(crate) fn require_all(change: &ReleaseChange<'_>) -> Result<(), Failure> {
@@ -120,7 +121,7 @@ pub(crate) fn write_file(stored: &ResolvedCredentials, values: &SecretValues) ->
     let file = &stored.file;
     let object = file.file_name().unwrap_or_default().to_string_lossy();
     let names: Vec<&str> = values.reveal_all().map(|(name, _)| name).collect();
-    let detail = format!("{} from the chart", units::count(names.len(), "secret value"));
+    let detail = format!("{} from the chart", plurals::count(names.len(), "secret value"));
 
     let mut step = Step::changes(Verb::WRITE, &*object, detail).notes(names);
     if !values.conflicts_with(&stored.secrets.values).is_empty()

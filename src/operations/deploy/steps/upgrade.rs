@@ -7,7 +7,7 @@ use crate::kube::kubectl;
 use crate::operations::definitions::backup::{backup_step, precautionary_step};
 use crate::operations::deploy::object_changes;
 use crate::operations::deploy::release_change::ReleaseChange;
-use crate::system::units;
+use crate::text::plurals;
 
 pub(crate) fn back_up_before_restart(change: &ReleaseChange<'_>) -> Option<Step> {
     if distribution::tolerates_missing_brokers(change) {
@@ -33,7 +33,7 @@ pub(crate) fn reset_fields(change: &ReleaseChange<'_>) -> Option<Step> {
         return None;
     }
 
-    let fields = units::count(preview.foreign.len(), "field");
+    let fields = plurals::count(preview.foreign.len(), "field");
     let step = Step::changes(Verb::RESET, fields, "reverts changes made outside Helm")
         .notes(preview.foreign.iter().map(object_changes::conflict_line))
         .run(kubectl::reclaim_fields(&change.release.target, preview.objects.clone()));

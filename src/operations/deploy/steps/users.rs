@@ -24,8 +24,8 @@ use crate::rabbitmq::connections::{ClientFilter, may_restrict};
 use crate::rabbitmq::users::{
     self, ApplicationUser, ExistingUser, Passwords, UserReport, VhostPermission,
 };
-use crate::system::units::count;
 use crate::text::Text;
+use crate::text::plurals::count;
 
 /// The steps that store the generated passwords, and then write the users.
 pub(crate) fn write(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failure> {

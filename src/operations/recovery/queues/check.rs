@@ -16,7 +16,8 @@ use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queues::{self, Queue, QueueOverview};
-use crate::system::units::{count, format_number, named};
+use crate::text::numbers::format_number;
+use crate::text::plurals::{count, named};
 use crate::text::{Text, mqctl};
 
 /// How long to wait for leader elections. An election takes seconds, but querying many queues takes

@@ -19,7 +19,7 @@ use crate::profile::Release;
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queue_repair::{Repair, RepairSubject};
 use crate::rabbitmq::queues::{ClusterQueues, QueueName, QueueState, QueueType};
-use crate::system::units::named;
+use crate::text::plurals::named;
 use crate::text::{Text, mqctl, text};
 
 /// Checks whether a release's queues are running, and decides what to do if they aren't.

@@ -18,7 +18,7 @@ use crate::profile::Release;
 use crate::rabbitmq::broker::Call;
 use crate::rabbitmq::queue_repair::{FailedRepair, Repair};
 use crate::rabbitmq::{membership, queues};
-use crate::system::units::named;
+use crate::text::plurals::named;
 
 /// How long to wait for elections and for the stream coordinator, which tries to start a member
 /// every ten seconds.

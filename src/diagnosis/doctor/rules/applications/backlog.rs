@@ -7,7 +7,8 @@ use crate::error::code::ErrorCode;
 use crate::rabbitmq::queues::QueueName;
 use crate::rabbitmq::queues::QueueType;
 use crate::rabbitmq::traffic::{Flow, QueueTraffic};
-use crate::system::units::{approximate, format_number, format_rate, named, whole};
+use crate::text::numbers::{approximate, format_number, format_rate, whole};
+use crate::text::plurals::named;
 use crate::ui::output::format_age;
 
 /// A queue is reported at this length, or at a tenth of it if it's growing with no consumer.

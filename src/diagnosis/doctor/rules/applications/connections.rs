@@ -9,8 +9,9 @@ use crate::diagnosis::finding::{Finding, Fix};
 use crate::error::code::ErrorCode;
 use crate::live::applications::Source;
 use crate::rabbitmq::traffic::{ClientId, Counter};
-use crate::system::units::{count, format_number};
 use crate::text::mqctl;
+use crate::text::numbers::format_number;
+use crate::text::plurals::count;
 
 /// Client libraries pool up to a few dozen idle connections or channels.
 const LEAKED_CONNECTIONS: usize = 100;

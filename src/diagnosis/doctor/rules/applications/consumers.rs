@@ -7,7 +7,8 @@ use crate::diagnosis::doctor::snapshot::Snapshot;
 use crate::diagnosis::finding::{Finding, Fix};
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::traffic::{ClientId, Count, Flow, QueueTraffic};
-use crate::system::units::{count, format_number};
+use crate::text::numbers::format_number;
+use crate::text::plurals::count;
 use crate::ui::output::format_age;
 
 /// Waiting fewer seconds than this for an acknowledgment isn't worth reporting.

@@ -8,8 +8,9 @@ use crate::error::code::ErrorCode;
 use crate::rabbitmq::queues::QueueType;
 use crate::rabbitmq::traffic::{ClientId, Count, Counter, Flow, QueueTraffic};
 use crate::rabbitmq::versions::Series;
-use crate::system::units::{count, format_number, named};
 use crate::text::mqctl;
+use crate::text::numbers::format_number;
+use crate::text::plurals::{count, named};
 
 /// A publisher that is still connected is reported once it has lost this many messages.
 const MANY_UNROUTABLE: u64 = 100;

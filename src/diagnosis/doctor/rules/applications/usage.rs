@@ -7,7 +7,7 @@ use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::diagnosis::finding::{Finding, Fix};
 use crate::rabbitmq::queues::QueueType;
 use crate::rabbitmq::traffic::{Flow, QueueTraffic};
-use crate::system::units::count;
+use crate::text::plurals::count;
 use crate::ui::output::{format_age, format_bytes};
 
 /// A queue or client is listed if it accounts for at least a tenth of the broker's usage.

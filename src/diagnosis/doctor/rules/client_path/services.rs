@@ -14,7 +14,7 @@ use crate::error::code::ErrorCode;
 use crate::kube::objects::selector::Selector;
 use crate::kube::objects::{Service, ServicePort};
 use crate::live::client_path::RunningPod;
-use crate::system::units::named;
+use crate::text::plurals::named;
 use crate::text::printable::one_line;
 
 /// How many seconds a cloud may take to set up a load balancer.
