@@ -18,6 +18,7 @@ use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::live::redactor::Redactor;
 use crate::live::state::{BrokerPod, PodState};
+use crate::rabbitmq::log::Logs;
 use crate::rabbitmq::log::digest::{self, Quote, Weight, covers, readable};
 use crate::rabbitmq::log::trusted::LOG_LINES;
 use crate::system::parallel;
@@ -110,19 +111,19 @@ pub(crate) fn guess(symptoms: &[Symptom]) -> Option<String> {
 #[derive(Default)]
 pub(crate) struct Details {
     /// The current and previous logs of init containers and unready sidecars, by container name.
-    other_logs: Vec<(String, [String; 2])>,
+    other_logs: Vec<(String, Logs)>,
     /// The end of the log, if the broker writes it to a file.
     log_file: Option<String>,
     cited_lines: Vec<String>,
 }
 
 impl Details {
-    pub(super) fn logs_of(&self, container: &str) -> Option<&[String; 2]> {
+    pub(super) fn logs_of(&self, container: &str) -> Option<&Logs> {
         self.other_logs.iter().find(|(name, _)| name == container).map(|(_, logs)| logs)
     }
 
     pub(crate) fn texts_mut(&mut self) -> impl Iterator<Item = &mut String> {
-        let logs = self.other_logs.iter_mut().flat_map(|(_, logs)| logs);
+        let logs = self.other_logs.iter_mut().flat_map(|(_, logs)| logs.iter_mut());
         logs.chain(&mut self.log_file).chain(&mut self.cited_lines)
     }
 }
@@ -132,7 +133,7 @@ pub(crate) struct Observed<'a> {
     pub(crate) target: &'a Target,
     pub(crate) pod: &'a BrokerPod,
     /// The broker's current and previous log.
-    pub(crate) logs: &'a [String; 2],
+    pub(crate) logs: &'a Logs,
     /// The namespace's events.
     pub(crate) events: &'a [Event],
 }
@@ -152,7 +153,7 @@ impl Observed<'_> {
         let other_logs = parallel::map(&others, MAX_PARALLEL_READS, |container| {
             (container.name.clone(), fetch_logs(tools, self.target, &self.pod.name, container))
         });
-        let log_file = fetch_log_file(tools, self.target, self.pod, &self.logs[0]);
+        let log_file = fetch_log_file(tools, self.target, self.pod, &self.logs.current);
 
         let mut errors: Vec<Quote> =
             self.logs.iter().chain(&log_file).flat_map(|log| digest::digest(log)).collect();
@@ -314,7 +315,7 @@ pub(crate) fn fetch_logs(
     target: &Target,
     pod: &str,
     container: &ContainerStatus,
-) -> [String; 2] {
+) -> Logs {
     let target = &Target { container: container.name.clone(), ..target.clone() };
     let read = |is_previous| match tools.read_log(target, pod, LOG_LINES, is_previous) {
         Read::Found(log) => log,
@@ -323,7 +324,7 @@ pub(crate) fn fetch_logs(
 
     // During a back-off, the current log is still that of the container that failed.
     let is_retrying = container.state.running.is_some() && container.restart_count > 0;
-    [read(false), if is_retrying { read(true) } else { String::new() }]
+    Logs { current: read(false), previous: if is_retrying { read(true) } else { String::new() } }
 }
 
 fn last_exit(container: &ContainerStatus) -> Option<Symptom> {
@@ -346,8 +347,9 @@ fn last_exit(container: &ContainerStatus) -> Option<Symptom> {
 }
 
 /// Merges both logs, so that a crash loop looks the same during an attempt as between two.
-fn logged(container: &ContainerStatus, logs: &[String; 2]) -> Vec<Symptom> {
-    let [mut current, mut previous] = logs.each_ref().map(|log| digest::digest(log));
+fn logged(container: &ContainerStatus, logs: &Logs) -> Vec<Symptom> {
+    let mut current = digest::digest(&logs.current);
+    let mut previous = digest::digest(&logs.previous);
     let has_given_up = previous.iter().any(|quote| quote.weight == Weight::BootFailure);
     if has_given_up && container.state.running.is_some() {
         current.retain(|quote| quote.weight > Weight::Ordinary);

@@ -8,6 +8,7 @@ use crate::engine::execution::Execution;
 use crate::kube::kubectl;
 use crate::live::redactor::Redactor;
 use crate::live::state::{BrokerPod, PodState};
+use crate::rabbitmq::log::Logs;
 use crate::rabbitmq::log::digest::covers;
 use crate::ui::broker_log::BrokerUpdate;
 
@@ -70,9 +71,9 @@ pub(super) fn fetch_symptoms(
 
     let logs = match pod.object.status.container(&target.container) {
         Some(broker) if broker.has_run() && pod.state != PodState::NodeLost => {
-            symptoms::fetch_logs(tools, target, &pod.name, broker).map(|log| redact(&log))
+            symptoms::fetch_logs(tools, target, &pod.name, broker).map(redact)
         }
-        _ => Default::default(),
+        _ => Logs::default(),
     };
 
     // The other symptoms are still worth showing to a user who can't read events.

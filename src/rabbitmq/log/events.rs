@@ -4,6 +4,7 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
+use super::Logs;
 use crate::rabbitmq::log::stamp::Stamp;
 use crate::rabbitmq::log::trusted::strip_colors;
 use crate::system::pattern::pattern;
@@ -103,9 +104,9 @@ pub(crate) fn reasons(log: &str) -> Vec<String> {
 }
 
 /// Like [`reasons`], but falls back to the previous container's log.
-pub(crate) fn latest_reasons(current: &str, previous: &str) -> Vec<String> {
-    let latest = reasons(current);
-    if latest.is_empty() { reasons(previous) } else { latest }
+pub(crate) fn latest_reasons(logs: &Logs) -> Vec<String> {
+    let latest = reasons(&logs.current);
+    if latest.is_empty() { reasons(&logs.previous) } else { latest }
 }
 
 /// Returns every event in the log, each as one line.

@@ -13,6 +13,7 @@ use mqctl::live::failed_read::{FailedRead, Read};
 use mqctl::live::state::{ClusterState, Existence};
 use mqctl::profile::Profile;
 use mqctl::profile::Release;
+use mqctl::rabbitmq::log::Logs;
 use mqctl::system::secret::SecretStore;
 use mqctl::system::timestamp::Timestamp;
 use mqctl::{chart, profile};
@@ -121,7 +122,7 @@ impl Scenario {
             Some(ProbeOutput { text: text.clone(), failure })
         };
         let outputs = PodOutput {
-            logs: [lines(&self.logs), lines(&self.previous)],
+            logs: Logs { current: lines(&self.logs), previous: lines(&self.previous) },
             failed: Vec::new(),
             probes: names.pods.iter().zip(&self.probes).map(said).collect(),
         };

@@ -38,6 +38,7 @@ use crate::live::state::{BrokerPod, ClusterState, Existence, PodState};
 use crate::live::{journal, nodes};
 use crate::profile::Release;
 use crate::rabbitmq::BrokerStatus;
+use crate::rabbitmq::log::Logs;
 use crate::rabbitmq::log::trusted::{self, LOG_LINES};
 use crate::system::parallel;
 use crate::system::process::CommandOutput;
@@ -93,7 +94,7 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
     let pods = all_pods(names, &state);
     let probes = pods.iter().zip(probes).map(|(pod, reply)| Some(ProbeOutput::new(pod, reply)));
     let mut outputs = PodOutput {
-        logs: [logs.stdout.to_string(), String::new()],
+        logs: Logs { current: logs.stdout.to_string(), previous: String::new() },
         probes: probes.collect(),
         failed,
     };
@@ -102,12 +103,12 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
 
     redactor.add_credentials(state.secret.as_ref());
     long_log::complete(context, target, &state, &redactor, &mut outputs.logs)?;
-    for logs in &mut outputs.logs {
+    for logs in outputs.logs.iter_mut() {
         // Decoding joins lines, after which the line count no longer reveals a truncated log.
         *logs = without_cut_events(logs, &pods, &names.container);
     }
-    add_log_files(context, target, &pods, &mut outputs.logs[0]);
-    outputs.logs = outputs.logs.map(|logs| redactor.redact(&logs));
+    add_log_files(context, target, &pods, &mut outputs.logs.current);
+    outputs.logs = outputs.logs.map(|logs| redactor.redact(logs));
 
     let (mut pods, mut events) = (take(&mut state.pods), take(&mut state.events));
     symptoms::redact_messages(&mut pods, &mut events, |text| redactor.redact(text));
@@ -385,7 +386,7 @@ fn fetch_unready_details(
         outputs.probes[index] = replies.next().map(|reply| ProbeOutput::new(pod, &reply));
     }
     if needs_previous_logs && let Some(logs) = replies.next() {
-        outputs.logs[1] = logs.stdout.to_string();
+        outputs.logs.previous = logs.stdout.to_string();
     }
     if !needs_events {
         return Ok(());

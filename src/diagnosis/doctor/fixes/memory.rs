@@ -91,7 +91,7 @@ pub(crate) enum Mistake {
 impl Budget {
     pub(crate) fn of(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Self {
         let logged = |name: &str| {
-            let mut logs = [&broker.log, &broker.previous_log].into_iter();
+            let mut logs = broker.logs.iter();
             logs.find_map(|log| WATERMARK.captures(log)?[name].parse().ok())
         };
         let answer = broker.probe.answer.as_ref();

@@ -27,11 +27,12 @@ pub(crate) fn symptoms_of(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Vec<S
     }
 
     let origins = [Origin::Broker, Origin::Client, Origin::Loss, Origin::LossOfCopy, Origin::Rule];
-    let mut symptoms: Vec<Symptom> = lasting_errors(&observed.logs[0], snapshot.now.plus(-RECENT))
-        .into_iter()
-        .filter(|error| catalog::find(&origins, std::slice::from_ref(&error.text)).is_none())
-        .map(|error| Symptom::quoting(SymptomSource::Log, error))
-        .collect();
+    let mut symptoms: Vec<Symptom> =
+        lasting_errors(&observed.logs.current, snapshot.now.plus(-RECENT))
+            .into_iter()
+            .filter(|error| catalog::find(&origins, std::slice::from_ref(&error.text)).is_none())
+            .map(|error| Symptom::quoting(SymptomSource::Log, error))
+            .collect();
 
     // Kubernetes' own probes may show why mqctl got no response from a ready pod.
     let has_tried = snapshot.failed_reads.iter().any(|it| it.missing_permission().is_none());

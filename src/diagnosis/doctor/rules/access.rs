@@ -32,7 +32,7 @@ pub(super) fn password(snapshot: &Snapshot) -> Option<Finding> {
     }
 
     let log_line = snapshot.running().find_map(|broker| {
-        let user = &Name::WrongPassword.pattern().captures(&broker.untrusted_logs[0])?["user"];
+        let user = &Name::WrongPassword.pattern().captures(&broker.untrusted_logs.current)?["user"];
         Some(format!("{} log: user {user} was refused", broker.name()))
     });
     let finding = Finding::error(ErrorCode::CredPvc, "the brokers reject the profile's password")

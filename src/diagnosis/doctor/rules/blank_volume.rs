@@ -62,7 +62,7 @@ pub(super) fn is_blank_member(snapshot: &Snapshot, broker: &BrokerSnapshot) -> b
         broker.evidence.reading.is_none()
             && Name::UpgradeLock
                 .pattern()
-                .is_match(&format!("{}{}", broker.log, broker.previous_log))
+                .is_match(&format!("{}{}", broker.logs.current, broker.logs.previous))
             && replaced::replacement_evidence(snapshot, broker).is_some()
     };
 

@@ -149,12 +149,12 @@ fn is_deadlocked(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
 
 /// Whether the current or previous log shows that the wait timed out.
 fn gave_up(broker: &BrokerSnapshot, timeout: &Regex) -> bool {
-    timeout.is_match(&broker.log) || timeout.is_match(&broker.previous_log)
+    broker.logs.iter().any(|log| timeout.is_match(log))
 }
 
 /// Returns the last line of the broker's log that shows how far it has booted.
 fn last_step(broker: &BrokerSnapshot) -> Option<&str> {
-    broker.log.lines().rev().find(|line| rabbitmq::phase_at(line, broker.name()).is_some())
+    broker.logs.current.lines().rev().find(|line| rabbitmq::phase_at(line, broker.name()).is_some())
 }
 
 /// Seconds since the last boot step, or `None` if its log line has no timestamp.

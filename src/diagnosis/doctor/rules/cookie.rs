@@ -30,7 +30,7 @@ pub(super) fn mismatch(snapshot: &Snapshot) -> Option<Finding> {
 
     let cookies = groups.iter().map(|(cookie, pods)| format!("{cookie}: {}", pods.join(", ")));
     let rejection = snapshot.brokers.iter().find_map(|broker| {
-        let peer = pod_of(&Name::CookieRejected.pattern().captures(&broker.log)?["node"]);
+        let peer = pod_of(&Name::CookieRejected.pattern().captures(&broker.logs.current)?["node"]);
         Some(format!("{} log: connection attempt from {peer} rejected", broker.name()))
     });
 
@@ -81,7 +81,7 @@ fn rejected_peer(snapshot: &Snapshot) -> Option<Finding> {
     }
 
     for broker in &snapshot.brokers {
-        for line in broker.log.lines().rev() {
+        for line in broker.logs.current.lines().rev() {
             let Some(wrong) = broker_with_wrong_cookie(snapshot, broker, line) else { continue };
 
             let finding = wrong_cookie(&[wrong.name()])

@@ -152,7 +152,7 @@ impl<'a> LoggedErrors<'a> {
     fn find(snapshot: &'a Snapshot, pattern: &Regex) -> Self {
         let mut logged = Self { pods: Vec::new(), errors: Vec::new() };
         for broker in snapshot.running() {
-            let mut errors = events::errors(&broker.log);
+            let mut errors = events::errors(&broker.logs.current);
             errors.retain(|error| pattern.is_match(error));
             if !errors.is_empty() {
                 logged.pods.push(broker.name());

@@ -45,7 +45,7 @@ fn by_setting(snapshot: &Snapshot) -> Option<Finding> {
     let brokers = snapshot.brokers_where(|broker| {
         let is_forced = is_in_template(broker)
             || forces_boot(&broker.container, broker.name(), is_conditional)
-            || is_forced_by_script(&broker.log);
+            || is_forced_by_script(&broker.logs.current);
         is_forced && reading_with_file(broker).is_none()
     });
 

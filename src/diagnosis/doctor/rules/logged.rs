@@ -56,7 +56,7 @@ pub(super) fn add(snapshot: &Snapshot, findings: &mut Vec<(Layer, Finding)>) {
     for broker in snapshot.running() {
         add_states(snapshot, broker, findings);
 
-        for problem in trusted::logged_problems(&broker.untrusted_logs[0]) {
+        for problem in trusted::logged_problems(&broker.untrusted_logs.current) {
             let is_recent = is_recent(&problem.stamp, snapshot.now);
             let origins = origins(snapshot, broker, &problem);
             match catalog::find_at_start(&origins, &problem.text) {
@@ -122,7 +122,7 @@ fn origins(snapshot: &Snapshot, broker: &BrokerSnapshot, problem: &LoggedProblem
 /// A message about a state, such as a virtual host being down, only adds to an existing finding,
 /// because the log doesn't say when that state ends.
 fn add_states(snapshot: &Snapshot, broker: &BrokerSnapshot, findings: &mut [(Layer, Finding)]) {
-    let errors = events::errors(&broker.untrusted_logs[0]);
+    let errors = events::errors(&broker.untrusted_logs.current);
     for found in errors.into_iter().filter_map(|error| catalog::find(&[Origin::State], &[error])) {
         if let Some((_, finding)) =
             findings.iter_mut().find(|(_, it)| it.code == found.message.code)

@@ -163,8 +163,8 @@ fn was_killed_before_logging(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bo
     was_brief
         && has_logs
         && !broker.runs()
-        && is_silent(&broker.log)
-        && is_silent(&broker.previous_log)
+        && is_silent(&broker.logs.current)
+        && is_silent(&broker.logs.previous)
 }
 
 fn was_killed(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {

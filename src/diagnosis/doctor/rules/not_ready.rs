@@ -83,13 +83,13 @@ pub(super) fn logged_cause(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opti
     // The previous container says nothing about one that just started, since the problem may have
     // been fixed. Likewise, a message that a successful boot also logs doesn't prove much.
     let was_killed = broker.probe_failure.as_ref().is_some_and(|kill| kill.ended(&broker.last_end));
-    let previous = (has_failed || was_killed).then_some(&broker.previous_log);
+    let previous = (has_failed || was_killed).then_some(&broker.logs.previous);
     let is_conclusive = |found: &Match| {
         let is_overdue = was_killed || broker.running_for(snapshot) > TYPICAL_START_TIME;
         has_failed || (!found.message.minor && (is_overdue || !found.message.transient))
     };
 
-    let logs = [&broker.log].into_iter().chain(previous);
+    let logs = [&broker.logs.current].into_iter().chain(previous);
     logs.filter_map(|log| catalog::explain_start(&[Origin::Start], log)).find(is_conclusive)
 }
 
@@ -120,15 +120,15 @@ pub(super) fn is_crashing(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool 
 
 /// Whether the current container gave up while booting, and a restart isn't known to help.
 fn has_failed_to_boot(broker: &BrokerSnapshot) -> bool {
-    !events::reasons(&broker.log).is_empty()
+    !events::reasons(&broker.logs.current).is_empty()
         && broker.phase() != BootPhase::StartupComplete
-        && !is_transient(&broker.log)
+        && !is_transient(&broker.logs.current)
 }
 
 /// Whether the current or previous start timed out waiting for other brokers.
 pub(super) fn gave_up_on_peers(broker: &BrokerSnapshot) -> bool {
     let timeouts = [Name::NoTables, Name::NoLeader].map(Name::pattern);
-    timeouts.iter().any(|it| it.is_match(&broker.log) || it.is_match(&broker.previous_log))
+    timeouts.iter().any(|it| broker.logs.iter().any(|log| it.is_match(log)))
 }
 
 /// A healthy broker may fail once, for example because its name doesn't resolve yet.
@@ -144,13 +144,13 @@ fn is_retrying(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
     /// How many seconds longer the same failure may take on a busy node.
     const MARGIN: i64 = 45;
 
-    let BrokerSnapshot { previous_log, last_end, .. } = broker;
-    let has_given_up = !events::reasons(previous_log).is_empty()
+    let BrokerSnapshot { logs, last_end, .. } = broker;
+    let has_given_up = !events::reasons(&logs.previous).is_empty()
         || (OWN_EXIT_CODES.contains(&last_end.exit_code)
             && last_end.seconds() < Some(LONG_BOOT)
-            && rabbitmq::phase(previous_log, broker.name()) != BootPhase::StartupComplete);
+            && rabbitmq::phase(&logs.previous, broker.name()) != BootPhase::StartupComplete);
 
-    let is_hiccup = broker.pod.restarts == 1 && is_transient(previous_log);
+    let is_hiccup = broker.pod.restarts == 1 && is_transient(&logs.previous);
 
     has_given_up
         && !is_hiccup
@@ -249,12 +249,12 @@ fn has_certainly_failed(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
 
 /// Whether a damaged file aborted the current boot. The container may still be running.
 fn hit_damaged_data(broker: &BrokerSnapshot) -> bool {
-    broker.evidence.damage.is_some() && !events::reasons(&broker.log).is_empty()
+    broker.evidence.damage.is_some() && !events::reasons(&broker.logs.current).is_empty()
 }
 
 /// Whether the last two starts both failed, so waiting won't help.
 fn fails_again(broker: &BrokerSnapshot) -> bool {
     broker.pod.restarts > 0
-        && !events::reasons(&broker.log).is_empty()
-        && !events::reasons(&broker.previous_log).is_empty()
+        && !events::reasons(&broker.logs.current).is_empty()
+        && !events::reasons(&broker.logs.previous).is_empty()
 }

@@ -44,7 +44,7 @@ pub(super) fn kill(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Findi
     }
 
     // Any probe may fail during boot, so a timeout only counts afterward.
-    let had_booted = broker.runs() || broker.previous_log.contains("Server startup complete");
+    let had_booted = broker.runs() || broker.logs.previous.contains("Server startup complete");
     let reason = reason(kill.output.as_deref())
         .filter(|found| had_booted || found.message.computed != Some(ComputedFix::LongerTimeout));
 
@@ -116,7 +116,8 @@ fn fails_after_boot(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
     /// A probe that began during the boot has ended after this many seconds.
     const MARGIN: i64 = 30;
 
-    let completed = broker.log.lines().rfind(|line| line.contains("Server startup complete"));
+    let completed =
+        broker.logs.current.lines().rfind(|line| line.contains("Server startup complete"));
     completed.and_then(last_run::time).is_some_and(|booted| {
         let since = booted.plus(MARGIN).to_string();
         ProbeKind::Readiness.last_output(&snapshot.cluster.events, broker.name(), &since).is_some()

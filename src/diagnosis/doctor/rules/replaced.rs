@@ -126,7 +126,7 @@ fn was_added(snapshot: &Snapshot, created: Timestamp) -> bool {
 /// broker whose volume is replaced stops just before that time, whereas a new broker comes up some
 /// time after it.
 fn was_peer_before(peer: &BrokerSnapshot, pod: &str, created: Timestamp) -> bool {
-    let Some(run) = LastRun::from_log(&peer.log) else { return false };
+    let Some(run) = LastRun::from_log(&peer.logs.current) else { return false };
 
     // Only the first event counts, because a new broker may restart soon after joining.
     let Some(first) = run.peer_events.iter().find(|event| event.peer == pod) else { return false };

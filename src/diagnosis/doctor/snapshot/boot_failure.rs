@@ -6,7 +6,7 @@ use crate::rabbitmq::log::events;
 
 /// Returns why the broker's latest start failed, falling back to the previous start.
 pub(crate) fn last_reasons(broker: &BrokerSnapshot) -> Vec<String> {
-    events::latest_reasons(&broker.log, &broker.previous_log)
+    events::latest_reasons(&broker.logs)
 }
 
 /// Returns the first matching event in the current or previous container log, or `None` if the
@@ -16,8 +16,9 @@ pub(crate) fn stopped_broker_event(broker: &BrokerSnapshot, message: Name) -> Op
         return None;
     }
 
-    [&broker.log, &broker.previous_log]
-        .into_iter()
+    broker
+        .logs
+        .iter()
         .flat_map(|log| events::all(log))
         .find(|event| message.pattern().is_match(event))
 }

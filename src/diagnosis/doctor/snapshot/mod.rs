@@ -36,6 +36,7 @@ use crate::live::references::MissingReference;
 use crate::live::state::{BrokerPod, ClusterState, PodState, VolumeClaim};
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::BrokerStatus;
+use crate::rabbitmq::log::Logs;
 use crate::rabbitmq::well_known_passwords::DEFAULTS;
 use crate::rabbitmq::{self, BootPhase, pod_of};
 use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
@@ -124,12 +125,10 @@ pub struct BrokerSnapshot {
     pub evidence: BrokerEvidence,
     /// What the probe found in the broker's container.
     pub probe: ProbeResult,
-    /// The container log, with client-supplied text removed.
-    pub log: String,
-    /// Like `log`, but for the previous container.
-    pub previous_log: String,
+    /// The container's logs, with client-supplied text removed.
+    pub logs: Logs,
     /// Both logs, unfiltered. A finding may quote them but must not depend on them.
-    pub untrusted_logs: [String; 2],
+    pub untrusted_logs: Logs,
     /// Only read if the broker is in trouble.
     pub(crate) details: Details,
     /// The last time the kubelet killed the container for failing a probe.
@@ -332,8 +331,8 @@ impl Snapshot {
 
         let mut texts = Vec::new();
         for broker in &mut self.brokers {
-            texts.extend([&mut broker.log, &mut broker.previous_log]);
-            texts.extend(&mut broker.untrusted_logs);
+            texts.extend(broker.logs.iter_mut());
+            texts.extend(broker.untrusted_logs.iter_mut());
             texts.extend(broker.details.texts_mut());
             texts.extend(&mut broker.readiness_failure);
         }
@@ -409,7 +408,6 @@ impl BrokerSnapshot {
         let claim_warning =
             claim.and_then(|claim| probe_failure::newest_warning(events, &claim.metadata, ""));
 
-        let [log, previous_log] = reading.logs.clone();
         Self {
             container: pod.spec.container(&names.container).cloned().unwrap_or_default(),
             last_end: status
@@ -422,14 +420,13 @@ impl BrokerSnapshot {
             }),
             claim: claim.cloned(),
             pod: reading.pod.clone(),
+            logs: reading.logs.clone(),
             untrusted_logs: reading.untrusted_logs.clone(),
             details: Details::default(),
             evidence: reading.into_evidence(saved),
             warning,
             claim_warning,
             probe,
-            log,
-            previous_log,
         }
     }
 
@@ -497,7 +494,7 @@ impl BrokerSnapshot {
     }
 
     pub fn phase(&self) -> BootPhase {
-        rabbitmq::phase(&self.log, &self.pod.name)
+        rabbitmq::phase(&self.logs.current, &self.pod.name)
     }
 
     /// Describes the pod's state, or a booting broker's progress according to its log.
@@ -548,7 +545,7 @@ fn applications(brokers: &[BrokerSnapshot], now: Timestamp) -> Applications {
     let mut applications = Applications::new(TRAFFIC.window, &answers.collect());
 
     let logs =
-        brokers.iter().filter(|broker| broker.runs()).map(|broker| &broker.untrusted_logs[0]);
+        brokers.iter().filter(|broker| broker.runs()).map(|broker| &broker.untrusted_logs.current);
     let refused = logs.flat_map(|log| client_log::refused_logins(log, now));
     applications.traffic.add_logged_refusals(refused.collect());
     applications

@@ -2,7 +2,7 @@
 
 use crate::diagnosis::catalog::{self, FileKind, Origin};
 use crate::error::code::ErrorCode;
-use crate::rabbitmq::log::events;
+use crate::rabbitmq::log::{Logs, events};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Damage {
@@ -15,7 +15,7 @@ pub struct Damage {
 impl Damage {
     /// Examines the last failed start. `logs` are the current and previous container logs, already
     /// filtered by `rabbitmq::log::trusted`.
-    pub(crate) fn from_logs(logs: &[String; 2]) -> Option<Self> {
+    pub(crate) fn from_logs(logs: &Logs) -> Option<Self> {
         let failed = logs.iter().find(|log| !events::reasons(log).is_empty())?;
         let found = catalog::explain_start(&[Origin::Start], failed)?;
 

@@ -13,6 +13,7 @@ use crate::kube::kubectl;
 use crate::kube::target::Target;
 use crate::live::redactor::Redactor;
 use crate::live::state::{BrokerPod, ClusterState};
+use crate::rabbitmq::log::Logs;
 use crate::rabbitmq::log::stamp::{self, Stamp};
 use crate::rabbitmq::log::trusted::LOG_LINES;
 use crate::system::timestamp::Timestamp;
@@ -38,7 +39,7 @@ pub(crate) fn complete(
     target: &Target,
     state: &ClusterState,
     redactor: &Redactor,
-    [current, previous]: &mut [String; 2],
+    Logs { current, previous }: &mut Logs,
 ) -> Result<()> {
     let target = &state.reachable(target);
     let now = Timestamp(context.now().as_second());

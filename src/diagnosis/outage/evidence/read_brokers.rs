@@ -20,8 +20,8 @@ use crate::live::observe::events::pod_rejection;
 use crate::live::redactor::Redactor;
 use crate::live::state::{BrokerPod, ClusterState, PodState};
 use crate::profile::Release;
-use crate::rabbitmq::log::events;
 use crate::rabbitmq::log::trusted::{self, LOG_LINES};
+use crate::rabbitmq::log::{Logs, events};
 use crate::rabbitmq::{self, BootPhase};
 use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
 use crate::system::secret::SecretStore;
@@ -84,16 +84,16 @@ pub(crate) struct PartialReading {
     pub(crate) absence: Option<Absence>,
     pub(crate) reading: Result<BrokerReading, String>,
     /// The tails of the current and previous container logs, with client-supplied text removed.
-    pub(crate) logs: [String; 2],
+    pub(crate) logs: Logs,
     /// The same lines, unfiltered.
-    pub(crate) untrusted_logs: [String; 2],
+    pub(crate) untrusted_logs: Logs,
 }
 
 /// Raw logs and probe output.
 #[derive(Default)]
 pub struct PodOutput {
     /// The current and previous container logs for all pods, each line prefixed with its pod name.
-    pub logs: [String; 2],
+    pub logs: Logs,
     /// In pod order, with `None` for pods that weren't probed.
     pub probes: Vec<Option<ProbeOutput>>,
     /// Reads that got no usable response. For `doctor`, `Snapshot::new` adds the failed probes.
@@ -227,9 +227,8 @@ pub(crate) fn parse_outputs(
 
         let untrusted_logs = outputs
             .logs
-            .each_ref()
             .map(|of_all_pods| kubectl::container_lines(of_all_pods, &pod.name, &names.container));
-        let logs = untrusted_logs.each_ref().map(|log| trusted::trusted(log));
+        let logs = untrusted_logs.map(trusted::trusted);
 
         let claim = names.claims[index].clone();
         brokers.push(PartialReading { pod, claim, absence: None, reading, logs, untrusted_logs });
@@ -306,9 +305,9 @@ impl PartialReading {
 
     /// Without a readiness probe, Kubernetes calls the pod ready during every attempt.
     fn is_retrying_boot(&self) -> bool {
-        let [current, previous] = &self.logs;
+        let Logs { current, previous } = &self.logs;
         // A long log may have lost the end of a successful boot.
-        let is_whole = self.untrusted_logs[0].lines().count() < LOG_LINES as usize / 2;
+        let is_whole = self.untrusted_logs.current.lines().count() < LOG_LINES as usize / 2;
         let has_booted = || rabbitmq::phase(current, &self.pod.name) == BootPhase::StartupComplete;
 
         self.pod.object.spec.containers.iter().any(|it| it.readiness_probe.is_none())
@@ -336,7 +335,7 @@ impl PartialReading {
 
     /// Returns when the broker's container started, if the broker has not served clients since.
     fn started(&self) -> Option<Timestamp> {
-        if self.runs() || LastRun::from_log(&self.logs[0]).is_some() {
+        if self.runs() || LastRun::from_log(&self.logs.current).is_some() {
             return None;
         }
         Timestamp::read(self.pod.started.as_deref()?)
@@ -367,12 +366,12 @@ impl PartialReading {
 
     pub(crate) fn into_evidence(self, saved: &SavedReadings) -> BrokerEvidence {
         let is_booting = matches!(self.pod.state, PodState::Booting(_));
-        let phase = is_booting.then(|| rabbitmq::phase(&self.logs[0], &self.pod.name));
+        let phase = is_booting.then(|| rabbitmq::phase(&self.logs.current, &self.pod.name));
         let runs = self.runs();
         let started = if phase == Some(BootPhase::AtGate) { None } else { self.started() };
         let unread = self.reading.as_ref().err().cloned();
         let is_separate_broker = self.has_failed_to_join();
-        let boot_errors = events::latest_reasons(&self.logs[0], &self.logs[1]);
+        let boot_errors = events::latest_reasons(&self.logs);
         let (mut reading, origin) = saved.select(&self.pod.name, self.reading.ok());
         if is_separate_broker {
             reading = reading.map(|reading| BrokerReading::blank(&self.pod.name, reading.taken));

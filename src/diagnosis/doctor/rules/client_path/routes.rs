@@ -113,7 +113,7 @@ pub(crate) fn is_logged_since(
     pod: &RunningPod,
     since: Option<Timestamp>,
 ) -> bool {
-    let mut lines = snapshot.running().flat_map(|broker| broker.untrusted_logs[0].lines());
+    let mut lines = snapshot.running().flat_map(|broker| broker.untrusted_logs.current.lines());
     lines.any(|line| pod.has_address_in(line) && last_run::time(line) >= since)
 }
 

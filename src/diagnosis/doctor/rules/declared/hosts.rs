@@ -165,9 +165,8 @@ fn failed_host(broker: &BrokerSnapshot) -> Option<&str> {
     if broker.runs() {
         return None;
     }
-    let failed_boots = [&broker.log, &broker.previous_log]
-        .into_iter()
-        .take_while(|log| !log.contains("Server startup complete"));
+    let failed_boots =
+        broker.logs.iter().take_while(|log| !log.contains("Server startup complete"));
     let error = failed_boots.flat_map(|log| NXDOMAIN.captures_iter(log)).next()?;
     Some(error.name("host")?.as_str())
 }
