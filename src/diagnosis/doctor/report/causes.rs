@@ -80,10 +80,15 @@ impl FindingGroup {
 /// Groups the findings: errors first, then whatever is failing clients. Possible consequences are
 /// listed under the first error in the lowest failing layer.
 pub fn group_by_cause(mut findings: Vec<(Layer, Finding)>) -> Vec<FindingGroup> {
-    put_observed_cause_before_journal(&mut findings);
+    // A recovery times out if something else keeps a broker from starting, and so would the next
+    // one. In that case, the interrupted recovery sorts with the last layer.
+    let is_start_blocked = findings.iter().any(|(layer, finding)| blocks_start(*layer, finding));
     findings.sort_by_key(|(layer, it)| {
-        (Reverse((it.severity, it.is_failing_now())), it.forecast, *layer)
+        let must_wait = is_start_blocked && it.code == ErrorCode::Recovery;
+        let rank = if must_wait { Layer::Deletion } else { *layer };
+        (Reverse((it.severity, it.is_failing_now())), it.forecast, rank)
     });
+
     let lowest = findings.iter().find(|(_, finding)| finding.is_error()).map(|(layer, _)| *layer);
     // `NotReady` is only a symptom, so any other error in the same layer explains it.
     let is_cause_known = findings.iter().any(|(layer, finding)| {
@@ -109,20 +114,12 @@ pub fn group_by_cause(mut findings: Vec<(Layer, Finding)>) -> Vec<FindingGroup> 
     groups
 }
 
-/// A recovery times out if something else keeps a broker from starting, and so would the next one.
-fn put_observed_cause_before_journal(findings: &mut [(Layer, Finding)]) {
-    let has_observed_cause = findings.iter().any(|(layer, finding)| {
-        (Layer::Admission..=Layer::Boot).contains(layer)
-            && finding.is_error()
-            && finding.fix.changes_something()
-            && !finding.fix.runs_any(&["recover", "force-boot", "rebuild", "backup"])
-    });
-
-    for (layer, finding) in findings {
-        if has_observed_cause && finding.code == ErrorCode::Recovery {
-            *layer = Layer::Deletion;
-        }
-    }
+/// Whether this keeps a broker from starting, and takes something other than a recovery to fix.
+fn blocks_start(layer: Layer, finding: &Finding) -> bool {
+    (Layer::Admission..=Layer::Boot).contains(&layer)
+        && finding.is_error()
+        && finding.fix.changes_something()
+        && !finding.fix.runs_any(&["recover", "force-boot", "rebuild", "backup"])
 }
 
 #[cfg(test)]
