@@ -45,7 +45,6 @@ use crate::operations::recovery::{self, RecoveryInput, save_evidence};
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::BootPhase;
 use crate::rabbitmq::queues::{self, ClusterQueues};
-use crate::rabbitmq::versions::Series;
 use crate::system::process::Program;
 use crate::system::timestamp::Timestamp;
 
@@ -295,19 +294,15 @@ impl Outage {
         causes?.into_iter().next()
     }
 
-    /// No strategy can start a broker on data from a newer version.
+    /// No strategy can start a broker on data from a newer version. The template's image counts,
+    /// because a recovery replaces the pods.
     pub(super) fn is_downgraded(&self) -> bool {
         let pod = self.state.pod_spec();
         let image =
             pod.and_then(|it| it.container(&self.release.names.container)?.image.as_deref());
-        let Some(series) = image.and_then(|it| Series::parse(image_parts(it)?.1)) else {
-            return false;
-        };
+        let Some((_, tag)) = image.and_then(image_parts) else { return false };
 
-        self.evidence()
-            .nodes
-            .iter()
-            .any(|node| !node.runs && node.newer_data_than(series).is_some())
+        self.evidence().nodes.iter().any(|node| node.downgraded_from(tag).is_some())
     }
 
     pub(super) fn has_invalid_configuration(&self) -> bool {

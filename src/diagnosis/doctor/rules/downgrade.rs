@@ -51,17 +51,17 @@ pub(super) fn affects(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
 }
 
 fn sign(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Sign> {
+    let tag = broker.pod.tag()?;
+    if let Some(written) = broker.evidence.downgraded_from(tag) {
+        return Some(Sign::Flag(written));
+    }
     if broker.runs() {
         return None;
     }
 
-    let running = Series::parse(broker.pod.tag()?)?;
-    if let Some(written) = broker.evidence.newer_data_than(running) {
-        return Some(Sign::Flag(written));
-    }
-
     // Going back is the right way out of an upgrade that never booted, so a downgrade alone proves
     // nothing.
+    let running = Series::parse(tag)?;
     let change = snapshot.last_change.as_ref().filter(|change| change.precedes_trouble)?;
     let previous = change.previous_series().filter(|it| *it > running)?;
     let has_other_cause = broker.failed_init_container().is_some()

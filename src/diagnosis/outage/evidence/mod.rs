@@ -221,9 +221,15 @@ pub struct BrokerEvidence {
 }
 
 impl BrokerEvidence {
-    /// The newest series whose feature flag is enabled on the volume, if it's newer than `series`.
-    /// Every series since 4.0 has a flag such as `rabbitmq_4.2.0`.
-    pub(crate) fn newer_data_than(&self, series: Series) -> Option<Series> {
+    /// If the broker is down and its data is too new for the image with this `tag`, returns the
+    /// series that wrote the data.
+    pub(crate) fn downgraded_from(&self, tag: &str) -> Option<Series> {
+        if self.runs {
+            return None;
+        }
+        let series = Series::parse(tag)?;
+
+        // Every series since 4.0 enables a feature flag such as `rabbitmq_4.2.0`.
         let flags = self.reading.iter().flat_map(|reading| &reading.flags);
         let versions = flags.filter_map(|flag| flag.trim_matches('\'').strip_prefix("rabbitmq_"));
         versions.filter_map(Series::parse).max().filter(|written| *written > series)
