@@ -86,10 +86,6 @@ impl Container {
             .find(|named| named.name == port)
             .map_or(port, |named| &named.container_port.0)
     }
-
-    pub(crate) fn declares_port(&self, number: &str) -> bool {
-        self.ports.iter().any(|port| port.container_port.0 == number)
-    }
 }
 
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]

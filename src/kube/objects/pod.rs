@@ -82,6 +82,7 @@ impl PodSpec {
 pub struct SecurityContext {
     pub run_as_user: Option<u64>,
     pub fs_group: Option<u64>,
+    pub fs_group_change_policy: Option<String>,
 }
 
 /// A volume, or one source of a projected volume.

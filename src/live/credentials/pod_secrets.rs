@@ -34,7 +34,7 @@ pub(crate) fn find_credentials(
     }
 
     for object in secrets {
-        let name = object["metadata"]["name"].as_str().unwrap_or_default();
+        let name = objects::name(object);
         for kind in SecretKind::BOTH {
             if credentials.get(kind).is_none()
                 && let Some(secret) = secret_in(object, kind, key_of_variable(template, name, kind))

@@ -215,7 +215,7 @@ impl<'a> Handover<'a> {
     /// Charts name their ports differently, so this falls back to the number behind the old name.
     fn new_target(&self, target: &str) -> Option<u16> {
         let number = self.old_broker.resolve_port(self.new_broker.resolve_port(target));
-        if !self.new_broker.declares_port(number) {
+        if !self.new_broker.has_port(number) {
             return None;
         }
         number.parse().ok().filter(|number| !CLUSTERING_PORTS.contains(number))

@@ -41,10 +41,9 @@ pub(super) fn list_releases() -> Command {
 fn is_owned_by_operator(set: &Value, release: &str) -> bool {
     let names = [release, release.strip_suffix("-server").unwrap_or(release)];
 
-    let mut owners = set["metadata"]["ownerReferences"].as_array().into_iter().flatten();
-    owners.any(|owner| {
-        owner["kind"] == rabbitmq_cluster::KIND && names.iter().any(|name| owner["name"] == *name)
-    })
+    let Ok(set) = objects::read::<StatefulSet>(set) else { return false };
+    let mut owners = set.metadata.owner_references.iter();
+    owners.any(|owner| owner.kind == rabbitmq_cluster::KIND && names.contains(&owner.name.as_str()))
 }
 
 fn runs_brokers_of(object: &Value, release: &str) -> bool {

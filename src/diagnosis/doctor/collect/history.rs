@@ -112,7 +112,7 @@ fn suspect(snapshot: &Snapshot, times: &[Option<Timestamp>]) -> Option<usize> {
     let index = times.iter().rposition(|it| it.is_some_and(|it| it <= onset.plus(CLOCK_SKEW)))?;
 
     // People delete a failing pod, which resets its age, but the rollout remains unfinished.
-    let set = objects::read::<StatefulSet>(&snapshot.set).ok()?;
+    let set = objects::read::<StatefulSet>(&snapshot.raw_set).ok()?;
     (onset.0 - times[index]?.0 < AFTERMATH || set.is_rolling_out()).then_some(index)
 }
 

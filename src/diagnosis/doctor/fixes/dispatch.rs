@@ -81,9 +81,8 @@ fn keep_cookie_mode(snapshot: &Snapshot, changes: &[Change]) -> Option<Change> {
         |change: &Change| matches!(change, Change::Field(it) if it.below == ["fsGroup"]);
     let has_group = pod.security_context.fs_group.is_some() || changes.iter().any(sets_group);
 
-    let context = &snapshot.set["spec"]["template"]["spec"]["securityContext"];
-    let is_protected =
-        !pod.init_containers.is_empty() || context["fsGroupChangePolicy"] == "OnRootMismatch";
+    let policy = pod.security_context.fs_group_change_policy.as_deref();
+    let is_protected = !pod.init_containers.is_empty() || policy == Some("OnRootMismatch");
     let has_cookie = snapshot
         .template_container()?
         .volume_mounts
@@ -126,7 +125,7 @@ pub(super) fn edit_file(snapshot: &Snapshot, file: &BootDefinitions, what: &str)
 pub(crate) fn reapply(snapshot: &Snapshot) -> Fix {
     // This also reverts edits to the pod template, so it may replace pods if the workload was ever
     // changed.
-    let was_changed = snapshot.set["metadata"]["generation"] != 1;
+    let was_changed = snapshot.cluster.stateful_set.as_ref().is_none_or(|set| set.generation != 1);
 
     let Some(discovered) = &snapshot.profile.discovered else {
         let upgrade = mqctl!["upgrade", snapshot.profile.name];

@@ -10,11 +10,11 @@ pub(crate) fn publish_hostname(snapshot: &Snapshot, broker: &BrokerSnapshot) -> 
         return Fix::inspect(snapshot.kubectl(&["get", "services,endpointslices"]));
     }
 
-    let service = snapshot.headless["metadata"]["name"].as_str().unwrap_or_default();
+    let service = snapshot.names.headless_service();
     Fix::in_place(snapshot.kubectl(&publishing(service)))
         .note("the headless Service currently publishes only ready pods")
 }
 
 pub(crate) fn hides_waiting_pods(snapshot: &Snapshot) -> bool {
-    !snapshot.headless.is_null() && snapshot.headless["spec"]["publishNotReadyAddresses"] != true
+    snapshot.headless.as_ref().is_some_and(|service| !service.spec.publish_not_ready_addresses)
 }

@@ -65,11 +65,10 @@ fn delete_file(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Fix> {
     let image = broker.container.image.as_deref()?;
 
     // The helper needs the broker's node to mount the volume, and its user to change it.
-    let template = &snapshot.set["spec"]["template"]["spec"];
     let mut spec = json!({
         "nodeName": broker.pod.node,
-        "securityContext": template["securityContext"],
-        "imagePullSecrets": template["imagePullSecrets"],
+        "securityContext": snapshot.pod_field("securityContext"),
+        "imagePullSecrets": snapshot.pod_field("imagePullSecrets"),
         "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": claim}}],
         "containers": [{
             "name": "delete",

@@ -219,8 +219,8 @@ pub(super) fn run_upgrade(command: Command, source: &ChartSource) -> Fix {
 
 /// Charts annotate their pods with a configuration checksum, so that a change triggers a rollout.
 fn restarts_on_configuration(snapshot: &Snapshot) -> bool {
-    let annotations = snapshot.set["spec"]["template"]["metadata"]["annotations"].as_object();
-    let mut keys = annotations.into_iter().flat_map(|annotations| annotations.keys());
+    let Some(spec) = snapshot.cluster.stateful_set_spec() else { return false };
+    let mut keys = spec.template.metadata.annotations.keys();
     keys.any(|key| key.starts_with("checksum/") && key.ends_with("config"))
 }
 

@@ -226,7 +226,7 @@ fn make_room_near_volume(case: &Case<'_>) -> Fix {
 
 /// Returns `None` unless the pod has a node selector.
 fn label_node(case: &Case<'_>) -> Option<Fix> {
-    let selector = case.snapshot.set["spec"]["template"]["spec"]["nodeSelector"].as_object()?;
+    let selector = case.snapshot.pod_field("nodeSelector").as_object()?;
     let labels =
         selector.iter().filter_map(|(key, value)| Some(format!("{key}={}", value.as_str()?)));
     let label = case.kubectl(&["label", "node", "NODE"]).args(labels);
@@ -403,7 +403,7 @@ fn remove_variable(case: &Case<'_>) -> Option<Fix> {
 
 /// The new list replaces the old one, so it must include the existing tolerations.
 fn add_toleration(case: &Case<'_>) -> Fix {
-    let existing = case.snapshot.set["spec"]["template"]["spec"]["tolerations"].as_array();
+    let existing = case.snapshot.pod_field("tolerations").as_array();
     let mut tolerations = existing.cloned().unwrap_or_default();
     tolerations.push(json!({"key": case.found.group("taint"), "operator": "Exists"}));
     case.set(Place::Tolerations, &[], tolerations)

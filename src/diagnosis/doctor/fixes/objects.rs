@@ -116,7 +116,7 @@ pub(super) fn undo_rollout(snapshot: &Snapshot, revision: Option<u32>) -> Fix {
 /// Whether a Deployment would start its new pod while the old one is still running. Two brokers
 /// must never share a volume.
 pub(super) fn has_rolling_update(snapshot: &Snapshot) -> bool {
-    snapshot.profile.is_deployment() && snapshot.set["spec"]["strategy"]["type"] != "Recreate"
+    snapshot.profile.is_deployment() && snapshot.raw_set["spec"]["strategy"]["type"] != "Recreate"
 }
 
 fn recreate_strategy() -> Value {
@@ -378,8 +378,8 @@ fn configure(snapshot: &Snapshot, changes: &[Change], patch: &mut Patch) -> Opti
 
 /// Returns `None` for the operator, which would overwrite the StatefulSet.
 fn prepend(snapshot: &Snapshot, list: &str, items: &[&str]) -> Option<Command> {
-    let containers = snapshot.set["spec"]["template"]["spec"]["containers"].as_array()?;
-    let broker = containers.iter().position(|it| it["name"] == snapshot.names.container)?;
+    let containers = &snapshot.cluster.pod_spec()?.containers;
+    let broker = containers.iter().position(|it| it.name == snapshot.names.container)?;
 
     let insertions = items.iter().enumerate().map(|(index, item)| {
         let path = format!("/spec/template/spec/containers/{broker}/{list}/{index}");

@@ -46,13 +46,14 @@ pub(crate) fn is_scaled_up(snapshot: &Snapshot) -> bool {
         Some(_) => snapshot.cluster.chart_source.as_ref().and_then(|it| it.workload.replicas),
         None => Some(snapshot.profile.replicas),
     };
-    rendered.is_some() && snapshot.set["spec"]["replicas"].as_u64() > rendered.map(u64::from)
+    let live = snapshot.cluster.stateful_set.as_ref();
+    live.zip(rendered).is_some_and(|(live, rendered)| live.replicas > rendered)
 }
 
 /// Whether applying Helm's record could downgrade the brokers or separate them from their data.
 /// Without a recorded workload to compare, any change counts.
 pub(super) fn may_have_outgrown_record(snapshot: &Snapshot) -> bool {
-    let was_changed = snapshot.set["metadata"]["generation"].as_u64() > Some(1);
+    let was_changed = snapshot.cluster.stateful_set.as_ref().is_some_and(|set| set.generation > 1);
     if !was_changed || !snapshot.cluster.release.is_present() {
         return false;
     }

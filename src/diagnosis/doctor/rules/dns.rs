@@ -18,11 +18,11 @@ use crate::system::dns_names::is_dns_name;
 pub(super) fn no_headless_service(snapshot: &Snapshot) -> Option<Finding> {
     // A single broker with a short node name doesn't need one.
     let is_alone = snapshot.profile.unmanaged().is_some() && snapshot.brokers.len() == 1;
-    if snapshot.set.is_null() || is_alone {
+    if snapshot.cluster.stateful_set.is_none() || is_alone {
         return None;
     }
 
-    let is_missing = snapshot.headless.is_null();
+    let is_missing = snapshot.headless.is_none();
     let (problem, evidence) = if is_missing {
         ("is missing", None)
     } else {
@@ -41,20 +41,17 @@ pub(super) fn no_headless_service(snapshot: &Snapshot) -> Option<Finding> {
 /// Returns the headless Service's selector if it matches no pods. A Service without a selector is
 /// ignored, because something else manages its endpoints.
 fn useless_selector(snapshot: &Snapshot) -> Option<String> {
-    let selector = snapshot.headless["spec"]["selector"].as_object()?;
+    let service = snapshot.headless.as_ref()?;
+    let selector = &service.spec.selector;
     let pods: Vec<&BrokerPod> =
         snapshot.brokers.iter().map(|broker| &broker.pod).filter(|pod| pod.exists()).collect();
-    let selects_a_pod = pods.iter().any(|pod| {
-        selector.iter().all(|(key, value)| pod.object.metadata.label(key) == value.as_str())
-    });
+    let selects_a_pod = pods.iter().any(|pod| service.selects(&pod.object.metadata));
     if selector.is_empty() || pods.is_empty() || selects_a_pod {
         return None;
     }
 
-    let labels: Vec<String> = selector
-        .iter()
-        .map(|(key, value)| format!("{key}={}", value.as_str().unwrap_or_default()))
-        .collect();
+    let labels: Vec<String> =
+        selector.iter().map(|(key, value)| format!("{key}={value}")).collect();
     Some(format!("selector: {}", labels.join(", ")))
 }
 

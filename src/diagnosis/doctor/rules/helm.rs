@@ -10,6 +10,7 @@ use crate::diagnosis::forecast::edited_chart;
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
 use crate::helm::manifest_diff::object_name;
+use crate::kube::objects;
 use crate::live::ownership;
 use crate::text::mqctl;
 
@@ -129,7 +130,10 @@ pub(super) fn other_owner(snapshot: &Snapshot) -> Option<Finding> {
     // If Helm couldn't be queried, the release may exist.
     let may_exist =
         snapshot.cluster.release.is_present() || !snapshot.unread(Layer::Helm).is_empty();
-    let mut foreign: Vec<&Value> = vec![&snapshot.set, &snapshot.headless];
+    let is_headless =
+        |service: &&Value| objects::name(service) == snapshot.names.headless_service();
+    let mut foreign = vec![&snapshot.raw_set];
+    foreign.extend(snapshot.services.iter().find(is_headless));
     foreign.retain(|object| match ownership::release_of(object) {
         Some(release) => release != snapshot.profile.release.as_str(),
         None => !object.is_null() && !may_exist,

@@ -21,7 +21,8 @@ pub(super) fn forecasts(snapshot: &Snapshot, codes: &[ErrorCode]) -> Vec<Finding
     }
 
     let store = snapshot.brokers.iter().find_map(|broker| broker.evidence.store());
-    let objects: Vec<Value> = snapshot.services.iter().chain([&snapshot.set]).cloned().collect();
+    let objects: Vec<Value> =
+        snapshot.services.iter().chain([&snapshot.raw_set]).cloned().collect();
     let manifests = Manifests {
         objects: &objects,
         name: &snapshot.names.stateful_set,

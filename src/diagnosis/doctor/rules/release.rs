@@ -23,7 +23,7 @@ pub(super) fn not_installed(snapshot: &Snapshot) -> Option<Finding> {
     if cluster.recovery().is_some() || explaining_operation(snapshot).is_some() {
         return None;
     }
-    if !snapshot.set.is_null() {
+    if cluster.stateful_set.is_some() {
         return stopped(snapshot);
     }
 
@@ -69,7 +69,7 @@ pub(super) fn not_installed(snapshot: &Snapshot) -> Option<Finding> {
 /// Reports a cluster that was stopped by `mqctl stop` or another tool. That isn't an error, because
 /// the brokers can start again from their volumes.
 fn stopped(snapshot: &Snapshot) -> Option<Finding> {
-    let scaled = ScaledToZero::read(&snapshot.set, snapshot.cluster.journal.stop.as_ref())?;
+    let scaled = ScaledToZero::read(&snapshot.raw_set, snapshot.cluster.journal.stop.as_ref())?;
 
     let title = "the cluster was stopped on purpose (scaled to zero)";
     let finding = Finding::info(ErrorCode::ScaledToZero, title)

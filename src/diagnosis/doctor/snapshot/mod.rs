@@ -24,6 +24,7 @@ use crate::kube::kubeconfig;
 use crate::kube::lease::Lease;
 use crate::kube::objects::container::Container;
 use crate::kube::objects::pod::{ContainerStatus, StateDetails};
+use crate::kube::objects::{self, Service};
 use crate::kube::target::Target;
 use crate::live::applications::Applications;
 use crate::live::boot_definitions::BootDefinitions;
@@ -72,10 +73,11 @@ pub struct Snapshot {
     /// The target to use in suggested commands.
     pub target: Target,
     pub cluster: ClusterState,
-    /// The StatefulSet as Kubernetes returns it; null if it does not exist.
-    pub set: Value,
-    /// The headless Service that the brokers use to find each other; null if it does not exist.
-    pub headless: Value,
+    /// The StatefulSet as Kubernetes returns it; null if it does not exist. Prefer the typed
+    /// `cluster.stateful_set`.
+    pub raw_set: Value,
+    /// The Service that the brokers use to find each other.
+    pub headless: Option<Service>,
     /// All of the release's Services, plus mqctl's external Service.
     pub services: Vec<Value>,
     pub brokers: Vec<BrokerSnapshot>,
@@ -191,8 +193,11 @@ impl Snapshot {
         let evidence = brokers.iter().map(|broker| broker.evidence.clone()).collect();
         Self {
             target: target.clone(),
-            set: find_object(&objects, workload, &names.stateful_set),
-            headless: find_object(&objects, "Service", names.headless_service()),
+            raw_set: find_object(&objects, workload, &names.stateful_set)
+                .cloned()
+                .unwrap_or_default(),
+            headless: find_object(&objects, "Service", names.headless_service())
+                .and_then(|service| objects::read(service).ok()),
             services: services.cloned().collect(),
             evidence: Evidence::assess(now, evidence),
             applications: applications(&brokers, now),
@@ -292,7 +297,10 @@ impl Snapshot {
     /// Returns the running but unready broker that Kubernetes is waiting for before it creates the
     /// remaining pods.
     pub fn blocking_broker(&self) -> Option<&BrokerSnapshot> {
-        if self.missing().next().is_none() || self.set.is_null() || self.is_parallel() {
+        if self.missing().next().is_none()
+            || self.cluster.stateful_set.is_none()
+            || self.is_parallel()
+        {
             return None;
         }
 
@@ -352,9 +360,15 @@ impl Snapshot {
         self.target.kubectl(words)
     }
 
-    /// Returns a field of the broker's container in the pod template, or null.
+    /// Returns a field of the pod template's `spec`, or null. A fix that copies a field needs all of
+    /// it, including the parts that mqctl doesn't parse.
+    pub(crate) fn pod_field(&self, field: &str) -> &Value {
+        &self.raw_set["spec"]["template"]["spec"][field]
+    }
+
+    /// Like [`Self::pod_field`], for the broker's container.
     pub(crate) fn template_field(&self, field: &str) -> &Value {
-        let containers = self.set["spec"]["template"]["spec"]["containers"].as_array();
+        let containers = self.pod_field("containers").as_array();
         let broker = containers.into_iter().flatten().find(|it| it["name"] == self.names.container);
         broker.map_or(&Value::Null, |container| &container[field])
     }
@@ -551,12 +565,8 @@ fn applications(brokers: &[BrokerSnapshot], now: Timestamp) -> Applications {
     applications
 }
 
-fn find_object(objects: &[Value], kind: &str, name: &str) -> Value {
-    objects
-        .iter()
-        .find(|object| object["kind"] == kind && object["metadata"]["name"] == name)
-        .cloned()
-        .unwrap_or_default()
+fn find_object<'a>(objects: &'a [Value], kind: &str, name: &str) -> Option<&'a Value> {
+    objects.iter().find(|object| objects::kind(object) == kind && objects::name(object) == name)
 }
 
 /// Returns the command to run if the brokers reject the profile's password. If the cluster's Secret

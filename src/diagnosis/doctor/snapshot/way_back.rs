@@ -16,7 +16,7 @@ impl Snapshot {
     }
 
     pub(crate) fn keeps_storage_with(&self, old: &StatefulSetSpec) -> bool {
-        let Ok(current) = objects::read::<StatefulSet>(&self.set) else { return false };
+        let Ok(current) = objects::read::<StatefulSet>(&self.raw_set) else { return false };
         let mut restored = current.clone();
         restored.spec.clone_from(old);
         if Separation::between(&current, &restored, &self.release()).is_some() {
@@ -33,7 +33,7 @@ impl Snapshot {
     }
 
     fn keeps_version_with(&self, old: &StatefulSetSpec) -> bool {
-        let Ok(current) = objects::read::<StatefulSet>(&self.set) else { return false };
+        let Ok(current) = objects::read::<StatefulSet>(&self.raw_set) else { return false };
         let pods = [old, &current.spec].map(|spec| &spec.template.spec);
 
         // Even a failed boot may have migrated the data, so only an image that never arrived is safe.

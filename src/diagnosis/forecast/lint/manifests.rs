@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use super::ChartSetting;
 use crate::diagnosis::finding::Fix;
+use crate::kube::objects;
 use crate::kube::objects::container::Container;
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::stateful_set::StatefulSetSpec;
@@ -50,7 +51,7 @@ impl<'a> LintedWorkload<'a> {
 
     /// Null if the object is missing.
     pub(super) fn object(&self, kind: &'static str, name: &str) -> &'a Value {
-        self.objects(kind).find(|object| object["metadata"]["name"] == name).unwrap_or(&Value::Null)
+        self.objects(kind).find(|object| objects::name(object) == name).unwrap_or(&Value::Null)
     }
 
     pub(super) fn stateful_set(&self) -> &'a Value {

@@ -13,6 +13,7 @@ use crate::diagnosis::symptoms::probe_failure::ProbeKind;
 use crate::error::code::ErrorCode;
 use crate::kube::objects::container::{Probe, VolumeMount};
 use crate::kube::objects::pod::PodSpec;
+use crate::kube::objects::{self, Service};
 use crate::live::state::pod::{PEER_CHECK, image_parts};
 use crate::rabbitmq::versions;
 use crate::system::secret::SecretKind;
@@ -217,8 +218,8 @@ fn stale_start(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let fix = if workload.spec.is_parallel() {
         workload.fix(ChartSetting::InOrder)
     } else if !workload.is_ready_late() {
-        let ports = workload.headless_service()["spec"]["ports"].as_array();
-        let has_port = |port: u64| ports.into_iter().flatten().any(|it| it["port"] == port);
+        let service: Service = objects::parse(workload.headless_service()).unwrap_or_default();
+        let has_port = |port| service.spec.ports.iter().any(|it| it.port == port);
         let amqp = if has_port(5671) && !has_port(5672) { 5671 } else { 5672 };
         (workload.render)(ChartSetting::PortForReadiness, amqp)
     } else {
@@ -313,15 +314,14 @@ pub(crate) fn publishing(service: &str) -> [&str; 5] {
 /// RabbitMQ 3.10.
 fn unpublished_addresses(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let service = workload.headless_service();
-    let hides = service["spec"]["clusterIP"] == "None"
-        && service["spec"]["publishNotReadyAddresses"] != true;
+    let hides = objects::parse::<Service>(service).is_ok_and(|it| it.hides_not_ready_pods());
     if !hides || !workload.is_cluster() || !workload.is_ready_late() {
         return None;
     }
 
     let message = "the brokers won't start after a full shutdown: they will wait for each other, but \
          have no DNS names until they are ready";
-    let name = service["metadata"]["name"].as_str().unwrap_or_default();
+    let name = objects::name(service);
     Some(warning(
         ErrorCode::Dns,
         service,
@@ -508,8 +508,8 @@ pub(super) fn warning(
     message: impl Into<String>,
     fix: Fix,
 ) -> Finding {
-    let kind = object["kind"].as_str().unwrap_or_default();
-    let name = object["metadata"]["name"].as_str().unwrap_or_default();
+    let kind = objects::kind(object);
+    let name = objects::name(object);
     Finding::forecast(code, message).subjects([format!("{kind}/{name}")]).fix(fix)
 }
 

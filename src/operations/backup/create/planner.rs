@@ -72,7 +72,7 @@ fn moving_messages(manifest: &Manifest) -> Option<String> {
 /// Khepri needs a majority to boot, which never forms if the pods start one at a time.
 fn can_start_together(volumes: &Volumes<'_>, manifest: &Manifest) -> bool {
     let needs_peers = manifest.newest().khepri && manifest.copies.len() > 1;
-    let is_parallel = volumes.set["spec"]["podManagementPolicy"] == "Parallel";
+    let is_parallel = volumes.state.stateful_set.as_ref().is_some_and(|set| set.parallel);
     !needs_peers || !volumes.needs_helper_pods() || is_parallel
 }
 
