@@ -32,6 +32,7 @@ pub(crate) mod message_counts;
 pub(crate) mod messages;
 pub(crate) mod open_users;
 pub(crate) mod plugins;
+pub(crate) mod protocols;
 pub mod queue_repair;
 pub mod queue_report;
 pub mod queues;

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::broker::{Call, Function};
 use super::plugins;
+use super::protocols::{CORE, Protocol};
 use crate::system::process::StdinPart;
 use crate::system::secret::{SecretKind, SecretStore};
 
@@ -98,18 +99,10 @@ pub(crate) struct Listener {
 impl Listener {
     /// Whether the listener may exist only because this plugin is enabled.
     fn may_belong_to(&self, plugin: &str) -> bool {
-        let parts: Vec<&str> = self.protocol.split('/').collect();
-        let owner = match parts[..] {
-            ["amqp", ..] => return false,
-            ["http" | "https"] => "rabbitmq_management".to_owned(),
-            ["http" | "https", name] | [name, ..] => format!("rabbitmq_{}", name.replace('-', "_")),
-            [] => String::new(),
-        };
-
         // Nothing is known about the listeners and dependencies of community plugins.
-        !plugins::is_bundled(&owner)
-            || !plugins::is_bundled(plugin)
-            || plugins::starts(plugin, &owner)
+        let Some(protocol) = Protocol::named(&self.protocol) else { return true };
+        protocol.plugin != CORE
+            && (!plugins::is_bundled(plugin) || plugins::starts(plugin, protocol.plugin))
     }
 }
 

@@ -19,53 +19,10 @@ use crate::error::code::ErrorCode;
 use crate::kube::objects::container::Probe;
 use crate::kube::objects::{Service, ServicePort};
 use crate::live::state::PodState;
+use crate::rabbitmq::protocols::{MANAGEMENT, Protocol};
 use crate::rabbitmq::setup::{Listener, Listeners};
 use crate::system::pattern::pattern;
 use crate::text::printable::one_line;
-
-const CORE: &str = "rabbit";
-const MANAGEMENT: &str = "rabbitmq_management";
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct Protocol {
-    /// RabbitMQ's name for it.
-    name: &'static str,
-    usual_port: u16,
-    plugin: &'static str,
-}
-
-const PROTOCOLS: [Protocol; 16] = [
-    Protocol { name: "amqp", usual_port: 5672, plugin: CORE },
-    Protocol { name: "amqp/ssl", usual_port: 5671, plugin: CORE },
-    Protocol { name: "http", usual_port: 15672, plugin: MANAGEMENT },
-    Protocol { name: "https", usual_port: 15671, plugin: MANAGEMENT },
-    Protocol { name: "http/prometheus", usual_port: 15692, plugin: "rabbitmq_prometheus" },
-    Protocol { name: "https/prometheus", usual_port: 15691, plugin: "rabbitmq_prometheus" },
-    Protocol { name: "mqtt", usual_port: 1883, plugin: "rabbitmq_mqtt" },
-    Protocol { name: "mqtt/ssl", usual_port: 8883, plugin: "rabbitmq_mqtt" },
-    Protocol { name: "stomp", usual_port: 61613, plugin: "rabbitmq_stomp" },
-    Protocol { name: "stomp/ssl", usual_port: 61614, plugin: "rabbitmq_stomp" },
-    Protocol { name: "stream", usual_port: 5552, plugin: "rabbitmq_stream" },
-    Protocol { name: "stream/ssl", usual_port: 5551, plugin: "rabbitmq_stream" },
-    Protocol { name: "http/web-mqtt", usual_port: 15675, plugin: "rabbitmq_web_mqtt" },
-    Protocol { name: "https/web-mqtt", usual_port: 15676, plugin: "rabbitmq_web_mqtt" },
-    Protocol { name: "http/web-stomp", usual_port: 15674, plugin: "rabbitmq_web_stomp" },
-    Protocol { name: "https/web-stomp", usual_port: 15673, plugin: "rabbitmq_web_stomp" },
-];
-
-impl Protocol {
-    fn of(listener: &Listener) -> Option<Self> {
-        PROTOCOLS.into_iter().find(|known| Some(known.name) == listener.protocol.as_deref())
-    }
-
-    fn usually_on(port: &str) -> Option<Self> {
-        PROTOCOLS.into_iter().find(|known| port.parse() == Ok(known.usual_port))
-    }
-
-    fn uses_tls(self) -> bool {
-        self.name.starts_with("https") || self.name.ends_with("/ssl")
-    }
-}
 
 /// What a Service port or probe expects to find in the pod. `None` accepts anything.
 #[derive(Default)]

@@ -18,6 +18,7 @@ use crate::rabbitmq::log::events;
 use crate::rabbitmq::tls_login::{self, TlsLogin};
 use crate::rabbitmq::{self, BrokerStatus};
 use crate::system::clock::Stopwatch;
+use crate::system::conf;
 use crate::system::secret::SecretStore;
 use crate::system::units::format_duration;
 
@@ -161,7 +162,8 @@ impl Watch<'_, '_> {
 
     /// Erlang doesn't read the certificate until the first client connects.
     fn tls_problem(&self, pod: &str) -> Result<Option<String>> {
-        if !self.revision.file("10-defaults.conf").contains("ssl_options.certfile") {
+        let mut defaults = conf::settings(self.revision.file("10-defaults.conf"));
+        if !defaults.any(|setting| setting.key == "ssl_options.certfile") {
             return Ok(None);
         }
 
